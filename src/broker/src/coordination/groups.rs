@@ -8,9 +8,10 @@ use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::api::{
     DeletedTopic, DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
+use ottla_core::coordinator::group::consumer::ConsumerConfig;
 use ottla_core::coordinator::group::consumer::api::{Described, Matches};
 use ottla_core::coordinator::group::consumer::assignor::Assignor;
-use ottla_core::coordinator::group::consumer::{Bounded, ConsumerConfig};
+use ottla_core::coordinator::group::modern::{Bounded, MembershipConfig};
 use ottla_core::coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
 use ottla_core::coordinator::runtime::StateMachine;
 use ottla_core::errors::KafkaError;
@@ -147,7 +148,8 @@ fn consumer_config(config: &BrokerConfig) -> ConsumerConfig {
     let bounded = |default, min, max| Bounded { default: values.of(default), min: values.of(min), max: values.of(max) };
     let policy = values.of(keys::GROUP_CONSUMER_MIGRATION_POLICY);
     let allows = |way: &str| policy.eq_ignore_ascii_case(way) || policy.eq_ignore_ascii_case("bidirectional");
-    ConsumerConfig {
+    let membership = MembershipConfig {
+        kind: GroupType::Consumer,
         node_id: config.node_id,
         session_timeout: bounded(
             keys::GROUP_CONSUMER_SESSION_TIMEOUT_MS,
@@ -165,6 +167,9 @@ fn consumer_config(config: &BrokerConfig) -> ConsumerConfig {
             keys::GROUP_CONSUMER_MAX_ASSIGNMENT_INTERVAL_MS,
         ),
         max_size: usize::try_from(values.of(keys::GROUP_CONSUMER_MAX_SIZE)).unwrap_or(0),
+    };
+    ConsumerConfig {
+        membership,
         assignors: group::assignors(values, "consumer").into_iter().flatten().filter_map(Assignor::named).collect(),
         upgrades: allows("upgrade"),
         downgrades: allows("downgrade"),

@@ -11,7 +11,8 @@ use kafka_protocol::messages::consumer_group_describe_response::{Assignment, Des
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::ApiError;
-use ottla_core::coordinator::group::consumer::api::{Described, DescribedMember, NamedPartitions};
+use ottla_core::coordinator::group::consumer::api::{Described, DescribedMember};
+use ottla_core::coordinator::group::modern::NamedPartitions;
 use ottla_core::errors::KafkaError;
 
 typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);

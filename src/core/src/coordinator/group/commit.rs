@@ -95,8 +95,10 @@ impl GroupCoordinator {
             None if names_missing_groups => Err(KafkaError::GroupIdNotFound),
             None => Err(KafkaError::IllegalGeneration),
             Some(Group::Consumer(group)) => group.validate_commit(request, is_transactional, context.api_version),
-            Some(Group::Modern(_)) if from_group || !request.member_id.is_empty() => Err(KafkaError::UnknownMemberId),
-            Some(Group::Modern(_)) => Ok(()),
+            Some(Group::Share | Group::Streams) if from_group || !request.member_id.is_empty() => {
+                Err(KafkaError::UnknownMemberId)
+            }
+            Some(Group::Share | Group::Streams) => Ok(()),
             Some(Group::Classic(group)) => {
                 group.validate_offset_commit(request, is_transactional)?;
                 // A commit shows that its member lives.
@@ -223,7 +225,7 @@ impl GroupCoordinator {
             let error = match self.groups.latest(&group_id) {
                 None => KafkaError::GroupIdNotFound,
                 // Its other records are not ours to end: a tombstone for some of them would leave a torn group behind.
-                Some(Group::Modern(_)) => KafkaError::UnsupportedVersion,
+                Some(Group::Share | Group::Streams) => KafkaError::UnsupportedVersion,
                 Some(group) if !group.is_empty() => KafkaError::NonEmptyGroup,
                 Some(group) => {
                     records.extend(self.offset_tombstones(&group_id));
@@ -331,32 +333,36 @@ impl Group {
     fn is_empty(&self) -> bool {
         match self {
             Group::Classic(group) => group.state == ClassicState::Empty,
+            Group::Share => false,
             Group::Consumer(group) => group.members.is_empty(),
-            Group::Modern(_) => false,
+            Group::Streams => false,
         }
     }
 
     fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {
             Group::Classic(group) => group.is_subscribed_to(topic),
+            Group::Share => true,
             Group::Consumer(group) => group.is_subscribed_to(topic),
-            Group::Modern(_) => true,
+            Group::Streams => true,
         }
     }
 
     fn offset_expiry(&self) -> Option<OffsetExpiry> {
         match self {
             Group::Classic(group) => group.offset_expiry(),
+            Group::Share => None,
             Group::Consumer(_) => Some(OffsetExpiry::SinceCommit),
-            Group::Modern(_) => None,
+            Group::Streams => None,
         }
     }
 
     fn tombstones(&self) -> Vec<CoordinatorRecord> {
         match self {
             Group::Classic(group) => vec![group_metadata_tombstone(&group.group_id)],
+            Group::Share => Vec::new(),
             Group::Consumer(group) => group.tombstones(),
-            Group::Modern(_) => Vec::new(),
+            Group::Streams => Vec::new(),
         }
     }
 }

@@ -44,9 +44,9 @@ use self::api::{
     DeletedTopic, DescribedGroup, JoinGroupRequest, JoinGroupResponse, LeaveGroupResponse, LeftMember, ListedGroup,
     OffsetDeleteResponse, OffsetFetchResponse, SyncGroupResponse,
 };
-use self::consumer::{Change, ConsumerGroup, Deadline};
+use self::consumer::{Change, ConsumerGroup};
 use self::join::Join;
-use self::modern::Topics;
+use self::modern::{Deadline, Topics};
 use self::offsets::{OffsetAndMetadata, OffsetStore, View};
 use self::rebalance::Env;
 use self::records::empty_group_metadata;
@@ -90,10 +90,12 @@ pub struct GroupCoordinator {
 pub enum Group {
     /// Joined by JoinGroup, or made by commits alone.
     Classic(Box<ClassicGroup>),
+    /// Not served yet: it exists, and is left alone.
+    Share,
     /// Joined by ConsumerGroupHeartbeat.
     Consumer(Box<ConsumerGroup>),
-    /// Of a type that is not served yet: it exists, and is left alone.
-    Modern(GroupType),
+    /// Not served yet: it exists, and is left alone.
+    Streams,
 }
 
 /// `Group.GroupType`.
@@ -134,7 +136,7 @@ pub enum TimerKey {
     Sync(Arc<str>),
     /// The session of a member, or of an id that was handed out: (group, member).
     Heartbeat(Arc<str>, Arc<str>),
-    /// What a member of a consumer group has to do: (group, member).
+    /// What a member of a group that is not classic has to do: (group, member).
     Member(Arc<str>, Arc<str>, Deadline),
 }
 
@@ -174,7 +176,7 @@ pub enum Followup {
     StaticMember(StaticMemberWrite),
     /// Some of the offsets of these topics end.
     TopicsDeleted(Arc<[DeletedTopic]>),
-    /// A member of a consumer group goes because of this timer, and what else follows from that.
+    /// A member goes because of this timer, and what else follows from that.
     Fenced(TimerKey, Option<Box<Followup>>),
     /// A classic member joins a consumer group, and this timer waits for it.
     Awaited(TimerKey),
@@ -225,20 +227,17 @@ impl GroupCoordinator {
 
     /// ListGroups at the high watermark. An empty filter lets everything pass; both ignore case.
     pub fn list_groups(&self, states: &[String], types: &[String]) -> Vec<ListedGroup> {
+        let modern = |group_id: &str, kind: GroupType, group_state| ListedGroup {
+            group_id: group_id.to_owned(),
+            protocol_type: kind.name().to_owned(),
+            group_state,
+            group_type: kind.name(),
+        };
         let listed = self.groups.iter_committed().map(|(group_id, group)| match group {
             Group::Classic(group) => group.listed(),
-            Group::Consumer(group) => ListedGroup {
-                group_id: group_id.to_string(),
-                protocol_type: CONSUMER_PROTOCOL_TYPE.to_owned(),
-                group_state: group.state(),
-                group_type: GroupType::Consumer.name(),
-            },
-            Group::Modern(kind) => ListedGroup {
-                group_id: group_id.to_string(),
-                protocol_type: kind.name().to_owned(),
-                group_state: ClassicState::Empty.name(),
-                group_type: kind.name(),
-            },
+            Group::Share => modern(group_id, GroupType::Share, "Empty"),
+            Group::Consumer(group) => modern(group_id, GroupType::Consumer, group.state()),
+            Group::Streams => modern(group_id, GroupType::Streams, "Empty"),
         });
         listed
             .filter(|group| {
@@ -316,7 +315,7 @@ impl GroupCoordinator {
                     cx,
                 );
             }
-            Some(Group::Modern(_)) => {
+            Some(_) => {
                 let response = JoinGroupResponse::error(KafkaError::InconsistentGroupProtocol, api::UNKNOWN_MEMBER_ID);
                 return cx.reply(token, GroupResponse::JoinGroup(response));
             }
@@ -506,10 +505,10 @@ impl StateMachine for GroupCoordinator {
                 }
             }
             (Key::ShareGroupMetadata(key), value) => {
-                self.groups.put_modern(&key.group_id, GroupType::Share, value.is_some(), offset);
+                self.groups.put_modern(&key.group_id, Group::Share, value.is_some(), offset);
             }
             (Key::StreamsGroupMetadata(key), value) => {
-                self.groups.put_modern(&key.group_id, GroupType::Streams, value.is_some(), offset);
+                self.groups.put_modern(&key.group_id, Group::Streams, value.is_some(), offset);
             }
             (key, value) => {
                 // Parts of groups that are not served yet stay in the log.

@@ -4,8 +4,8 @@
 //!
 //! Part of [`super::GroupCoordinator`].
 
+use super::Group;
 use super::classic::ClassicGroup;
-use super::{Group, GroupType};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -109,11 +109,11 @@ impl GroupRegistry {
     }
 
     /// A record at `offset` says whether a group of another type exists.
-    pub fn put_modern(&mut self, group_id: &str, kind: GroupType, exists: bool, offset: i64) {
+    pub fn put_modern(&mut self, group_id: &str, kind: Group, exists: bool, offset: i64) {
         match (self.latest(group_id), exists) {
-            (Some(Group::Modern(is)), true) if *is == kind => {}
-            (_, true) => self.put(group_id, Some(Group::Modern(kind)), offset),
-            (Some(Group::Modern(is)), false) if *is == kind => self.put(group_id, None, offset),
+            (Some(is), true) if *is == kind => {}
+            (_, true) => self.put(group_id, Some(kind), offset),
+            (Some(is), false) if *is == kind => self.put(group_id, None, offset),
             (_, false) => {}
         }
     }

@@ -2,13 +2,10 @@
 
 use super::ConsumerConfig;
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::TopicPartitions;
+use crate::coordinator::group::modern::{LEAVE_EPOCH, NamedPartitions, TopicPartitions, is_blank};
 use crate::errors::KafkaError;
-use ottla_base::ids::Uuid;
 
-/// The epoch with which a member leaves.
-pub const LEAVE_EPOCH: i32 = -1;
-/// The same for a static member that will be back. It keeps its partitions for the time of a session.
+/// The epoch with which a static member leaves that will be back. It keeps its partitions for the time of a session.
 pub const PAUSE_EPOCH: i32 = -2;
 
 /// ConsumerGroupHeartbeat. `None` and −1 mean "as before".
@@ -33,8 +30,6 @@ pub struct Heartbeat {
 impl Heartbeat {
     /// What no coordinator would take, whatever groups it has.
     pub(in crate::coordinator::group) fn refusal(&self, api_version: i16, config: &ConsumerConfig) -> Option<ApiError> {
-        // As Java trims.
-        let is_blank = |text: &str| text.bytes().all(|byte| byte <= b' ');
         let (epoch, joins) = (self.member_epoch, self.member_epoch == 0);
         let needs_id = api_version >= 1 || epoch > 0 || epoch == LEAVE_EPOCH;
         let faults = [
@@ -113,12 +108,4 @@ pub struct DescribedMember {
     pub target: Vec<NamedPartitions>,
     /// It uses JoinGroup.
     pub is_classic: bool,
-}
-
-/// Partitions of a topic that exists.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NamedPartitions {
-    pub topic_id: Uuid,
-    pub name: String,
-    pub partitions: Vec<i32>,
 }

@@ -2,14 +2,15 @@
 //! They are told to join again when there is a step to make, and say there what they have.
 
 use super::draft::Draft;
+use super::embedded;
 use super::group::ConsumerGroup;
-use super::member::{Member, State, Subscription, sorted_names};
-use super::{Deadline, Plan, embedded, schedule};
+use super::member::{Member, State, Subscription};
 use crate::coordinator::group::api::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, LeftMember,
     SyncGroupRequest, SyncGroupResponse, UNKNOWN_MEMBER_ID,
 };
 use crate::coordinator::group::join::{FIRST_VERSION_WITH_MEMBER_ID_REQUIRED, Join};
+use crate::coordinator::group::modern::{Deadline, Plan, sorted_names};
 use crate::coordinator::group::records::empty_group_metadata;
 use crate::coordinator::group::{
     CONSUMER_PROTOCOL_TYPE, Followup, GroupCoordinator, GroupCx, GroupResponse, Requester, TimerKey,
@@ -44,7 +45,8 @@ impl GroupCoordinator {
                 cx.timers.cancel(&key(Deadline::Join));
                 if plan.followup.is_none() {
                     self.start_deadline(&group.id, &member_id, Deadline::Session, cx);
-                    schedule(key(Deadline::Sync), join.request.rebalance_timeout_ms, cx.now, cx.timers);
+                    let ms = Some(join.request.rebalance_timeout_ms);
+                    Deadline::Sync.set(&group.id, &member_id.as_str().into(), ms, cx.now, cx.timers);
                     plan.followup = Some(Followup::Awaited(key(Deadline::Sync)));
                 }
                 self.carry_out(plan, cx);

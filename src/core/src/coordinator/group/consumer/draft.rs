@@ -4,11 +4,11 @@
 
 use super::api::PAUSE_EPOCH;
 use super::assignor::Subscriber;
-use super::group::{ConsumerGroup, is_among};
+use super::group::ConsumerGroup;
 use super::member::{Current, Goal, Member, Subscription, regex_of};
 use super::records::Change;
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::{TopicPartitions, Topics};
+use crate::coordinator::group::modern::{Part, TopicPartitions, Topics, check_memory, is_among};
 use crate::coordinator::group::{CoordinatorRecord, GroupConfig};
 use crate::errors::KafkaError;
 use ottla_base::clock::Now;
@@ -42,15 +42,11 @@ impl Draft<'_> {
 
     /// Whether the sender may be a member.
     pub fn check_size(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ApiError> {
-        let (group, max_size) = (&self.group, self.config.consumer.max_size);
-        if group.members.len() < max_size
-            || group.members.contains_key(member_id)
-            || group.static_member(instance_id).is_some()
-        {
+        let group = &self.group;
+        if group.members.contains_key(member_id) || group.static_member(instance_id).is_some() {
             return Ok(());
         }
-        let text = format!("The consumer group has reached its maximum capacity of {max_size} members.");
-        Err(ApiError::new(KafkaError::GroupMaxSizeReached, text))
+        self.config.consumer.membership.check_size(group.members.len())
     }
 
     /// Who joins as `member_id`. A static member takes the place and the partitions of its former self.
@@ -89,9 +85,7 @@ impl Draft<'_> {
     }
 
     fn remove(&mut self, id: &Arc<str>) {
-        self.change(Change::Current(Arc::clone(id), None));
-        self.change(Change::Target(Arc::clone(id), None));
-        self.change(Change::Member(Arc::clone(id), None));
+        Part::of_member(id).into_iter().for_each(|part| self.change(Change::end_of(part)));
     }
 
     /// Ends a pattern that nobody has any more.
@@ -108,15 +102,7 @@ impl Draft<'_> {
             return Ok(Resubscribed::default());
         }
         let bytes = Member { subscription: Arc::clone(&new), ..member.clone() }.bytes();
-        if memory.try_hold(bytes, &member.memory).is_none() {
-            let text = format!(
-                "The members of all groups keep {} bytes in memory, and may keep {}.",
-                memory.used(),
-                memory.limit()
-            );
-            tracing::warn!("Group {} takes no other member. {text}", self.group.id);
-            return Err(ApiError::new(KafkaError::GroupMaxSizeReached, text));
-        }
+        check_memory(memory, bytes, &member.memory, &self.group.id)?;
         let assignor = self.group.assignor(&self.config.consumer);
         self.change(Change::Member(Arc::clone(&member.id), Some(Arc::clone(&new))));
         let (has_other_names, regex) = (old.subscribed_topic_names != new.subscribed_topic_names, regex_of(&new));
@@ -137,17 +123,12 @@ impl Draft<'_> {
 
     /// Begins a new epoch if one is needed, or if the group's topics have changed.
     pub fn update_epoch(&mut self, is_needed: bool) {
-        let offset = Some(self.topics.image.last_offset());
-        if !is_needed && self.group.soft.hashed_at == offset {
+        if !is_needed && self.group.is_hashed_with(self.topics) {
             return;
         }
         let hash = self.topics.hash(&self.group.subscribed_topics());
-        if is_needed || hash != self.group.metadata_hash {
-            let epoch = self.group.epoch.saturating_add(1);
-            tracing::info!("[GroupId {}] Bumped group epoch to {epoch} with metadata hash {hash}.", self.group.id);
-            self.change(Change::Epoch(Some((epoch, hash))));
-        } else {
-            self.group.soft.hashed_at = offset;
+        if let Some(next) = self.group.next_epoch(is_needed, hash, self.topics) {
+            self.change(Change::Epoch(Some(next)));
         }
         if self.group.has_topic_list {
             self.change(Change::TopicList(false));
@@ -177,12 +158,7 @@ impl Draft<'_> {
     /// Computes the targets of the group's epoch, unless the last ones are too young.
     pub fn update_targets(&mut self) {
         let (group, config, image) = (&self.group, &self.config.consumer, &self.topics.image);
-        if group.target_epoch >= group.epoch {
-            return;
-        }
-        // A clock that was set back holds nothing up.
-        let age_ms = self.now.wall_ms.saturating_sub(group.target_timestamp_ms);
-        if (0..config.assignment_interval_ms(image, &group.id).into()).contains(&age_ms) {
+        if !group.needs_targets(&config.membership, self.topics, self.now) {
             return;
         }
         let members = group.members.values().map(|member| Subscriber {

@@ -1,6 +1,5 @@
 //! Subscriptions and assignments as classic consumers put them into JoinGroup and SyncGroup.
 
-use super::group::named;
 use crate::coordinator::group::api::JoinGroupProtocol;
 use crate::coordinator::group::modern::{Partitions, TopicPartitions};
 use crate::metadata::MetadataImage;
@@ -36,7 +35,7 @@ pub(super) fn assignment(bytes: &[u8]) -> Option<ConsumerProtocolAssignment> {
 /// In the version of the member's `subscription`.
 pub(super) fn write_assignment(partitions: &Partitions, subscription: &[u8], image: &MetadataImage) -> Bytes {
     let version = versioned(subscription).map_or(0, |(version, _)| version.max(0));
-    let topics = named(partitions, image).into_iter();
+    let topics = partitions.named(image).into_iter();
     let topics =
         topics.map(|it| ConsumerProtocolAssignmentTopicPartition { topic: it.name, partitions: it.partitions });
     let mut out = BytesMut::new();

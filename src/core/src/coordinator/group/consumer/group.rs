@@ -1,21 +1,20 @@
 //! The state of one consumer group: what its records add up to.
 //!
-//! A copy is cheap, so decisions are made on one, and reads keep one of what is committed.
-//!
 //! Invariant: records may come in any order that compaction leaves. Counts are those of the members that are there.
 
-use super::api::{Described, DescribedMember, NamedPartitions};
+use super::api::{Described, DescribedMember};
 use super::assignor::Assignor;
 use super::config::ConsumerConfig;
 use super::member::{Current, Member, Subscription, regex_of};
 use super::records::Change;
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::{Assigned, Counts, Partitions};
+use crate::coordinator::group::modern::{Assigned, Counts, ModernGroup, Partitions, is_among};
 use crate::coordinator::memory::Memory;
 use crate::errors::KafkaError;
 use crate::metadata::MetadataImage;
 use imbl::OrdMap;
 use ottla_base::ids::{Uuid, hash_order, java_hash_bucket, java_string_hash};
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 /// The topics that a pattern has matched, sorted; in which image, and when.
@@ -24,16 +23,7 @@ pub type Resolved = ottla_record::generated::group::ConsumerGroupRegularExpressi
 /// See the module.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerGroup {
-    pub id: Arc<str>,
-    /// Grows whenever the targets have to be computed anew.
-    pub epoch: i32,
-    pub(super) metadata_hash: i64,
-    /// The group's epoch that the targets are of.
-    pub target_epoch: i32,
-    /// Wall clock of when they were computed; 0 if the next ones need not wait.
-    pub(super) target_timestamp_ms: i64,
-    pub members: OrdMap<Arc<str>, Arc<Member>>,
-    pub(super) targets: OrdMap<Arc<str>, Arc<Partitions>>,
+    modern: ModernGroup<Member, Partitions>,
     pub(super) resolved: OrdMap<Arc<str>, Arc<Resolved>>,
     pub(super) has_topic_list: bool,
     /// Instance id → member id.
@@ -44,34 +34,26 @@ pub struct ConsumerGroup {
     pub(super) classic_protocols: Counts<Arc<str>>,
     pub(super) classic_members: usize,
     holders: Counts<(Uuid, i32)>,
-    pub(super) soft: Soft,
 }
 
-/// What a coordinator remembers beside the records. It only saves work.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Soft {
-    /// The offset of an image whose topics have the group's hash.
-    pub hashed_at: Option<i64>,
-    /// Somebody is matching the patterns. Monotonic clock.
-    pub matching_until_ms: u64,
+impl Deref for ConsumerGroup {
+    type Target = ModernGroup<Member, Partitions>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.modern
+    }
 }
 
-impl PartialEq for Soft {
-    fn eq(&self, _: &Soft) -> bool {
-        true
+impl DerefMut for ConsumerGroup {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.modern
     }
 }
 
 impl ConsumerGroup {
     pub(super) fn new(id: &str) -> ConsumerGroup {
         ConsumerGroup {
-            id: id.into(),
-            epoch: 1,
-            metadata_hash: 0,
-            target_epoch: 1,
-            target_timestamp_ms: 0,
-            members: OrdMap::new(),
-            targets: OrdMap::new(),
+            modern: ModernGroup::new(id),
             resolved: OrdMap::new(),
             has_topic_list: false,
             instances: OrdMap::new(),
@@ -81,18 +63,14 @@ impl ConsumerGroup {
             classic_protocols: Counts::default(),
             classic_members: 0,
             holders: Counts::default(),
-            soft: Soft::default(),
         }
     }
 
     /// The only way in which it changes.
     pub(super) fn apply(&mut self, change: Change, memory: &Arc<Memory>) {
         match change {
-            Change::Epoch(value) => {
-                (self.epoch, self.metadata_hash) = value.unwrap_or((-1, 0));
-                self.soft.hashed_at = None;
-            }
-            Change::TargetEpoch(value) => (self.target_epoch, self.target_timestamp_ms) = value.unwrap_or((-1, 0)),
+            Change::Epoch(value) => self.set_epoch(value),
+            Change::TargetEpoch(value) => self.set_target_epoch(value),
             Change::Member(id, None) => {
                 if let Some(old) = self.members.remove(&id) {
                     self.count_subscription(&id, &old.subscription, -1);
@@ -114,8 +92,7 @@ impl ConsumerGroup {
                 member.current = current;
                 self.insert(member, memory);
             }
-            Change::Target(id, None) => drop(self.targets.remove(&id)),
-            Change::Target(id, Some(target)) => drop(self.targets.insert(id, Arc::new(target))),
+            Change::Target(id, target) => self.set_target(id, target),
             Change::Regex(regex, None) => drop(self.resolved.remove(&regex)),
             Change::Regex(regex, Some(resolved)) => drop(self.resolved.insert(regex, Arc::new(resolved))),
             Change::TopicList(is_there) => self.has_topic_list = is_there,
@@ -169,13 +146,11 @@ impl ConsumerGroup {
 
     /// The member that a request is from.
     pub(super) fn sender(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Arc<Member>, ApiError> {
-        let unknown = |text| ApiError::new(KafkaError::UnknownMemberId, text);
         match (instance_id, self.static_member(instance_id)) {
-            (None, _) => {
-                let missing = || unknown(format!("Member {member_id} is not a member of group {}.", self.id));
-                self.members.get(member_id).ok_or_else(missing)
+            (None, _) => self.member(member_id),
+            (Some(instance_id), None) => {
+                Err(ApiError::new(KafkaError::UnknownMemberId, format!("Instance id {instance_id} is unknown.")))
             }
-            (Some(instance_id), None) => Err(unknown(format!("Instance id {instance_id} is unknown."))),
             (_, Some(member)) if *member.id == *member_id => Ok(member),
             (Some(instance_id), Some(member)) => {
                 let id = &member.id;
@@ -222,21 +197,12 @@ impl ConsumerGroup {
 
     /// As tools show it.
     pub fn state(&self) -> &'static str {
-        match () {
-            () if self.members.is_empty() => "Empty",
-            () if self.epoch > self.target_epoch => "Assigning",
-            () if self.members.values().all(|member| member.current.is_reconciled_to(self.target_epoch)) => "Stable",
-            () => "Reconciling",
-        }
+        self.state_by(&|member| member.current.is_reconciled_to(self.target_epoch))
     }
 
     /// The tombstones that end it, in an order that Kafka can replay.
     pub(super) fn end(&self) -> Vec<Change> {
-        let each = |tombstone: fn(Arc<str>) -> Change| self.members.keys().cloned().map(tombstone);
-        let mut changes: Vec<Change> = each(|id| Change::Current(id, None)).collect();
-        changes.extend(each(|id| Change::Target(id, None)));
-        changes.push(Change::TargetEpoch(None));
-        changes.extend(each(|id| Change::Member(id, None)));
+        let mut changes: Vec<Change> = self.parts().into_iter().map(Change::end_of).collect();
         changes.extend(self.resolved.keys().map(|regex| Change::Regex(Arc::clone(regex), None)));
         changes.extend([Change::TopicList(false), Change::Epoch(None)]);
         changes
@@ -263,8 +229,8 @@ impl ConsumerGroup {
                 client_host,
                 topic_names: subscribed_topic_names,
                 topic_regex: subscribed_topic_regex,
-                assignment: named(&member.current.assigned.with(member.current.revoking.all()), image),
-                target: named(self.target(&member.id), image),
+                assignment: member.current.assigned.with(member.current.revoking.all()).named(image),
+                target: self.target(&member.id).named(image),
                 is_classic: member.classic().is_some(),
             }
         };
@@ -276,16 +242,4 @@ impl ConsumerGroup {
             members: self.members.values().map(describe).collect(),
         }
     }
-}
-
-pub(super) fn is_among(sorted: &[String], name: &str) -> bool {
-    sorted.binary_search_by(|other| other.as_str().cmp(name)).is_ok()
-}
-
-/// Those whose topics exist.
-pub(super) fn named(partitions: &Partitions, image: &MetadataImage) -> Vec<NamedPartitions> {
-    let name = |(topic_id, partitions)| {
-        Some(NamedPartitions { topic_id, name: image.topic_name(topic_id)?.to_string(), partitions })
-    };
-    partitions.list().into_iter().filter_map(name).collect()
 }

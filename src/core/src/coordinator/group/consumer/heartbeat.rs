@@ -1,12 +1,11 @@
 //! ConsumerGroupHeartbeat: joining, staying and leaving (`GroupMetadataManager.consumerGroupHeartbeat`).
 
-use super::api::{Heartbeat, LEAVE_EPOCH, PAUSE_EPOCH, Standing};
+use super::api::{Heartbeat, PAUSE_EPOCH, Standing};
 use super::draft::{Draft, Resubscribed};
-use super::member::{Current, Member, State, Subscription, sorted_names};
+use super::member::{Current, Member, State, Subscription};
 use super::records::Change;
-use super::{Deadline, Plan};
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::Partitions;
+use crate::coordinator::group::modern::{Deadline, LEAVE_EPOCH, Partitions, Plan, sorted_names};
 use crate::coordinator::group::{Group, GroupCoordinator, GroupCx, GroupResponse, Requester};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
@@ -88,7 +87,11 @@ impl Draft<'_> {
         Ok(Standing {
             member_id: id.clone(),
             member_epoch: current.epoch,
-            heartbeat_interval_ms: self.config.consumer.heartbeat_interval_ms(&self.topics.image, &self.group.id),
+            heartbeat_interval_ms: self
+                .config
+                .consumer
+                .membership
+                .heartbeat_interval_ms(&self.topics.image, &self.group.id),
             assignment: (is_whole || current.assigned != member.current.assigned).then(|| current.assigned.list()),
             to_match,
         })

@@ -2,8 +2,7 @@
 //!
 //! Invariant: a member's epoch moves on only when it has given up what is not its target, and it gets a partition only when nobody else has that.
 
-use super::api::LEAVE_EPOCH;
-use crate::coordinator::group::modern::{Assigned, Partitions, TopicPartitions};
+use crate::coordinator::group::modern::{Assigned, LEAVE_EPOCH, Partitions, TopicPartitions};
 use crate::coordinator::memory::Held;
 use ottla_record::generated::group::{ClassicMemberMetadata, ConsumerGroupMemberMetadataValue};
 use std::sync::Arc;
@@ -169,11 +168,4 @@ impl Member {
 
 pub(super) fn regex_of(subscription: &Subscription) -> Option<&str> {
     subscription.subscribed_topic_regex.as_deref().filter(|regex| !regex.is_empty())
-}
-
-/// As a [`Subscription`] has them.
-pub(super) fn sorted_names(mut names: Vec<String>) -> Vec<String> {
-    names.sort_unstable();
-    names.dedup();
-    names
 }

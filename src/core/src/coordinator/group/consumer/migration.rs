@@ -3,12 +3,12 @@
 //! Invariant: the end of the one group and the records of the other are one batch, so its offsets are never without a group.
 
 use super::draft::Draft;
-use super::member::{Current, Member, State, Subscription, sorted_names};
+use super::embedded;
+use super::member::{Current, Member, State, Subscription};
 use super::records::Change;
-use super::{Plan, embedded};
 use crate::controller::ApiError;
 use crate::coordinator::group::api::JoinGroupProtocol;
-use crate::coordinator::group::modern::Partitions;
+use crate::coordinator::group::modern::{Partitions, Plan, sorted_names};
 use crate::coordinator::group::records::group_metadata_tombstone;
 use crate::coordinator::group::{self, CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicState, Followup};
 use crate::coordinator::memory::Held;
@@ -37,7 +37,7 @@ impl Draft<'_> {
             return Err("online upgrade is disabled.");
         } else if !classic.uses_consumer_protocol() {
             return Err("the group does not use the consumer embedded protocol.");
-        } else if classic.members.len() > self.config.consumer.max_size {
+        } else if classic.members.len() > self.config.consumer.membership.max_size {
             return Err("the group size exceeds the consumer group maximum size.");
         }
         let (epoch, mut members) = (classic.generation_id, Vec::new());

@@ -22,51 +22,25 @@ mod offsets;
 mod records;
 mod regexes;
 
-pub use config::{Bounded, ConsumerConfig};
+pub use config::ConsumerConfig;
 pub use group::ConsumerGroup;
 pub use member::{Current, Member, State};
 pub(super) use records::Change;
 
 use self::api::Described;
 use self::draft::Draft;
-use self::group::Soft;
-use super::api::{JoinGroupResponse, SyncGroupResponse};
-use super::{ClassicState, CoordinatorRecord, Followup, Group, GroupCoordinator, GroupCx, TimerKey, TimerTask};
+use super::modern::{Deadline, Plan};
+use super::{ClassicState, CoordinatorRecord, Group, GroupCoordinator, GroupCx, TimerKey, TimerTask};
 use crate::controller::ApiError;
-use crate::coordinator::runtime::{Replay, ReplayEnv};
+use crate::coordinator::runtime::ReplayEnv;
 use crate::coordinator::timers::Timers;
 use crate::errors::KafkaError;
 use ottla_base::clock::Now;
 use std::sync::Arc;
 
-/// What a member has to do in time, or it is fenced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Deadline {
-    /// Send a heartbeat.
-    Session,
-    /// Give up the partitions that it was told to.
-    Revocation,
-    /// A classic member: join again.
-    Join,
-    /// A classic member: fetch its assignment.
-    Sync,
-}
-
-fn schedule(key: TimerKey, ms: i32, now: Now, timers: &mut Timers<TimerKey, TimerTask>) {
-    timers.schedule(key, now.mono_ms.saturating_add(ms.max(0).unsigned_abs().into()), TimerTask::Heartbeat);
-}
-
-/// What is left of a [`Draft`] when it is decided.
-struct Plan {
-    group_id: Arc<str>,
-    records: Vec<CoordinatorRecord>,
-    followup: Option<Followup>,
-    soft: Soft,
-}
-
 impl Draft<'_> {
     fn into_plan(self) -> Plan {
-        Plan { group_id: self.group.id, records: self.records, followup: None, soft: self.group.soft }
+        Plan { group_id: Arc::clone(&self.group.id), records: self.records, followup: None, soft: self.group.soft }
     }
 }
 
@@ -102,23 +76,6 @@ impl GroupCoordinator {
 
     fn new_draft(&self, group_id: &str, now: Now) -> Draft<'_> {
         self.draft(&ConsumerGroup::new(group_id), now)
-    }
-
-    fn carry_out(&mut self, plan: Plan, cx: &mut GroupCx<'_>) {
-        if let Some(Group::Consumer(group)) = self.groups.latest_mut(&plan.group_id) {
-            // The hash may be that of records which the log will refuse.
-            group.soft = Soft { hashed_at: plan.soft.hashed_at.filter(|_| plan.records.is_empty()), ..plan.soft };
-        } else if let Some((upgraded, mut env)) = self.classic_and_env(&plan.group_id, cx) {
-            for member in upgraded.members.values_mut() {
-                if let Some(token) = member.awaiting_join.take() {
-                    env.reply_join(token, JoinGroupResponse::error(KafkaError::RebalanceInProgress, &member.member_id));
-                }
-                if let Some(token) = member.awaiting_sync.take() {
-                    env.reply_sync(token, SyncGroupResponse::error(KafkaError::RebalanceInProgress));
-                }
-            }
-        }
-        cx.write(plan.records, Replay::Yes, plan.followup);
     }
 
     pub(super) fn replay_consumer(
@@ -171,18 +128,16 @@ impl GroupCoordinator {
     ) {
         let ms = group.members.get(member_id).and_then(|member| match (deadline, member.classic()) {
             (Deadline::Session, Some(classic)) => Some(classic.session_timeout_ms),
-            (Deadline::Session, None) => Some(self.config.consumer.session_timeout_ms(&self.topics.image, &group.id)),
+            (Deadline::Session, None) => {
+                Some(self.config.consumer.membership.session_timeout_ms(&self.topics.image, &group.id))
+            }
             (Deadline::Revocation, None) if !member.current.revoking.is_empty() => {
                 Some(member.subscription.rebalance_timeout_ms)
             }
             (Deadline::Revocation, _) => None,
             (Deadline::Join | Deadline::Sync, _) => Some(member.subscription.rebalance_timeout_ms),
         });
-        let key = TimerKey::Member(Arc::clone(&group.id), Arc::clone(member_id), deadline);
-        match ms {
-            Some(ms) => schedule(key, ms, now, timers),
-            None => drop(timers.cancel(&key)),
-        }
+        deadline.set(&group.id, member_id, ms, now, timers);
     }
 
     /// Loading may have taken long, and is not counted.
@@ -194,24 +149,8 @@ impl GroupCoordinator {
         }
     }
 
-    pub(super) fn on_deadline(
-        &mut self,
-        group_id: Arc<str>,
-        member_id: Arc<str>,
-        deadline: Deadline,
-        cx: &mut GroupCx<'_>,
-    ) {
-        let Some(group) = self.consumer_group(&group_id) else { return };
-        let Some(member) = group.members.get(&member_id) else { return };
-        let why = match deadline {
-            Deadline::Session => "the member session expired",
-            Deadline::Revocation => "it has not given up its partitions within the rebalance timeout",
-            Deadline::Join => "the classic member failed to join within the rebalance timeout",
-            Deadline::Sync => "the member failed to sync within timeout",
-        };
-        let plan = self.draft(group, cx.now).without(&[Arc::clone(member)], why);
-        let followup = Followup::Fenced(TimerKey::Member(group_id, member_id, deadline), plan.followup.map(Box::new));
-        self.carry_out(Plan { followup: Some(followup), ..plan }, cx);
+    pub(super) fn fence_consumer(&self, group: &ConsumerGroup, member_id: &str, why: &str, now: Now) -> Option<Plan> {
+        Some(self.draft(group, now).without(&[Arc::clone(group.members.get(member_id)?)], why))
     }
 
     /// The classic group that was made of a consumer group is in the log.

@@ -1,9 +1,9 @@
 //! The records of a consumer group: each is one [`Change`]. All values are of version 0.
 
 use super::group::Resolved;
-use super::member::{Current, State, Subscription, sorted_names};
+use super::member::{Current, State, Subscription};
 use crate::coordinator::group::CoordinatorRecord;
-use crate::coordinator::group::modern::{Assigned, Partitions};
+use crate::coordinator::group::modern::{Assigned, Part, Partitions, sorted_names};
 use ottla_record::generated::group::{
     ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue,
     ConsumerGroupCurrentMemberAssignmentValueTopicPartitions as CurrentTopic, ConsumerGroupMemberMetadataKey,
@@ -31,6 +31,15 @@ pub(in crate::coordinator::group) enum Change {
 }
 
 impl Change {
+    pub fn end_of(part: Part) -> Change {
+        match part {
+            Part::Current(id) => Change::Current(id, None),
+            Part::Target(id) => Change::Target(id, None),
+            Part::TargetEpoch => Change::TargetEpoch(None),
+            Part::Member(id) => Change::Member(id, None),
+        }
+    }
+
     pub fn is_tombstone(&self) -> bool {
         use Change::*;
         matches!(

@@ -4,8 +4,8 @@
 use super::api::Matches;
 use super::draft::Draft;
 use super::group::Resolved;
-use super::member::sorted_names;
 use super::records::Change;
+use crate::coordinator::group::modern::sorted_names;
 use crate::coordinator::group::{GroupCoordinator, GroupCx};
 
 /// The least between two matchings of a group's patterns, as in Kafka. One that takes longer is taken for lost.

@@ -1,10 +1,29 @@
-//! What groups have in common whose partitions the coordinator assigns itself.
+//! What groups have in common whose work the coordinator assigns itself: consumer, share and streams groups.
+//!
+//! Modules in reading order: `config`, `group` (the state), `plan` (a decision on it), `deadlines`; `counts`, `partitions`, `topics`.
 
+mod config;
 mod counts;
+mod deadlines;
+mod group;
 mod partitions;
+mod plan;
 mod topics;
 
+pub use config::{Bounded, MembershipConfig, group_setting};
 pub(super) use counts::Counts;
+pub use deadlines::Deadline;
+pub use group::ModernGroup;
+pub(super) use group::{Part, Soft};
 pub(super) use partitions::uuid_hash;
-pub use partitions::{Assigned, Partitions, TopicPartitions};
-pub(super) use topics::Topics;
+pub use partitions::{Assigned, NamedPartitions, Partitions, TopicPartitions};
+pub(super) use plan::{Plan, check_memory};
+pub(super) use topics::{Topics, is_among, sorted_names};
+
+/// The epoch with which a member leaves.
+pub const LEAVE_EPOCH: i32 = -1;
+
+/// As Java trims.
+pub(super) fn is_blank(text: &str) -> bool {
+    text.bytes().all(|byte| byte <= b' ')
+}

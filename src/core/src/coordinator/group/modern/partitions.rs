@@ -1,9 +1,18 @@
 //! The partitions that a member has, or is to have.
 
+use crate::metadata::MetadataImage;
 use ottla_base::ids::{Uuid, hash_order};
 
 /// Partitions as requests and records list them.
 pub type TopicPartitions = Vec<(Uuid, Vec<i32>)>;
+
+/// Partitions of a topic that exists.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedPartitions {
+    pub topic_id: Uuid,
+    pub name: String,
+    pub partitions: Vec<i32>,
+}
 
 /// One of [`Partitions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,6 +95,14 @@ impl Partitions {
     pub fn list(&self) -> TopicPartitions {
         let numbers = |partitions: Vec<Assigned>| partitions.iter().map(|one| one.partition).collect();
         self.by_topic().into_iter().map(|(topic_id, partitions)| (topic_id, numbers(partitions))).collect()
+    }
+
+    /// Those whose topics exist.
+    pub fn named(&self, image: &MetadataImage) -> Vec<NamedPartitions> {
+        let name = |(topic_id, partitions)| {
+            Some(NamedPartitions { topic_id, name: image.topic_name(topic_id)?.to_string(), partitions })
+        };
+        self.list().into_iter().filter_map(name).collect()
     }
 
     /// What they take in memory.

@@ -67,3 +67,14 @@ impl Topics {
         xxh3_64(&bytes)
     }
 }
+
+/// Names of topics as members have them.
+pub fn sorted_names(mut names: Vec<String>) -> Vec<String> {
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+pub fn is_among(sorted: &[String], name: &str) -> bool {
+    sorted.binary_search_by(|other| other.as_str().cmp(name)).is_ok()
+}

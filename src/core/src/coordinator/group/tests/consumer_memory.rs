@@ -3,7 +3,8 @@
 use super::fixture::*;
 use crate::coordinator::group::GroupConfig;
 use crate::coordinator::group::api::{GroupRequest, GroupResponse};
-use crate::coordinator::group::consumer::api::{Heartbeat, LEAVE_EPOCH};
+use crate::coordinator::group::consumer::api::Heartbeat;
+use crate::coordinator::group::modern::LEAVE_EPOCH;
 use crate::coordinator::memory::Memory;
 use crate::errors::KafkaError;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use super::super::fixture::{G, at_version, commit_as, join, sync, version};
 use super::{Partition, REBALANCE_MS, SESSION_MS, Set, TOPICS, World};
 use crate::coordinator::group::api::*;
-use crate::coordinator::group::consumer::api::{Heartbeat, LEAVE_EPOCH, PAUSE_EPOCH, Standing};
-use crate::coordinator::group::modern::TopicPartitions;
+use crate::coordinator::group::consumer::api::{Heartbeat, PAUSE_EPOCH, Standing};
+use crate::coordinator::group::modern::{LEAVE_EPOCH, TopicPartitions};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
 use crate::metadata::MetadataImage;

@@ -14,7 +14,8 @@ use super::fixture::{Fixture, G};
 use crate::coordinator::entries::Record;
 use crate::coordinator::group::api::*;
 use crate::coordinator::group::consumer::api::Matches;
-use crate::coordinator::group::consumer::{Bounded, ConsumerConfig, ConsumerGroup};
+use crate::coordinator::group::consumer::{ConsumerConfig, ConsumerGroup};
+use crate::coordinator::group::modern::{Bounded, MembershipConfig};
 use crate::coordinator::group::{CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard};
 use crate::coordinator::runtime::{NO_PRODUCER_ID, RequestToken, Shard, StateMachine};
 use crate::errors::KafkaError;
@@ -76,8 +77,11 @@ impl World {
         let mut rng = Rng::from_seed(seed);
         let fixed = |ms| Bounded { default: ms, min: ms, max: ms };
         let consumer = ConsumerConfig {
-            session_timeout: fixed(SESSION_MS),
-            assignment_interval: fixed([0, 1_000, 4_000][rng.below(3) as usize]),
+            membership: MembershipConfig {
+                session_timeout: fixed(SESSION_MS),
+                assignment_interval: fixed([0, 1_000, 4_000][rng.below(3) as usize]),
+                ..ConsumerConfig::default().membership
+            },
             downgrades: !rng.one_in(6),
             ..ConsumerConfig::default()
         };
