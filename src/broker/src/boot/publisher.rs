@@ -6,7 +6,7 @@
 //! unloaded; then handlers see the image and whoever waits for its offset goes on.
 
 use crate::controlling::{ControllerHandle, MetadataCache, Notice, Published};
-use crate::coordination::{Coordinators, GroupCoordinators, Transactions};
+use crate::coordination::{Coordinators, GroupCoordinators, ShareCoordinators, Transactions};
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
 use crate::node::configs::DynamicMaps;
@@ -40,7 +40,8 @@ pub struct Publisher {
     /// Group coordinators.
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
-    /// The shards of both.
+    pub share_coordinators: Arc<ShareCoordinators>,
+    /// The shards of all three.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Limits on connections.
     pub connections: Arc<ConnectionCounts>,
@@ -235,6 +236,7 @@ impl Publisher {
             .collect();
         // Of what is merely missing, offsets are kept like records.
         if !deleted.is_empty() && !changes.is_compared {
+            self.share_coordinators.forget_topics(changes.topics_deleted.keys().copied().collect());
             self.groups.topics_deleted(deleted);
         }
     }

@@ -19,7 +19,7 @@ use crate::controlling::handle::OwnController;
 use crate::controlling::observer::ObserverThread;
 use crate::controlling::thread::{ControllerThread, QuorumStart};
 use crate::controlling::{ControllerHandle, MetadataCache};
-use crate::coordination::{Coordinators, GroupCoordinators, Host, Releases, Transactions};
+use crate::coordination::{Coordinators, GroupCoordinators, Host, Releases, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
@@ -482,6 +482,7 @@ fn start_with(
         dialer: Arc::clone(&security.brokers),
     };
     let releases = Arc::new(Releases::new(&config, &host));
+    let share_coordinators = ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), rng.fork());
     let groups = GroupCoordinators::new(&config, host, rng.fork());
     let transactions = Transactions::new(
         &config,
@@ -492,7 +493,8 @@ fn start_with(
         rng.fork(),
     );
     // Groups are loaded first: transactions send them markers.
-    let coordinators: Vec<Arc<dyn Coordinators>> = vec![groups.clone(), transactions.shards.clone()];
+    let coordinators: Vec<Arc<dyn Coordinators>> =
+        vec![groups.clone(), transactions.shards.clone(), share_coordinators.clone()];
     let publisher = Publisher {
         node_id: id,
         metadata: Arc::clone(&metadata),
@@ -501,6 +503,7 @@ fn start_with(
         fetchers,
         groups: Arc::clone(&groups),
         transactions: Arc::clone(&transactions),
+        share_coordinators: Arc::clone(&share_coordinators),
         coordinators: coordinators.clone(),
         connections: Arc::clone(&connections),
         controller_connections: Arc::clone(&controller_connections),
@@ -530,6 +533,7 @@ fn start_with(
         controller: handle,
         groups,
         transactions,
+        share_coordinators,
         releases,
         coordinators,
         fetch_sessions: Mutex::new(FetchSessions::new(
@@ -541,7 +545,7 @@ fn start_with(
         serves: AtomicBool::new(false),
         life: Life::new(BrokerLifecycle::new(id, lifecycle::limits(&config))),
         sent_on_ms: AtomicU64::new(0),
-        creating: crate::node::topics::Creating::default(),
+        creating: Arc::default(),
         config,
     });
     let registration = Registration {

@@ -3,19 +3,22 @@
 //!
 //! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], [`transactions`], `verification` (what a leader asks
 //! the transaction coordinator), `markers` (what that sends to leaders), `brokers` (the way there), `releases` (what they all have),
-//! [`re2`] (patterns that clients send).
+//! [`share_states`], [`persister`] (the way to it), [`re2`] (patterns that clients send).
 
 mod brokers;
 pub mod groups;
 mod markers;
+pub mod persister;
 pub mod re2;
 mod releases;
 pub mod shards;
+pub mod share_states;
 pub mod transactions;
 mod verification;
 
 pub use groups::GroupCoordinators;
 pub use releases::{Releases, Unserved};
 pub use shards::{Coordinators, Host};
+pub use share_states::ShareCoordinators;
 pub use transactions::Transactions;
 pub use verification::{ClientProtocol, VERIFIER_CLIENT_ID};

@@ -9,7 +9,7 @@ pub mod life;
 pub mod topics;
 
 use crate::controlling::{ControllerHandle, MetadataCache};
-use crate::coordination::{Coordinators, GroupCoordinators, Releases, Transactions};
+use crate::coordination::{Coordinators, GroupCoordinators, Releases, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;
@@ -56,8 +56,9 @@ pub struct Node {
     /// Group coordinators.
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
+    pub share_coordinators: Arc<ShareCoordinators>,
     pub releases: Arc<Releases>,
-    /// The shards of both.
+    /// The shards of all three.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Incremental fetch sessions.
     pub fetch_sessions: Mutex<FetchSessions>,
@@ -71,7 +72,7 @@ pub struct Node {
     /// When a client was last told that another broker leads, on the monotonic clock in ms.
     pub(crate) sent_on_ms: AtomicU64,
     /// Topics that are being made because somebody uses them.
-    pub(crate) creating: topics::Creating,
+    pub(crate) creating: Arc<topics::Creating>,
 }
 
 impl Node {

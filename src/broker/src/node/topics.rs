@@ -4,15 +4,21 @@
 //! connection. So nobody waits for long, nor again and again for a controller that does not answer.
 
 use super::Node;
+use crate::controlling::ControllerHandle;
+use crate::coordination::ShareCoordinators;
+use crate::coordination::persister::Home;
 use crate::time::{self, Instant};
 use ottla_base::config::keys;
-use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
+use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
+use ottla_client::Request as _;
 use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::WriteShareGroupStateRequest;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -45,7 +51,7 @@ struct Attempt {
 impl Node {
     /// Makes topics on behalf of a client and waits until they are served here. Returns what each is to be answered with;
     /// NONE means that the image has it now.
-    pub async fn auto_create_topics(self: &Arc<Self>, names: &[String]) -> Vec<(String, KafkaError)> {
+    pub async fn auto_create_topics(&self, names: &[String]) -> Vec<(String, KafkaError)> {
         let mut results = Vec::new();
         let mut topics = Vec::new();
         for name in names {
@@ -63,7 +69,7 @@ impl Node {
         }
         let asked: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
         let wait_ms = if self.creating.is_unanswered.load(Ordering::Relaxed) { SHORT_WAIT_MS } else { WAIT_MS };
-        match self.create_topics(topics, wait_ms).await {
+        match self.creating.create_topics(&self.controller, topics, wait_ms).await {
             Ok(Response::CreateTopics(created)) => {
                 for topic in created {
                     let error = match topic.error.error {
@@ -94,24 +100,19 @@ impl Node {
         CreatableTopic::new(name, partitions, i16::try_from(replicas).unwrap_or(i16::MAX))
     }
 
-    async fn create_topics(&self, topics: Vec<CreatableTopic>, timeout_ms: i32) -> Result<Response, ApiError> {
-        let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
-        let result = self.controller.request_and_apply(request, timeout_ms).await;
-        let is_unanswered = matches!(&result, Err(error) if error.error == KafkaError::RequestTimedOut);
-        self.creating.is_unanswered.store(is_unanswered, Ordering::Relaxed);
-        result
-    }
-
     /// Makes an internal topic if it is not there, with Kafka's configuration for it, and waits until it is served. While an attempt takes
     /// long, it is COORDINATOR_NOT_AVAILABLE at once, as in Kafka.
-    pub async fn ensure_internal_topic(self: &Arc<Self>, name: &str) -> Result<(), KafkaError> {
+    pub async fn ensure_internal_topic(&self, name: &str) -> Result<(), KafkaError> {
         if self.metadata.image().topic(name).is_some() {
             return Ok(());
         }
         let topic = match name {
             CONSUMER_OFFSETS_TOPIC => self.offsets_topic(),
             TRANSACTION_STATE_TOPIC if self.transactions.check_served().await.is_ok() => self.transactions_topic(),
-            // Nothing would use it.
+            SHARE_GROUP_STATE_TOPIC if self.releases.check(WriteShareGroupStateRequest::KEY).await.is_ok() => {
+                self.share_state_topic()
+            }
+            // Not every broker could lead it.
             _ => return Err(KafkaError::UnknownTopicOrPartition),
         };
         let Attempt { deadline, mut result } = {
@@ -126,11 +127,11 @@ impl Node {
         }
     }
 
-    fn begin_to_make(self: &Arc<Self>, topic: CreatableTopic) -> Attempt {
+    fn begin_to_make(&self, topic: CreatableTopic) -> Attempt {
         let (sender, result) = watch::channel(None);
-        let this = Arc::clone(self);
+        let (creating, controller) = (Arc::clone(&self.creating), Arc::clone(&self.controller));
         tokio::spawn(async move {
-            let made = this.make_internal_topic(topic).await;
+            let made = creating.make_internal_topic(&controller, topic).await;
             // Nobody may be waiting any more.
             let _ = sender.send(Some(made));
         });
@@ -164,9 +165,59 @@ impl Node {
         topic
     }
 
-    async fn make_internal_topic(&self, topic: CreatableTopic) -> Result<(), KafkaError> {
+    fn share_state_topic(&self) -> CreatableTopic {
+        let values = &self.config.values;
+        let partitions = values.of(keys::SHARE_COORDINATOR_STATE_TOPIC_NUM_PARTITIONS);
+        let replicas = values.of(keys::SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR);
+        let mut topic = CreatableTopic::new(SHARE_GROUP_STATE_TOPIC, partitions, replicas);
+        topic.configs = vec![
+            (keys::topic::CLEANUP_POLICY.into(), Some("delete".into())),
+            (keys::topic::COMPRESSION_TYPE.into(), Some("producer".into())),
+            (
+                keys::topic::MIN_INSYNC_REPLICAS.into(),
+                Some(values.of(keys::SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR).to_string()),
+            ),
+            (keys::topic::RETENTION_MS.into(), Some("-1".into())),
+            (
+                keys::topic::SEGMENT_BYTES.into(),
+                Some(values.of(keys::SHARE_COORDINATOR_STATE_TOPIC_SEGMENT_BYTES).to_string()),
+            ),
+        ];
+        topic
+    }
+}
+
+impl Home for Node {
+    fn share_coordinators(&self) -> &ShareCoordinators {
+        &self.share_coordinators
+    }
+
+    fn make_state_topic(&self) -> Pin<Box<dyn Future<Output = Result<(), KafkaError>> + Send + '_>> {
+        Box::pin(self.ensure_internal_topic(SHARE_GROUP_STATE_TOPIC))
+    }
+}
+
+impl Creating {
+    async fn create_topics(
+        &self,
+        controller: &ControllerHandle,
+        topics: Vec<CreatableTopic>,
+        timeout_ms: i32,
+    ) -> Result<Response, ApiError> {
+        let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
+        let result = controller.request_and_apply(request, timeout_ms).await;
+        let is_unanswered = matches!(&result, Err(error) if error.error == KafkaError::RequestTimedOut);
+        self.is_unanswered.store(is_unanswered, Ordering::Relaxed);
+        result
+    }
+
+    async fn make_internal_topic(
+        &self,
+        controller: &ControllerHandle,
+        topic: CreatableTopic,
+    ) -> Result<(), KafkaError> {
         let name = topic.name.clone();
-        match self.create_topics(vec![topic], ATTEMPT_MS).await {
+        match self.create_topics(controller, vec![topic], ATTEMPT_MS).await {
             Ok(Response::CreateTopics(created)) => match created.first().map(|t| &t.error) {
                 Some(error) if error.error == KafkaError::None || error.error == KafkaError::TopicAlreadyExists => {
                     Ok(())

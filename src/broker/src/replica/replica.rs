@@ -471,6 +471,33 @@ impl Replica {
         self.actor.with(State::request_flush);
     }
 
+    /// Has the log start at `offset`, for a coordinator whose later records supersede those below. These are synced first: a power cut must not
+    /// leave neither. What fails is left to the next pruning.
+    pub async fn prune(&self, offset: i64) {
+        const LOOK_INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
+        const LOOKS_MAX: usize = 600;
+        let flushing = self.actor.with(|state| {
+            let log = state.partition.log_mut();
+            let end = Some(log.log_end_offset()).filter(|_| log.log_start_offset() < offset)?;
+            if let Some(request) = log.flush_request(end).ok()? {
+                state.effects.run((self.topic_id, self.index), LogEffect::Flush(request));
+            }
+            Some(end)
+        });
+        let Some(end) = flushing else { return };
+        for _ in 0..LOOKS_MAX {
+            let pruned = self.with_partition(|partition, _| {
+                let log = partition.log_mut();
+                (log.recovery_point() >= end).then(|| log.increment_log_start_offset(offset))
+            });
+            match pruned {
+                Some(Ok(_)) => return,
+                Some(Err(error)) => return tracing::warn!(topic = %self.topic, self.index, "not pruned: {error}"),
+                None => crate::time::sleep(LOOK_INTERVAL).await,
+            }
+        }
+    }
+
     /// Where it goes on reading from its leader; `None` unless it follows one.
     pub fn fetch_position(&self) -> Option<FetchPosition> {
         self.actor.with(|state| state.partition.fetch_position())

@@ -182,6 +182,11 @@ pub static APIS: &[Api] = &[
     handlers::add_raft_voter::API,
     handlers::remove_raft_voter::API,
     handlers::update_raft_voter::API,
+    handlers::share_group_state::INITIALIZE,
+    handlers::share_group_state::READ,
+    handlers::share_group_state::WRITE,
+    handlers::share_group_state::DELETE,
+    handlers::share_group_state::SUMMARY,
     handlers::unregister_controller::API,
 ];
 

@@ -1,13 +1,14 @@
 //! Coordinators: replicated state machines over internal topics.
 //!
 //! Modules in reading order: [`runtime`] (how any of them runs), [`entries`] (what it appends), [`loading`], [`timers`], [`memory`],
-//! [`group`] (`__consumer_offsets`), [`transaction`] (`__transaction_state`). One shard per partition of an internal topic; nothing here
-//! waits, sends or appends.
+//! [`group`] (`__consumer_offsets`), [`transaction`] (`__transaction_state`), [`share_state`] (`__share_group_state`). One shard per
+//! partition of an internal topic; nothing here waits, sends or appends.
 
 pub mod entries;
 pub mod group;
 pub mod loading;
 pub mod memory;
 pub mod runtime;
+pub mod share_state;
 pub mod timers;
 pub mod transaction;

@@ -4,17 +4,17 @@
 //! - Group keys: the leader of the group's partition of `__consumer_offsets`, which is made on first use; the answer
 //!   waits for it (Kafka answers COORDINATOR_NOT_AVAILABLE and lets the client retry, which takes longer).
 //! - Transactional ids: the same with `__transaction_state`, once all brokers have transactions.
+//! - Share partitions (`group:topic id:partition`): the same with `__share_group_state`.
 //! Versions
 //! - 1: key type, error text. 4: several keys. 6: share coordinators.
-//! Not done, and why
-//! - Share coordinators do not exist yet: UNSUPPORTED_VERSION for a key that is well formed.
 
 use super::{text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
-use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, uuid_from_text};
+use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use ottla_core::acl::{Operation, Resource};
+use ottla_core::coordinator::share_state::SharePartitionKey;
 use ottla_core::errors::KafkaError;
 
 typed_api!("FindCoordinator", 10, 0..=6, FindCoordinatorRequest, handle; Describe Group, Describe TransactionalId, ClusterAction Cluster);
@@ -88,24 +88,18 @@ fn error_text(error: KafkaError, allowed: Result<(), KafkaError>) -> String {
     }
 }
 
-/// `group:topic id:partition` (`SharePartitionKey.getInstance`).
-fn is_share_key(key: &str) -> bool {
-    let parts: Vec<&str> = key.rsplitn(3, ':').collect();
-    matches!(parts[..], [partition, id, group]
-        if !group.trim().is_empty() && uuid_from_text(id).is_some() && partition.parse::<i32>().is_ok())
-}
-
 async fn find(
     context: &RequestContext,
     key_type: i8,
     key: &str,
     served: Result<(), KafkaError>,
 ) -> (KafkaError, Found) {
+    let share_key = (key_type == SHARE && context.version() >= 6).then(|| SharePartitionKey::parse(key)).flatten();
     let topic = match (key_type, served) {
         (_, Err(error)) => return (error, NOWHERE),
         (GROUP, _) => CONSUMER_OFFSETS_TOPIC,
         (TRANSACTION, _) => TRANSACTION_STATE_TOPIC,
-        (SHARE, _) if context.version() >= 6 && is_share_key(key) => return (KafkaError::UnsupportedVersion, NOWHERE),
+        (SHARE, _) if share_key.is_some() => SHARE_GROUP_STATE_TOPIC,
         _ => return (KafkaError::InvalidRequest, NOWHERE),
     };
     let node = context.node();
@@ -113,10 +107,10 @@ async fn find(
         return (KafkaError::CoordinatorNotAvailable, NOWHERE);
     }
     let image = node.metadata.image();
-    let leader = if key_type == GROUP {
-        node.groups.leader_for(key, &image)
-    } else {
-        node.transactions.shards.leader_for(key, &image)
+    let leader = match share_key {
+        Some(key) => node.share_coordinators.leader_for(&key.to_string(), &image),
+        None if key_type == GROUP => node.groups.leader_for(key, &image),
+        None => node.transactions.shards.leader_for(key, &image),
     };
     let found = leader.and_then(|leader| {
         let endpoint = image.alive_broker_endpoint(leader, &context.connection.listener)?;

@@ -68,6 +68,7 @@ mod refusals;
 pub mod remove_raft_voter;
 pub mod sasl;
 pub mod share_group_heartbeat;
+pub mod share_group_state;
 pub mod sync_group;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
