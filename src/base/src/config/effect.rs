@@ -232,6 +232,18 @@ const EFFECTIVE_BROKER: &[&str] = &[
     "group.initial.rebalance.delay.ms",
     "group.max.size",
     "group.coordinator.rebalance.protocols",
+    "group.share.assignment.interval.ms",
+    "group.share.assignors",
+    "group.share.heartbeat.interval.ms",
+    "group.share.initialize.retry.interval.ms",
+    "group.share.max.assignment.interval.ms",
+    "group.share.max.heartbeat.interval.ms",
+    "group.share.max.session.timeout.ms",
+    "group.share.max.size",
+    "group.share.min.assignment.interval.ms",
+    "group.share.min.heartbeat.interval.ms",
+    "group.share.min.session.timeout.ms",
+    "group.share.session.timeout.ms",
     "group.consumer.assignment.interval.ms",
     "group.consumer.assignors",
     "group.consumer.heartbeat.interval.ms",
@@ -304,8 +316,14 @@ const EFFECTIVE_TOPIC: &[&str] = &[
     "segment.ms",
 ];
 
-const EFFECTIVE_GROUP: &[&str] =
-    &["consumer.assignment.interval.ms", "consumer.heartbeat.interval.ms", "consumer.session.timeout.ms"];
+const EFFECTIVE_GROUP: &[&str] = &[
+    "share.assignment.interval.ms",
+    "share.heartbeat.interval.ms",
+    "share.session.timeout.ms",
+    "consumer.assignment.interval.ms",
+    "consumer.heartbeat.interval.ms",
+    "consumer.session.timeout.ms",
+];
 
 const OWN_PACE: Effect = Effect::NoMeaning("connections between nodes have limits of their own");
 const SHARE: Effect = Effect::NoEffectYet("share groups are not served yet");
@@ -332,6 +350,7 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Topic, "errors.deadletterqueue.*", SHARE),
     (Scope::Group, "errors.deadletterqueue.*", SHARE),
     (Scope::Group, "consumer.assignor.offload.enable", OFFLOAD),
+    (Scope::Group, "share.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "share.*", SHARE),
     (Scope::Group, "streams.*", STREAMS),
     (Scope::ClientMetrics, "*", TELEMETRY),
@@ -389,6 +408,7 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Broker, "delete.records.purgatory.purge.interval.requests", PURGATORY),
     (Scope::Broker, "share.fetch.purgatory.purge.interval.requests", PURGATORY),
     (Scope::Broker, "group.consumer.assignor.offload.enable", OFFLOAD),
+    (Scope::Broker, "group.share.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.share.*", SHARE),
     (Scope::Broker, "group.streams.*", STREAMS),
     (Scope::Broker, "errors.deadletterqueue.*", SHARE),

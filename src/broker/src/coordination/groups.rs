@@ -1,5 +1,6 @@
 //! The group coordinator on this node (`GroupCoordinatorService`).
 
+use super::brokers::Brokers;
 use super::shards::{Host, Kind, LogUse, Shards};
 use ottla_base::config::{BrokerConfig, group, keys};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
@@ -9,9 +10,10 @@ use ottla_core::coordinator::group::api::{
     DeletedTopic, DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
 use ottla_core::coordinator::group::consumer::ConsumerConfig;
-use ottla_core::coordinator::group::consumer::api::{Described, Matches};
+use ottla_core::coordinator::group::consumer::api::Matches;
 use ottla_core::coordinator::group::consumer::assignor::Assignor;
-use ottla_core::coordinator::group::modern::{Bounded, MembershipConfig};
+use ottla_core::coordinator::group::modern::{Bounded, Described, MembershipConfig, Partitions};
+use ottla_core::coordinator::group::share::ShareConfig;
 use ottla_core::coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
 use ottla_core::coordinator::runtime::StateMachine;
 use ottla_core::errors::KafkaError;
@@ -20,6 +22,7 @@ use ottla_core::metadata::features::GROUP_VERSION;
 use ottla_record::compression::{Compression, CompressionType};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// See the module.
@@ -31,6 +34,8 @@ const MATCHINGS_MAX: usize = 1024;
 #[derive(Debug)]
 pub struct GroupKind {
     config: GroupConfig,
+    /// The leaders of the partitions of share groups.
+    pub(super) brokers: Brokers,
     /// `consumer` is among `group.coordinator.rebalance.protocols`.
     has_consumer_protocol: bool,
     /// Those that wait for `matching`.
@@ -67,6 +72,7 @@ impl GroupCoordinators {
         let protocols = config.values.of(keys::GROUP_COORDINATOR_REBALANCE_PROTOCOLS);
         let kind = GroupKind {
             config: group_config(config),
+            brokers: Brokers::new(config, &host, format!("broker-{}-end-offsets", config.node_id)),
             has_consumer_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Consumer.name())),
             line: Semaphore::new(MATCHINGS_MAX),
             matching: Semaphore::new(1),
@@ -94,6 +100,21 @@ impl GroupCoordinators {
     /// ConsumerGroupDescribe of one group.
     pub async fn describe_consumer_group(&self, group: &str) -> Result<Described, ApiError> {
         self.read(group, |coordinator| coordinator.describe_consumer_group(group)).await.map_err(ApiError::bare)?
+    }
+
+    /// ShareGroupDescribe of one group: the coordinator's error, or the group's.
+    pub async fn describe_share_group(&self, group: &str) -> Result<Result<Described, ApiError>, KafkaError> {
+        self.read(group, |coordinator| coordinator.describe_share_group(group)).await
+    }
+
+    /// Those for which a share group has offsets.
+    pub async fn initialized_partitions(&self, group: &str) -> Result<Partitions, KafkaError> {
+        self.read(group, |coordinator| coordinator.initialized_partitions(group)).await
+    }
+
+    /// After this a share group asks again for what it has had initialized without a result.
+    pub fn initialize_retry_interval(&self) -> Duration {
+        Duration::from_millis(self.kind.config.share.initialize_retry_interval_ms)
     }
 
     /// Carries out an operation on the coordinator of `group`.
@@ -138,9 +159,38 @@ pub(crate) fn group_config(config: &BrokerConfig) -> GroupConfig {
         offset_metadata_max_bytes: usize::try_from(groups.offset_metadata_bytes_max).unwrap_or(0),
         offsets_retention_ms: groups.offsets_retention_ms,
         offsets_retention_check_interval_ms: unsigned(groups.offsets_retention_check_interval_ms),
+        share: share_config(config),
         consumer: consumer_config(config),
         ..GroupConfig::default()
     }
+}
+
+fn share_config(config: &BrokerConfig) -> ShareConfig {
+    let values = &config.values;
+    let bounded = |default, min, max| Bounded { default: values.of(default), min: values.of(min), max: values.of(max) };
+    let membership = MembershipConfig {
+        kind: GroupType::Share,
+        node_id: config.node_id,
+        session_timeout: bounded(
+            keys::GROUP_SHARE_SESSION_TIMEOUT_MS,
+            keys::GROUP_SHARE_MIN_SESSION_TIMEOUT_MS,
+            keys::GROUP_SHARE_MAX_SESSION_TIMEOUT_MS,
+        ),
+        heartbeat_interval: bounded(
+            keys::GROUP_SHARE_HEARTBEAT_INTERVAL_MS,
+            keys::GROUP_SHARE_MIN_HEARTBEAT_INTERVAL_MS,
+            keys::GROUP_SHARE_MAX_HEARTBEAT_INTERVAL_MS,
+        ),
+        assignment_interval: bounded(
+            keys::GROUP_SHARE_ASSIGNMENT_INTERVAL_MS,
+            keys::GROUP_SHARE_MIN_ASSIGNMENT_INTERVAL_MS,
+            keys::GROUP_SHARE_MAX_ASSIGNMENT_INTERVAL_MS,
+        ),
+        max_size: usize::try_from(values.of(keys::GROUP_SHARE_MAX_SIZE)).unwrap_or(0),
+    };
+    let retry_ms =
+        values.of(keys::GROUP_SHARE_INITIALIZE_RETRY_INTERVAL_MS).max(config.groups.offsets_commit_timeout_ms);
+    ShareConfig { membership, initialize_retry_interval_ms: u64::try_from(retry_ms).unwrap_or(0) }
 }
 
 fn consumer_config(config: &BrokerConfig) -> ConsumerConfig {

@@ -1,11 +1,12 @@
 //! Shells of the coordinators. The machines are in `ottla_core::coordinator`; here is what they may not do: append, read the log, ask
 //! other brokers, wait, keep the time.
 //!
-//! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], [`transactions`], `verification` (what a leader asks
+//! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag), [`transactions`], `verification` (what a leader asks
 //! the transaction coordinator), `markers` (what that sends to leaders), `brokers` (the way there), `releases` (what they all have),
 //! [`share_states`], [`persister`] (the way to it), [`re2`] (patterns that clients send).
 
 mod brokers;
+mod end_offsets;
 pub mod groups;
 mod markers;
 pub mod persister;

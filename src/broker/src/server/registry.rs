@@ -179,6 +179,7 @@ pub static APIS: &[Api] = &[
     handlers::list_config_resources::API,
     handlers::describe_topic_partitions::API,
     handlers::share_group_heartbeat::API,
+    handlers::share_group_describe::API,
     handlers::add_raft_voter::API,
     handlers::remove_raft_voter::API,
     handlers::update_raft_voter::API,
@@ -187,6 +188,9 @@ pub static APIS: &[Api] = &[
     handlers::share_group_state::WRITE,
     handlers::share_group_state::DELETE,
     handlers::share_group_state::SUMMARY,
+    handlers::describe_share_group_offsets::API,
+    handlers::alter_share_group_offsets::API,
+    handlers::delete_share_group_offsets::API,
     handlers::unregister_controller::API,
 ];
 

@@ -11,8 +11,7 @@ use kafka_protocol::messages::consumer_group_describe_response::{Assignment, Des
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::ApiError;
-use ottla_core::coordinator::group::consumer::api::{Described, DescribedMember};
-use ottla_core::coordinator::group::modern::NamedPartitions;
+use ottla_core::coordinator::group::modern::{Described, DescribedMember, NamedPartitions};
 use ottla_core::errors::KafkaError;
 
 typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
@@ -54,6 +53,11 @@ async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result
         return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
     }
     let described = groups.describe_consumer_group(id).await?;
+    check_members(context, &described, room).map(|()| described)
+}
+
+/// Whether the caller may know of their topics. They take room.
+pub(super) fn check_members(context: &RequestContext, described: &Described, room: &mut Room) -> Result<(), ApiError> {
     for member in &described.members {
         let texts = [&member.instance_id, &member.rack_id, &member.topic_regex].into_iter().flatten();
         let texts = texts.chain([&member.member_id, &member.client_id]).chain(&member.topic_names);
@@ -65,7 +69,7 @@ async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result
             })?;
         }
     }
-    Ok(described)
+    Ok(())
 }
 
 fn member(described: DescribedMember, version: i16) -> Member {

@@ -7,8 +7,8 @@
 //! Versions
 //! - 1: patterns; the member makes its own id.
 
-use super::{text, typed_api};
-use crate::coordination::{Unserved, re2};
+use super::{check_releases, text, typed_api};
+use crate::coordination::re2;
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
@@ -59,13 +59,7 @@ async fn ask(
     }
     if request.member_epoch == 0 {
         // Some releases have this API, but only to refuse it.
-        Box::pin(node.releases.check(super::consumer_group_describe::API.key)).await.map_err(|why| match why {
-            Unserved::Lacking(broker) => ApiError::new(
-                KafkaError::UnsupportedVersion,
-                format!("group.protocol=consumer is refused until broker {broker} runs a release that has it."),
-            ),
-            Unserved::Unknown => ApiError::bare(KafkaError::CoordinatorNotAvailable),
-        })?;
+        check_releases(node, super::consumer_group_describe::API.key, "group.protocol=consumer").await?;
     }
     let owned = |text: Option<StrBytes>| text.map(|text| text.to_string());
     let topic_regex = owned(request.subscribed_topic_regex);

@@ -2,10 +2,11 @@
 //!
 //! Behaviour
 //! - A group with members is NON_EMPTY_GROUP, one that does not exist GROUP_ID_NOT_FOUND.
+//! - The states of a share group go first. If that fails the group stays, and can be deleted again.
 //! Versions
 //! - 3: a message for each group. Kafka has one only where a plugin of streams groups fails (KIP-1331).
 
-use super::{text, typed_api};
+use super::{share_groups, text, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::api::{GroupRequest, GroupResponse};
@@ -25,6 +26,7 @@ async fn handle(context: RequestContext, request: DeleteGroupsRequest) -> Delete
         }
         let deleted = async {
             context.authorize(Operation::Delete, Resource::Group(&id))?;
+            Box::pin(delete_share_states(&context, &id)).await?;
             context.node().groups.request(&id, GroupRequest::DeleteGroups(vec![id.clone()])).await
         };
         let error = match deleted.await {
@@ -39,4 +41,14 @@ async fn handle(context: RequestContext, request: DeleteGroupsRequest) -> Delete
         });
     }
     response
+}
+
+async fn delete_share_states(context: &RequestContext, group_id: &str) -> Result<(), KafkaError> {
+    match share_groups::delete(context.node(), group_id, None).await {
+        Ok(topics) => {
+            topics.into_iter().flatten().map(|(_, error)| error).find(|error| !error.is_none()).map_or(Ok(()), Err)
+        }
+        Err(failure) if failure.error == KafkaError::GroupIdNotFound => Ok(()),
+        Err(failure) => Err(failure.error),
+    }
 }

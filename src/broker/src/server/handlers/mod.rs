@@ -12,6 +12,7 @@ pub mod alter_configs;
 pub mod alter_partition;
 pub mod alter_partition_reassignments;
 pub mod alter_replica_log_dirs;
+pub mod alter_share_group_offsets;
 pub mod alter_user_scram_credentials;
 mod altering_configs;
 pub mod api_versions;
@@ -28,6 +29,7 @@ pub mod delegation_tokens;
 pub mod delete_acls;
 pub mod delete_groups;
 pub mod delete_records;
+pub mod delete_share_group_offsets;
 pub mod delete_topics;
 pub mod describe_acls;
 pub mod describe_client_quotas;
@@ -37,6 +39,7 @@ pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
+pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
@@ -67,8 +70,10 @@ pub mod produce;
 mod refusals;
 pub mod remove_raft_voter;
 pub mod sasl;
+pub mod share_group_describe;
 pub mod share_group_heartbeat;
 pub mod share_group_state;
+mod share_groups;
 pub mod sync_group;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
@@ -78,7 +83,9 @@ pub mod update_raft_voter;
 pub mod write_txn_markers;
 
 use super::context::RequestContext;
+use crate::coordination::Unserved;
 use crate::limits::budget::Budget;
+use crate::node::Node;
 use crate::time::{self, Instant};
 use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
@@ -114,6 +121,17 @@ async fn as_member(
 ) -> Result<GroupResponse, KafkaError> {
     context.authorize(Operation::Read, Resource::Group(group_id))?;
     context.node().groups.request(group_id, request).await
+}
+
+/// Refuses `what` while a broker of the cluster lacks an API.
+async fn check_releases(node: &Node, api_key: i16, what: &str) -> Result<(), ApiError> {
+    Box::pin(node.releases.check(api_key)).await.map_err(|why| match why {
+        Unserved::Lacking(broker) => ApiError::new(
+            KafkaError::UnsupportedVersion,
+            format!("{what} is refused until broker {broker} runs a release that has it."),
+        ),
+        Unserved::Unknown => ApiError::bare(KafkaError::CoordinatorNotAvailable),
+    })
 }
 
 /// An error with the text that Kafka has for its code.

@@ -5,6 +5,7 @@
 
 use super::config::GroupConfig;
 use super::consumer::api as consumer;
+use super::share::api as share;
 use crate::controller::ApiError;
 use crate::coordinator::entries::Marker;
 use crate::errors::KafkaError;
@@ -41,6 +42,8 @@ pub enum GroupRequest {
     Heartbeat(HeartbeatRequest),
     /// LeaveGroup.
     LeaveGroup(LeaveGroupRequest),
+    /// An operation on a share group.
+    Share(Box<share::Request>),
     /// ConsumerGroupHeartbeat.
     ConsumerHeartbeat(Requester, Box<consumer::Heartbeat>),
     /// What the answer to one has asked for.
@@ -77,6 +80,7 @@ impl GroupRequest {
                 };
                 Some(GroupResponse::JoinGroup(JoinGroupResponse::error(error, &request.member_id)))
             }
+            GroupRequest::Share(request) => request.refusal().map(|error| GroupResponse::Share(Err(error))),
             GroupRequest::ConsumerHeartbeat(sender, request) => request
                 .refusal(sender.api_version, &config.consumer)
                 .map(|error| GroupResponse::ConsumerHeartbeat(Err(error))),
@@ -114,6 +118,8 @@ pub enum GroupResponse {
     OffsetDelete(OffsetDeleteResponse),
     /// To DeleteGroups, one for each distinct group.
     DeleteGroups(Vec<(String, KafkaError)>),
+    /// To Share.
+    Share(Result<share::Answer, ApiError>),
     /// To ConsumerHeartbeat.
     ConsumerHeartbeat(Result<consumer::Standing, ApiError>),
     /// To TopicsDeleted and Matches.

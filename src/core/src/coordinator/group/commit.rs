@@ -94,11 +94,10 @@ impl GroupCoordinator {
             None if !from_group => Ok(()),
             None if names_missing_groups => Err(KafkaError::GroupIdNotFound),
             None => Err(KafkaError::IllegalGeneration),
+            Some(Group::Share(_)) => Err(KafkaError::GroupIdNotFound),
             Some(Group::Consumer(group)) => group.validate_commit(request, is_transactional, context.api_version),
-            Some(Group::Share | Group::Streams) if from_group || !request.member_id.is_empty() => {
-                Err(KafkaError::UnknownMemberId)
-            }
-            Some(Group::Share | Group::Streams) => Ok(()),
+            Some(Group::Streams) if from_group || !request.member_id.is_empty() => Err(KafkaError::UnknownMemberId),
+            Some(Group::Streams) => Ok(()),
             Some(Group::Classic(group)) => {
                 group.validate_offset_commit(request, is_transactional)?;
                 // A commit shows that its member lives.
@@ -188,6 +187,7 @@ impl GroupCoordinator {
         let group = self.groups.latest(group_id).ok_or(KafkaError::GroupIdNotFound)?;
         match group {
             Group::Classic(group) if group.state == ClassicState::Empty || group.uses_consumer_protocol() => {}
+            Group::Share(_) => return Err(KafkaError::GroupIdNotFound),
             Group::Consumer(_) => {}
             _ => return Err(KafkaError::NonEmptyGroup),
         }
@@ -225,7 +225,7 @@ impl GroupCoordinator {
             let error = match self.groups.latest(&group_id) {
                 None => KafkaError::GroupIdNotFound,
                 // Its other records are not ours to end: a tombstone for some of them would leave a torn group behind.
-                Some(Group::Share | Group::Streams) => KafkaError::UnsupportedVersion,
+                Some(Group::Streams) => KafkaError::UnsupportedVersion,
                 Some(group) if !group.is_empty() => KafkaError::NonEmptyGroup,
                 Some(group) => {
                     records.extend(self.offset_tombstones(&group_id));
@@ -264,7 +264,8 @@ impl GroupCoordinator {
         keys.dedup();
         let tombstone =
             |(group, name, partition): (&Arc<str>, &Arc<str>, i32)| offset_commit_tombstone(group, name, partition);
-        write_in_parts(keys.into_iter().map(tombstone).collect(), Some(&topics.into()), cx);
+        let records = keys.into_iter().map(tombstone).chain(self.share_topics_deleted(topics));
+        write_in_parts(records.collect(), Some(&topics.into()), cx);
     }
 
     /// Plans the end of offsets that have expired, and of groups that have neither members nor offsets left.
@@ -333,7 +334,7 @@ impl Group {
     fn is_empty(&self) -> bool {
         match self {
             Group::Classic(group) => group.state == ClassicState::Empty,
-            Group::Share => false,
+            Group::Share(group) => group.may_end(),
             Group::Consumer(group) => group.members.is_empty(),
             Group::Streams => false,
         }
@@ -342,7 +343,7 @@ impl Group {
     fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {
             Group::Classic(group) => group.is_subscribed_to(topic),
-            Group::Share => true,
+            Group::Share(_) => true,
             Group::Consumer(group) => group.is_subscribed_to(topic),
             Group::Streams => true,
         }
@@ -351,7 +352,7 @@ impl Group {
     fn offset_expiry(&self) -> Option<OffsetExpiry> {
         match self {
             Group::Classic(group) => group.offset_expiry(),
-            Group::Share => None,
+            Group::Share(_) => None,
             Group::Consumer(_) => Some(OffsetExpiry::SinceCommit),
             Group::Streams => None,
         }
@@ -360,7 +361,7 @@ impl Group {
     fn tombstones(&self) -> Vec<CoordinatorRecord> {
         match self {
             Group::Classic(group) => vec![group_metadata_tombstone(&group.group_id)],
-            Group::Share => Vec::new(),
+            Group::Share(group) => group.tombstones(),
             Group::Consumer(group) => group.tombstones(),
             Group::Streams => Vec::new(),
         }

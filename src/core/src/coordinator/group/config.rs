@@ -3,6 +3,7 @@
 //! Plain data, but for the memory that all shards share; the shell hands a new one to each shard when a dynamic key changes.
 
 use super::consumer::ConsumerConfig;
+use super::share::ShareConfig;
 use crate::coordinator::memory::Memory;
 use std::sync::Arc;
 
@@ -32,6 +33,7 @@ pub struct GroupConfig {
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: u64,
+    pub share: ShareConfig,
     pub consumer: ConsumerConfig,
 }
 
@@ -48,6 +50,7 @@ impl Default for GroupConfig {
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             offsets_retention_check_interval_ms: 600_000,
+            share: ShareConfig::default(),
             consumer: ConsumerConfig::default(),
         }
     }

@@ -29,6 +29,7 @@ pub mod offsets;
 mod rebalance;
 pub mod records;
 mod registry;
+pub mod share;
 mod versioned;
 
 #[cfg(test)]
@@ -51,6 +52,7 @@ use self::offsets::{OffsetAndMetadata, OffsetStore, View};
 use self::rebalance::Env;
 use self::records::empty_group_metadata;
 use self::registry::GroupRegistry;
+use self::share::ShareGroup;
 use super::entries::Entries;
 use super::runtime::{
     Cx, NO_PRODUCER_ID, Replay, ReplayEnv, RequestToken, Shard, StateMachine, TransactionResult, WriteFailure,
@@ -90,8 +92,8 @@ pub struct GroupCoordinator {
 pub enum Group {
     /// Joined by JoinGroup, or made by commits alone.
     Classic(Box<ClassicGroup>),
-    /// Not served yet: it exists, and is left alone.
-    Share,
+    /// Joined by ShareGroupHeartbeat.
+    Share(Box<ShareGroup>),
     /// Joined by ConsumerGroupHeartbeat.
     Consumer(Box<ConsumerGroup>),
     /// Not served yet: it exists, and is left alone.
@@ -235,7 +237,7 @@ impl GroupCoordinator {
         };
         let listed = self.groups.iter_committed().map(|(group_id, group)| match group {
             Group::Classic(group) => group.listed(),
-            Group::Share => modern(group_id, GroupType::Share, "Empty"),
+            Group::Share(group) => modern(group_id, GroupType::Share, group.state()),
             Group::Consumer(group) => modern(group_id, GroupType::Consumer, group.state()),
             Group::Streams => modern(group_id, GroupType::Streams, "Empty"),
         });
@@ -371,6 +373,7 @@ impl StateMachine for GroupCoordinator {
         }
         match request {
             GroupRequest::JoinGroup(context, request) => self.join_group(token, context, request, cx),
+            GroupRequest::Share(request) => self.share_request(token, *request, cx),
             GroupRequest::ConsumerHeartbeat(sender, request) => self.consumer_heartbeat(token, &sender, *request, cx),
             GroupRequest::Matches(matches) => {
                 self.take_matches(matches, cx);
@@ -464,7 +467,11 @@ impl StateMachine for GroupCoordinator {
         use CoordinatorRecordKey as Key;
         use CoordinatorRecordValue as Value;
         let CoordinatorRecord { key, value } = record;
-        match (key, value.map(|(value, _)| value)) {
+        let mut value = value.map(|(value, _)| value);
+        if let Some((group_id, change)) = share::Change::of(&key, &mut value) {
+            return self.replay_share(offset, group_id, change, env);
+        }
+        match (key, value) {
             (Key::OffsetCommit(key), None) => self.offsets.put(offset, &key.group, &key.topic, key.partition, None),
             (Key::OffsetCommit(key), Some(Value::OffsetCommit(value))) => {
                 self.groups.ensure_exists(&key.group, offset, env.now.wall_ms);
@@ -503,9 +510,6 @@ impl StateMachine for GroupCoordinator {
                     }
                     _ => self.groups.put(&key.group, None, offset),
                 }
-            }
-            (Key::ShareGroupMetadata(key), value) => {
-                self.groups.put_modern(&key.group_id, Group::Share, value.is_some(), offset);
             }
             (Key::StreamsGroupMetadata(key), value) => {
                 self.groups.put_modern(&key.group_id, Group::Streams, value.is_some(), offset);
@@ -625,6 +629,9 @@ impl StateMachine for GroupCoordinator {
     fn on_loaded(&mut self, cx: &mut GroupCx<'_>) {
         let group_ids: Vec<Arc<str>> = self.group_ids().cloned().collect();
         for group_id in group_ids {
+            if let Some(group) = self.share_group(&group_id) {
+                self.on_share_group_loaded(group, cx);
+            }
             if let Some(group) = self.consumer_group(&group_id) {
                 self.on_consumer_group_loaded(group, cx);
             }
@@ -673,6 +680,7 @@ impl StateMachine for GroupCoordinator {
         match response {
             GroupResponse::JoinGroup(r) => GroupResponse::JoinGroup(JoinGroupResponse::error(mapped, &r.member_id)),
             GroupResponse::SyncGroup(_) => GroupResponse::SyncGroup(SyncGroupResponse::error(mapped)),
+            GroupResponse::Share(_) => GroupResponse::Share(Err(ApiError::bare(mapped))),
             GroupResponse::ConsumerHeartbeat(_) => GroupResponse::ConsumerHeartbeat(Err(ApiError::bare(mapped))),
             GroupResponse::Heartbeat(_) => GroupResponse::Heartbeat(mapped),
             GroupResponse::LeaveGroup(_) => {

@@ -2,7 +2,7 @@
 
 use super::ConsumerConfig;
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::{LEAVE_EPOCH, NamedPartitions, TopicPartitions, is_blank};
+use crate::coordinator::group::modern::{LEAVE_EPOCH, TopicPartitions, is_blank};
 use crate::errors::KafkaError;
 
 /// The epoch with which a static member leaves that will be back. It keeps its partitions for the time of a session.
@@ -80,32 +80,4 @@ pub struct Matches {
     pub metadata_offset: i64,
     /// (pattern, names).
     pub topics: Vec<(String, Vec<String>)>,
-}
-
-/// A group in ConsumerGroupDescribe.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Described {
-    pub state: &'static str,
-    pub group_epoch: i32,
-    pub assignment_epoch: i32,
-    pub assignor: String,
-    pub members: Vec<DescribedMember>,
-}
-
-/// One of its members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DescribedMember {
-    pub member_id: String,
-    pub member_epoch: i32,
-    pub instance_id: Option<String>,
-    pub rack_id: Option<String>,
-    pub client_id: String,
-    pub client_host: String,
-    pub topic_names: Vec<String>,
-    pub topic_regex: Option<String>,
-    /// With what it has still to give up.
-    pub assignment: Vec<NamedPartitions>,
-    pub target: Vec<NamedPartitions>,
-    /// It uses JoinGroup.
-    pub is_classic: bool,
 }

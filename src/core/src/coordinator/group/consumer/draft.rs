@@ -170,21 +170,10 @@ impl Draft<'_> {
         let (assignor, lookup) =
             (group.assignor(config), |name: &str| image.topic(name).map(|it| (it.id, it.partition_count())));
         let targets = assignor.assign(&members.collect::<Vec<_>>(), group.is_homogeneous(), &lookup);
-        tracing::info!(
-            "[GroupId {}] Computed a new target assignment for epoch {} with '{}' assignor.",
-            group.id,
-            group.epoch,
-            assignor.name()
-        );
-        let changed = group
-            .members
-            .keys()
-            .zip(targets)
-            .filter(|(id, new)| group.targets.get(*id).is_none_or(|old| **old != *new));
-        let mut changes: Vec<Change> =
-            changed.map(|(id, target)| Change::Target(Arc::clone(id), Some(target))).collect();
-        changes.push(Change::TargetEpoch(Some((group.epoch, self.now.wall_ms.max(0)))));
-        changes.into_iter().for_each(|change| self.change(change));
+        for (id, target) in group.changed_targets(targets, assignor.name()) {
+            self.change(Change::Target(id, Some(target)));
+        }
+        self.change(Change::TargetEpoch(Some((self.group.epoch, self.now.wall_ms.max(0)))));
     }
 
     /// Moves a member towards its target. `owned`: what it says that it has.

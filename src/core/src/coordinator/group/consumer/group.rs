@@ -2,13 +2,14 @@
 //!
 //! Invariant: records may come in any order that compaction leaves. Counts are those of the members that are there.
 
-use super::api::{Described, DescribedMember};
 use super::assignor::Assignor;
 use super::config::ConsumerConfig;
 use super::member::{Current, Member, Subscription, regex_of};
 use super::records::Change;
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::{Assigned, Counts, ModernGroup, Partitions, is_among};
+use crate::coordinator::group::modern::{
+    Assigned, Counts, Described, DescribedMember, ModernGroup, Partitions, is_among,
+};
 use crate::coordinator::memory::Memory;
 use crate::errors::KafkaError;
 use crate::metadata::MetadataImage;
@@ -135,11 +136,6 @@ impl ConsumerGroup {
         self.holders.of(&(one.topic_id, one.partition)) > 0
     }
 
-    pub fn target(&self, member_id: &str) -> &Partitions {
-        static NONE: Partitions = Partitions::EMPTY;
-        self.targets.get(member_id).map_or(&NONE, |target| target)
-    }
-
     pub(super) fn static_member(&self, instance_id: Option<&str>) -> Option<&Arc<Member>> {
         self.members.get(self.instances.get(instance_id?)?)
     }
@@ -234,12 +230,6 @@ impl ConsumerGroup {
                 is_classic: member.classic().is_some(),
             }
         };
-        Described {
-            state: self.state(),
-            group_epoch: self.epoch,
-            assignment_epoch: self.target_epoch,
-            assignor: self.assignor(config).name().to_owned(),
-            members: self.members.values().map(describe).collect(),
-        }
+        self.described(self.state(), self.assignor(config).name(), self.members.values().map(describe).collect())
     }
 }

@@ -27,9 +27,8 @@ pub use group::ConsumerGroup;
 pub use member::{Current, Member, State};
 pub(super) use records::Change;
 
-use self::api::Described;
 use self::draft::Draft;
-use super::modern::{Deadline, Plan};
+use super::modern::{Deadline, Described, Plan};
 use super::{ClassicState, CoordinatorRecord, Group, GroupCoordinator, GroupCx, TimerKey, TimerTask};
 use crate::controller::ApiError;
 use crate::coordinator::runtime::ReplayEnv;

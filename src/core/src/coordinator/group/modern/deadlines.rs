@@ -57,7 +57,7 @@ impl GroupCoordinator {
         let (why, now) = (deadline.why(), cx.now);
         // `None` if there is no such member.
         let plan = match self.groups.latest(&group_id) {
-            Some(Group::Share) => None,
+            Some(Group::Share(group)) => self.fence_share_member(group, &member_id, why, now),
             Some(Group::Classic(_)) | None => None,
             Some(Group::Consumer(group)) => self.fence_consumer(group, &member_id, why, now),
             Some(Group::Streams) => None,

@@ -2,7 +2,7 @@
 //!
 //! A copy is cheap, so decisions are made on one, and reads keep one of what is committed.
 
-use super::{MembershipConfig, Topics};
+use super::{Described, DescribedMember, MembershipConfig, Partitions, Topics};
 use crate::controller::ApiError;
 use crate::errors::KafkaError;
 use imbl::OrdMap;
@@ -25,13 +25,15 @@ pub struct ModernGroup<M, T> {
     pub(in crate::coordinator::group) soft: Soft,
 }
 
-/// What a coordinator remembers beside the records. It only saves work.
+/// What a coordinator remembers beside the records. It only saves work, or says when to try again.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Soft {
     /// The offset of an image whose topics have the group's hash.
     pub hashed_at: Option<i64>,
     /// Somebody is matching the patterns of a consumer group. Monotonic clock.
     pub matching_until_ms: u64,
+    /// When a share group last recorded which partitions are being initialized. Monotonic clock.
+    pub initializing_since_ms: u64,
 }
 
 impl PartialEq for Soft {
@@ -143,5 +145,39 @@ impl<M: Clone, T: Clone> ModernGroup<M, T> {
     pub(in crate::coordinator::group) fn parts(&self) -> Vec<Part> {
         let each = |part: fn(Arc<str>) -> Part| self.members.keys().cloned().map(part);
         each(Part::Current).chain(each(Part::Target)).chain([Part::TargetEpoch]).chain(each(Part::Member)).collect()
+    }
+}
+
+impl<M: Clone> ModernGroup<M, Partitions> {
+    pub fn target(&self, member_id: &str) -> &Partitions {
+        static NONE: Partitions = Partitions::EMPTY;
+        self.targets.get(member_id).map_or(&NONE, |target| target)
+    }
+
+    /// Those to record, of new `targets` in the order of the members.
+    pub(in crate::coordinator::group) fn changed_targets(
+        &self,
+        targets: Vec<Partitions>,
+        assignor: &str,
+    ) -> Vec<(Arc<str>, Partitions)> {
+        let (id, epoch) = (&self.id, self.epoch);
+        tracing::info!("[GroupId {id}] Computed a new target assignment for epoch {epoch} with '{assignor}' assignor.");
+        let all = self.members.keys().cloned().zip(targets);
+        all.filter(|(id, new)| self.targets.get(id).is_none_or(|old| **old != *new)).collect()
+    }
+
+    pub(in crate::coordinator::group) fn described(
+        &self,
+        state: &'static str,
+        assignor: &str,
+        members: Vec<DescribedMember>,
+    ) -> Described {
+        Described {
+            state,
+            group_epoch: self.epoch,
+            assignment_epoch: self.target_epoch,
+            assignor: assignor.to_owned(),
+            members,
+        }
     }
 }

@@ -1,11 +1,13 @@
 //! What groups have in common whose work the coordinator assigns itself: consumer, share and streams groups.
 //!
-//! Modules in reading order: `config`, `group` (the state), `plan` (a decision on it), `deadlines`; `counts`, `partitions`, `topics`.
+//! Modules in reading order: `config`, `group` (the state), `plan` (a decision on it), `deadlines`; `counts`, `described`, `order`, `partitions`, `topics`.
 
 mod config;
 mod counts;
 mod deadlines;
+mod described;
 mod group;
+mod order;
 mod partitions;
 mod plan;
 mod topics;
@@ -13,8 +15,10 @@ mod topics;
 pub use config::{Bounded, MembershipConfig, group_setting};
 pub(super) use counts::Counts;
 pub use deadlines::Deadline;
+pub use described::{Described, DescribedMember};
 pub use group::ModernGroup;
 pub(super) use group::{Part, Soft};
+pub(super) use order::{copied, java_order};
 pub(super) use partitions::uuid_hash;
 pub use partitions::{Assigned, NamedPartitions, Partitions, TopicPartitions};
 pub(super) use plan::{Plan, check_memory};

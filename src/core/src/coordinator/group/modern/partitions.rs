@@ -46,6 +46,16 @@ impl Partitions {
         Partitions::new(all)
     }
 
+    /// With epoch 0.
+    pub fn of(all: &mut dyn Iterator<Item = (Uuid, i32)>) -> Partitions {
+        Partitions::new(all.map(|(topic_id, partition)| Assigned { topic_id, partition, epoch: 0 }).collect())
+    }
+
+    pub fn of_topic(&self, topic_id: Uuid) -> &[Assigned] {
+        let from = &self.0[self.0.partition_point(|one| one.topic_id < topic_id)..];
+        &from[..from.partition_point(|one| one.topic_id == topic_id)]
+    }
+
     pub fn all(&self) -> &[Assigned] {
         &self.0
     }

@@ -40,7 +40,7 @@ impl GroupCoordinator {
 impl Group {
     fn soft_mut(&mut self) -> Option<&mut Soft> {
         match self {
-            Group::Share => None,
+            Group::Share(group) => Some(&mut group.soft),
             Group::Classic(_) => None,
             Group::Consumer(group) => Some(&mut group.soft),
             Group::Streams => None,

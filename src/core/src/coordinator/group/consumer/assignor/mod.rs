@@ -10,8 +10,8 @@ mod range;
 #[cfg(test)]
 mod tests;
 
-use crate::coordinator::group::modern::{Assigned, Partitions, uuid_hash};
-use ottla_base::ids::{Uuid, hash_order_sized, java_string_hash};
+use crate::coordinator::group::modern::{Assigned, Partitions, copied, java_order, uuid_hash};
+use ottla_base::ids::{Uuid, java_string_hash};
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
@@ -118,18 +118,6 @@ fn subscribed(members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'
         }
     }
     topics
-}
-
-/// The capacity of a `HashSet` that is a copy of so many.
-fn copied(count: usize) -> usize {
-    (count * 4 / 3 + 1).max(16)
-}
-
-/// The places of `count` things as Java walks them in a hash map of that initial capacity.
-fn java_order(count: usize, capacity: usize, hash: &dyn Fn(usize) -> i32) -> Vec<usize> {
-    let mut order: Vec<usize> = (0..count).collect();
-    hash_order_sized(&mut order, capacity, |at| hash(*at));
-    order
 }
 
 /// The code that sorts is in the binary once.

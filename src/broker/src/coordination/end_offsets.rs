@@ -1,0 +1,47 @@
+//! The high watermarks of partitions, wherever their leaders are (`NetworkPartitionMetadataClient`).
+
+use super::GroupCoordinators;
+use ottla_client::text;
+use ottla_core::errors::KafkaError;
+use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use std::collections::BTreeMap;
+
+const LATEST: i64 = -1;
+const CONSUMER: i32 = -1;
+
+impl GroupCoordinators {
+    /// Of some partitions of a topic, each named once. Each leader is asked once, this node like any other.
+    pub async fn end_offsets(&self, topic: &str, partitions: &[i32]) -> BTreeMap<i32, Result<i64, KafkaError>> {
+        let image = self.host.metadata.image_full();
+        let (mut found, mut by_leader) = (BTreeMap::new(), BTreeMap::<i32, Vec<i32>>::new());
+        for &partition in partitions {
+            found.insert(partition, Err(KafkaError::LeaderNotAvailable));
+            if let Some(state) = image.topic(topic).and_then(|it| it.partition(partition)).filter(|it| it.leader >= 0) {
+                by_leader.entry(state.leader).or_default().push(partition);
+            }
+        }
+        for (leader, partitions) in by_leader {
+            let latest = |&partition_index| ListOffsetsPartition {
+                partition_index,
+                current_leader_epoch: -1,
+                timestamp: LATEST,
+            };
+            let topics =
+                vec![ListOffsetsTopic { name: text(topic), partitions: partitions.iter().map(latest).collect() }];
+            let request = ListOffsetsRequest { replica_id: CONSUMER, topics, ..ListOffsetsRequest::default() };
+            match self.kind.brokers.ask(leader, &request, 1..=11).await {
+                Err(error) => partitions.into_iter().for_each(|partition| _ = found.insert(partition, Err(error))),
+                Ok(response) => {
+                    for answer in response.topics.iter().flat_map(|topic| &topic.partitions) {
+                        let error = KafkaError::from_code(answer.error_code).unwrap_or(KafkaError::UnknownServerError);
+                        found.insert(
+                            answer.partition_index,
+                            if error.is_none() { Ok(answer.offset) } else { Err(error) },
+                        );
+                    }
+                }
+            }
+        }
+        found
+    }
+}

@@ -1,0 +1,108 @@
+//! AlterShareGroupOffsets (key 91), version 0.
+//!
+//! Behaviour
+//! - For a group without members; one that does not exist is made. All that is known of the delivery in a partition is forgotten.
+//! - The answer waits until the group has recorded that the partitions are initialized. In Kafka a member that joins at once may not get them.
+
+use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
+use crate::server::context::RequestContext;
+use kafka_protocol::messages::alter_share_group_offsets_response::{
+    AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
+};
+use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
+use ottla_base::ids::ZERO_UUID;
+use ottla_core::acl::{Operation as Right, Resource};
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::group::share::api::{Answer, Operation, Start};
+use ottla_core::errors::KafkaError;
+use std::collections::BTreeMap;
+
+typed_api!("AlterShareGroupOffsets", 91, 0..=0, AlterShareGroupOffsetsRequest, handle; Read Group, Read Topic);
+
+/// What a partition takes until it is answered, with the text of an error.
+const PARTITION_BYTES: usize = 256;
+
+async fn handle(context: RequestContext, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
+    let response = AlterShareGroupOffsetsResponse::default();
+    match alter(&context, &request).await.map_err(share_groups::with_text) {
+        Ok(topics) => response.with_responses(topics),
+        Err(failure) => response.with_error_code(failure.error.code()).with_error_message(failure.message.map(text)),
+    }
+}
+
+async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
+    let (node, group_id, mut room) = (context.node(), &**request.group_id, Room::new(context));
+    share_groups::admit(context, Right::Read, group_id).map_err(ApiError::bare)?;
+    room.use_up(request.topics.iter().map(|topic| PARTITION_BYTES * topic.partitions.len()).sum());
+    if group_id.is_empty() {
+        return Err(ApiError::bare(KafkaError::InvalidGroupId));
+    } else if !room.is_left().await {
+        return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
+    }
+    let image = node.metadata.image_full();
+    // Of a partition that is named twice the last offset counts.
+    let (mut refused, mut taken, mut offsets) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for asked in &request.topics {
+        let topic = image.topic(&asked.topic_name);
+        let topic_id = topic.map_or(ZERO_UUID, |topic| topic.id);
+        let allowed = context.authorize(Right::Read, Resource::Topic(&asked.topic_name));
+        let found = allowed.and(topic.ok_or(KafkaError::UnknownTopicOrPartition));
+        let mut answer =
+            Topic::default().with_topic_name(topic_name(asked.topic_name.to_string())).with_topic_id(topic_id);
+        for partition in &asked.partitions {
+            let mut result = Partition::default().with_partition_index(partition.partition_index);
+            match found
+                .and_then(|it| it.partition(partition.partition_index).ok_or(KafkaError::UnknownTopicOrPartition))
+            {
+                Ok(_) => _ = offsets.insert((topic_id, partition.partition_index), partition.start_offset),
+                Err(error) => fail(&mut result, with_own_text(error)),
+            }
+            answer.partitions.push(result);
+        }
+        if found.is_ok() {
+            taken.push(answer);
+        } else if !answer.partitions.is_empty() {
+            refused.push(answer);
+        }
+    }
+    let starts = Vec::from_iter(offsets.into_iter().map(|((topic_id, partition), offset)| Start {
+        topic_id,
+        partition,
+        offset,
+    }));
+    let failures = set(context, group_id, &starts).await?;
+    for Topic { topic_id, partitions, .. } in &mut taken {
+        for partition in partitions {
+            let at =
+                starts.binary_search_by_key(&(*topic_id, partition.partition_index), |it| (it.topic_id, it.partition));
+            if let Some(failure) = at.ok().and_then(|at| failures[at].clone()) {
+                fail(partition, failure);
+            }
+        }
+    }
+    refused.append(&mut taken);
+    Ok(refused)
+}
+
+/// The failure of each, if any.
+async fn set(context: &RequestContext, group_id: &str, starts: &[Start]) -> Result<Vec<Option<ApiError>>, ApiError> {
+    let node = context.node();
+    share_groups::check_cluster(node).await?;
+    let Answer::StateEpoch(epoch) =
+        share_groups::ask(node, group_id, Operation::Alter(Start::partitions(starts))).await?
+    else {
+        return Err(ApiError::bare(KafkaError::UnknownServerError));
+    };
+    let failures = share_groups::initialize(node, group_id, epoch, starts).await;
+    // Those that have failed stay as they are recorded: they may have a state all the same.
+    let done: Vec<Start> =
+        starts.iter().zip(&failures).filter(|(_, failure)| failure.is_none()).map(|it| *it.0).collect();
+    if !done.is_empty() {
+        share_groups::ask(node, group_id, Operation::Initialized(Start::partitions(&done))).await?;
+    }
+    Ok(failures)
+}
+
+fn fail(partition: &mut Partition, failure: ApiError) {
+    (partition.error_code, partition.error_message) = (failure.error.code(), failure.message.map(text));
+}

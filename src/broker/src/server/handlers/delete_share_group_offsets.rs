@@ -1,0 +1,66 @@
+//! DeleteShareGroupOffsets (key 92), version 0.
+//!
+//! Behaviour
+//! - For a group without members. A deletion that has failed half way can be asked for again.
+//! - As in Kafka, a group that has never had offsets says nothing of the topics.
+
+use super::{share_groups, text, topic_name, typed_api, with_own_text};
+use crate::server::context::RequestContext;
+use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
+use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
+use ottla_base::ids::{Uuid, ZERO_UUID};
+use ottla_core::acl::{Operation as Right, Resource};
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::group::share::api::Operation;
+use ottla_core::errors::KafkaError;
+use std::collections::BTreeSet;
+
+typed_api!("DeleteShareGroupOffsets", 92, 0..=0, DeleteShareGroupOffsetsRequest, handle; Delete Group, Read Topic);
+
+async fn handle(context: RequestContext, request: DeleteShareGroupOffsetsRequest) -> DeleteShareGroupOffsetsResponse {
+    let response = DeleteShareGroupOffsetsResponse::default();
+    match delete(&context, &request).await.map_err(share_groups::with_text) {
+        Ok(topics) => response.with_responses(topics),
+        Err(failure) => response.with_error_code(failure.error.code()).with_error_message(failure.message.map(text)),
+    }
+}
+
+async fn delete(context: &RequestContext, request: &DeleteShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
+    let (node, group_id) = (context.node(), &**request.group_id);
+    share_groups::admit(context, Right::Delete, group_id).map_err(ApiError::bare)?;
+    if group_id.is_empty() {
+        return Err(ApiError::bare(KafkaError::InvalidGroupId));
+    }
+    let image = node.metadata.image_full();
+    let (mut answers, mut allowed) = (Vec::new(), Vec::new());
+    for name in request.topics.iter().map(|topic| &**topic.topic_name) {
+        match context.authorize(Right::Read, Resource::Topic(name)) {
+            Ok(()) => allowed.push((name, image.topic(name).map(|topic| topic.id))),
+            Err(error) => answers.push(answer(name, ZERO_UUID, with_own_text(error))),
+        }
+    }
+    let ids = allowed.iter().filter_map(|(_, id)| *id).collect();
+    let Some(results) = share_groups::delete(node, group_id, Some(ids)).await? else { return Ok(answers) };
+    let deleted = results.iter().filter(|(_, error)| error.is_none()).map(|(id, _)| *id).collect();
+    share_groups::ask(node, group_id, Operation::Deleted(deleted)).await?;
+    let mut with_offsets = BTreeSet::new();
+    for (id, error) in results {
+        let result = if error.is_none() { ApiError::NONE } else { with_own_text(error) };
+        answers.push(answer(image.topic_name(id).map_or("", |name| name), id, result));
+        with_offsets.insert(id);
+    }
+    for (name, id) in allowed {
+        let failure = match id {
+            Some(id) if with_offsets.contains(&id) => continue,
+            Some(_) => ApiError::new(KafkaError::UnknownTopicOrPartition, "There is no offset information to delete."),
+            None => with_own_text(KafkaError::UnknownTopicOrPartition),
+        };
+        answers.push(answer(name, ZERO_UUID, failure));
+    }
+    Ok(answers)
+}
+
+fn answer(name: &str, topic_id: Uuid, result: ApiError) -> Topic {
+    let topic = Topic::default().with_topic_name(topic_name(name)).with_topic_id(topic_id);
+    topic.with_error_code(result.error.code()).with_error_message(result.message.map(text))
+}

@@ -1,0 +1,110 @@
+//! DescribeShareGroupOffsets (key 90), versions 0–1.
+//!
+//! Behaviour
+//! - Without a list of topics: the initialized partitions of those topics that the caller may describe. Only that needs the group's coordinator.
+//! - As in Kafka, the start offset is −1 without an error for whatever the share coordinator does not tell: a group, topic or partition that
+//!   does not exist, too.
+//! Versions
+//! - 1: the lag: the records from the start offset to the high watermark whose delivery is not complete (KIP-1226).
+
+use super::share_groups::{self, Errand};
+use super::{NO_ROOM, Room, text, typed_api, with_own_text};
+use crate::server::context::RequestContext;
+use ottla_base::ids::{Uuid, ZERO_UUID};
+use ottla_core::acl::{Operation, Resource};
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::group::modern::NamedPartitions;
+use ottla_core::errors::KafkaError;
+use ottla_protocol::generated::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Asked;
+use ottla_protocol::generated::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,
+    DescribeShareGroupOffsetsResponseTopic as Topic,
+};
+use ottla_protocol::generated::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+
+typed_api!("DescribeShareGroupOffsets", 90, 0..=1, DescribeShareGroupOffsetsRequest, handle; Describe Group, Describe Topic);
+
+/// What a partition takes until it is answered, with the text of an error.
+const PARTITION_BYTES: usize = 256;
+
+async fn handle(
+    context: RequestContext,
+    request: DescribeShareGroupOffsetsRequest,
+) -> DescribeShareGroupOffsetsResponse {
+    let (mut response, mut room) = (DescribeShareGroupOffsetsResponse::default(), Room::new(&context));
+    for asked in &request.groups {
+        let mut group = Group { group_id: text(asked.group_id.to_string()), ..Group::default() };
+        match describe(&context, asked, &mut room).await {
+            Ok(topics) => group.topics = topics,
+            Err(failure) => (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text)),
+        }
+        response.groups.push(group);
+    }
+    response
+}
+
+async fn describe(context: &RequestContext, asked: &Asked, room: &mut Room) -> Result<Vec<Topic>, ApiError> {
+    let (node, group_id) = (context.node(), &*asked.group_id);
+    share_groups::admit(context, Operation::Describe, group_id).map_err(ApiError::bare)?;
+    let image = node.metadata.image_full();
+    let topics = match &asked.topics {
+        None => node.groups.initialized_partitions(group_id).await.map_err(with_own_text)?.named(&image),
+        Some(topics) => Vec::from_iter(topics.iter().map(|topic| NamedPartitions {
+            topic_id: image.topic(&topic.topic_name).map_or(ZERO_UUID, |topic| topic.id),
+            name: topic.topic_name.to_string(),
+            partitions: topic.partitions.clone(),
+        })),
+    };
+    let (mut known, mut unknown, mut denied) = (Vec::new(), Vec::new(), Vec::new());
+    for NamedPartitions { topic_id, name, partitions } in topics {
+        room.use_up(PARTITION_BYTES * (1 + partitions.len()) + name.len());
+        if !room.is_left().await {
+            return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
+        }
+        let without = |partition_index| Partition { partition_index, start_offset: -1, ..Partition::default() };
+        let partitions = partitions.into_iter().map(without).collect();
+        let mut topic = Topic { topic_name: text(name), topic_id: ZERO_UUID, partitions };
+        match context.authorize(Operation::Describe, Resource::Topic(&topic.topic_name)) {
+            Err(_) if asked.topics.is_none() => {}
+            Err(error) => {
+                topic.partitions.iter_mut().for_each(|partition| fail(partition, error));
+                denied.push(topic);
+            }
+            Ok(()) if topic_id == ZERO_UUID => unknown.push(topic),
+            Ok(()) => known.push(with_offsets(context, group_id, topic_id, topic).await),
+        }
+    }
+    Ok([known, unknown, denied].into_iter().flatten().collect())
+}
+
+async fn with_offsets(context: &RequestContext, group_id: &str, topic_id: Uuid, mut topic: Topic) -> Topic {
+    let node = context.node();
+    let errands = topic.partitions.iter().map(|it| (topic_id, it.partition_index, Errand::Summary)).collect();
+    let mut lagging = Vec::new();
+    for (partition, summary) in topic.partitions.iter_mut().zip(share_groups::run(node, group_id, errands).await) {
+        let Ok(Some(summary)) = summary else { continue };
+        (partition.start_offset, partition.leader_epoch) = (summary.start_offset, summary.leader_epoch);
+        if summary.start_offset != -1 && summary.delivery_complete_count != -1 {
+            lagging.push((partition, summary.delivery_complete_count));
+        }
+    }
+    let indexes: Vec<i32> = lagging.iter().map(|(partition, _)| partition.partition_index).collect();
+    let ends = node.groups.end_offsets(&topic.topic_name, &indexes).await;
+    for (partition, complete) in lagging {
+        match ends.get(&partition.partition_index) {
+            Some(Ok(end)) if context.version() >= 1 => {
+                partition.lag = end.saturating_sub(partition.start_offset).saturating_sub(complete.into());
+            }
+            Some(Err(error)) => {
+                (partition.start_offset, partition.leader_epoch) = (0, 0);
+                fail(partition, *error);
+            }
+            _ => {}
+        }
+    }
+    Topic { topic_id, ..topic }
+}
+
+fn fail(partition: &mut Partition, error: KafkaError) {
+    (partition.error_code, partition.error_message) = (error.code(), with_own_text(error).message.map(text));
+}

@@ -1,0 +1,65 @@
+//! ShareGroupDescribe (key 77), version 1.
+//!
+//! Behaviour
+//! - A group with an assigned topic that the caller may not describe is refused as a whole.
+
+use super::consumer_group_describe::check_members;
+use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
+use crate::server::context::RequestContext;
+use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
+use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
+use ottla_core::acl::{Operation, Resource};
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::group::modern::{Described, DescribedMember};
+use ottla_core::errors::KafkaError;
+
+typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
+
+async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
+    let (mut response, mut admitted, mut room) =
+        (ShareGroupDescribeResponse::default(), Vec::new(), Room::new(&context));
+    for id in &request.group_ids {
+        let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
+        if let Err(error) = share_groups::admit(&context, Operation::Describe, id) {
+            response.groups.push(group.with_error_code(error.code()));
+            continue;
+        }
+        match describe(&context, id, &mut room).await {
+            Err(failure) => (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text)),
+            Ok(Described { state, group_epoch, assignment_epoch, assignor, members }) => {
+                (group.group_state, group.assignor_name) = (text(state), text(assignor));
+                (group.group_epoch, group.assignment_epoch) = (group_epoch, assignment_epoch);
+                group.members = members.into_iter().map(member).collect();
+                if request.include_authorized_operations {
+                    group.authorized_operations = context.authorized_operations(Resource::Group(id));
+                }
+            }
+        }
+        admitted.push(group);
+    }
+    response.groups.append(&mut admitted);
+    response
+}
+
+async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result<Described, ApiError> {
+    if id.is_empty() {
+        return Err(ApiError::bare(KafkaError::InvalidGroupId));
+    } else if !room.is_left().await {
+        return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
+    }
+    let described = context.node().groups.describe_share_group(id).await.map_err(with_own_text)??;
+    check_members(context, &described, room).map(|()| described)
+}
+
+fn member(described: DescribedMember) -> Member {
+    let mut member =
+        Member::default().with_member_id(text(described.member_id)).with_member_epoch(described.member_epoch);
+    member.rack_id = described.rack_id.map(text);
+    (member.client_id, member.client_host) = (text(described.client_id), text(described.client_host));
+    member.subscribed_topic_names = described.topic_names.into_iter().map(topic_name).collect();
+    for topic in described.assignment {
+        let named = TopicPartitions::default().with_topic_id(topic.topic_id).with_topic_name(topic_name(topic.name));
+        member.assignment.topic_partitions.push(named.with_partitions(topic.partitions));
+    }
+    member
+}

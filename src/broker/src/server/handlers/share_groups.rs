@@ -1,0 +1,126 @@
+//! What the APIs of share groups have in common: the steps between the group coordinator and the share coordinator
+//! (`GroupCoordinatorService`).
+
+use super::{check_releases, with_own_text};
+use crate::coordination::persister;
+use crate::node::Node;
+use crate::server::context::RequestContext;
+use ottla_base::ids::Uuid;
+use ottla_core::acl::{Operation as Right, Resource};
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::group::share::api::{Answer, Operation, Request, Start};
+use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
+use ottla_core::coordinator::share_state::{SharePartitionKey, StateSummary};
+use ottla_core::errors::KafkaError;
+use ottla_core::metadata::features::SHARE_VERSION;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// Partitions of one request for which the share coordinators are asked at the same time.
+const CONCURRENT_MAX: usize = 32;
+
+/// Whether `share.version` allows share groups, and the caller has a right on this one.
+pub(super) fn admit(context: &RequestContext, right: Right, group_id: &str) -> Result<(), KafkaError> {
+    if context.node().metadata.latest().feature_level(SHARE_VERSION) < 1 {
+        return Err(KafkaError::UnsupportedVersion);
+    }
+    context.authorize(right, Resource::Group(group_id))
+}
+
+/// Before a group may be made.
+pub(super) async fn check_cluster(node: &Node) -> Result<(), ApiError> {
+    // Some releases have ShareGroupHeartbeat, but only to refuse it.
+    check_releases(node, super::share_group_describe::API.key, "A share group").await
+}
+
+/// Kafka fills in the text of the code in the answers on offsets.
+pub(super) fn with_text(error: ApiError) -> ApiError {
+    if error.message.is_some() { error } else { with_own_text(error.error) }
+}
+
+pub(super) async fn ask(node: &Node, group_id: &str, operation: Operation) -> Result<Answer, ApiError> {
+    let request = GroupRequest::Share(Box::new(Request { group_id: group_id.to_owned(), operation }));
+    match Box::pin(node.groups.request(group_id, request)).await {
+        Ok(GroupResponse::Share(answer)) => answer,
+        Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
+        Err(error) => Err(ApiError::bare(error)),
+    }
+}
+
+/// What a share coordinator is asked about a partition.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Errand {
+    Initialize { state_epoch: i32, start_offset: i64 },
+    Delete,
+    Summary,
+}
+
+/// The result for each, in their order.
+pub(super) async fn run(
+    node: &Arc<Node>,
+    group_id: &str,
+    errands: Vec<(Uuid, i32, Errand)>,
+) -> Vec<Result<Option<StateSummary>, ApiError>> {
+    let mut results = vec![Err(with_own_text(KafkaError::CoordinatorNotAvailable)); errands.len()];
+    let (group_id, mut waiting, mut running) =
+        (Arc::<str>::from(group_id), errands.into_iter().enumerate(), JoinSet::new());
+    let mut goes_on = true;
+    loop {
+        while goes_on
+            && running.len() < CONCURRENT_MAX
+            && let Some((at, (topic_id, partition, errand))) = waiting.next()
+        {
+            let (node, key) =
+                (Arc::clone(node), SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition });
+            running.spawn(async move { (at, errand.run(&node, &key).await) });
+        }
+        let Some(Ok((at, result))) = running.join_next().await else { return results };
+        // The persister has been patient already, and would be so again for each of the rest.
+        goes_on &= !result
+            .as_ref()
+            .is_err_and(|it| it.error.is_retriable() && it.error != KafkaError::UnknownTopicOrPartition);
+        results[at] = result;
+    }
+}
+
+impl Errand {
+    async fn run(self, node: &Node, key: &SharePartitionKey) -> Result<Option<StateSummary>, ApiError> {
+        match self {
+            Errand::Initialize { state_epoch, start_offset } => {
+                persister::initialize(node, key, state_epoch, start_offset).await.map(|()| None)
+            }
+            Errand::Delete => persister::delete(node, key).await.map(|()| None),
+            Errand::Summary => persister::summary(node, key).await.map(Some),
+        }
+    }
+}
+
+/// The failure of each, if any. Precondition: the group has recorded that they are being initialized.
+pub(super) async fn initialize(
+    node: &Arc<Node>,
+    group_id: &str,
+    state_epoch: i32,
+    starts: &[Start],
+) -> Vec<Option<ApiError>> {
+    let errand = |it: &Start| (it.topic_id, it.partition, Errand::Initialize { state_epoch, start_offset: it.offset });
+    run(node, group_id, starts.iter().map(errand).collect()).await.into_iter().map(Result::err).collect()
+}
+
+/// Deletes the states of a group without members in some topics, or in all. The result for each topic that had any; `None` if none ever had.
+pub(super) async fn delete(
+    node: &Arc<Node>,
+    group_id: &str,
+    topics: Option<Vec<Uuid>>,
+) -> Result<Option<Vec<(Uuid, KafkaError)>>, ApiError> {
+    let Answer::ToDelete(Some(partitions)) = ask(node, group_id, Operation::Delete(topics)).await? else {
+        return Ok(None);
+    };
+    let topics = partitions.list();
+    let errands = topics.iter().flat_map(|(id, partitions)| partitions.iter().map(|at| (*id, *at, Errand::Delete)));
+    let mut results = run(node, group_id, errands.collect()).await.into_iter();
+    let of_topic = |(topic_id, partitions): &(Uuid, Vec<i32>)| {
+        let failures = results.by_ref().take(partitions.len()).filter_map(Result::err);
+        (*topic_id, failures.fold(KafkaError::None, |_, failure| failure.error))
+    };
+    Ok(Some(topics.iter().map(of_topic).collect()))
+}

@@ -1,0 +1,31 @@
+//! A consumer or share group as it is described, free of wire versions.
+
+use super::NamedPartitions;
+
+/// A group in ConsumerGroupDescribe or ShareGroupDescribe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Described {
+    pub state: &'static str,
+    pub group_epoch: i32,
+    pub assignment_epoch: i32,
+    pub assignor: String,
+    pub members: Vec<DescribedMember>,
+}
+
+/// One of its members.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DescribedMember {
+    pub member_id: String,
+    pub member_epoch: i32,
+    pub instance_id: Option<String>,
+    pub rack_id: Option<String>,
+    pub client_id: String,
+    pub client_host: String,
+    pub topic_names: Vec<String>,
+    pub topic_regex: Option<String>,
+    /// With what it has still to give up.
+    pub assignment: Vec<NamedPartitions>,
+    pub target: Vec<NamedPartitions>,
+    /// It uses JoinGroup.
+    pub is_classic: bool,
+}

@@ -1,0 +1,99 @@
+//! Requests and responses of share groups, free of wire versions.
+
+use crate::controller::ApiError;
+use crate::coordinator::group::Requester;
+use crate::coordinator::group::modern::{LEAVE_EPOCH, Partitions, TopicPartitions, is_blank};
+use crate::errors::KafkaError;
+use ottla_base::ids::Uuid;
+
+/// An operation on one share group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    pub group_id: String,
+    pub operation: Operation,
+}
+
+/// Those that involve the share coordinator have two steps here: one before it is asked, and one after.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// Answered with [`Answer::Standing`].
+    Heartbeat(Heartbeat),
+    /// The start offsets of these partitions, which exist, are about to be set. Answered with [`Answer::StateEpoch`].
+    Alter(Partitions),
+    /// The share coordinator has initialized these.
+    Initialized(Partitions),
+    /// It has not, or not all of them. The next heartbeat asks again.
+    NotInitialized(Partitions),
+    /// The states of these topics, or of all, are about to be deleted. Answered with [`Answer::ToDelete`].
+    Delete(Option<Vec<Uuid>>),
+    /// The share coordinator has deleted those of these topics.
+    Deleted(Vec<Uuid>),
+}
+
+/// ShareGroupHeartbeat. `None` means "as before".
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Heartbeat {
+    pub sender: Requester,
+    pub member_id: String,
+    /// 0 to join.
+    pub member_epoch: i32,
+    pub rack_id: Option<String>,
+    pub topic_names: Option<Vec<String>>,
+}
+
+impl Request {
+    /// What no coordinator would take, whatever groups it has.
+    pub(in crate::coordinator::group) fn refusal(&self) -> Option<ApiError> {
+        let Operation::Heartbeat(heartbeat) = &self.operation else { return None };
+        let text = match heartbeat.member_epoch {
+            _ if is_blank(&heartbeat.member_id) => "MemberId can't be empty.",
+            _ if is_blank(&self.group_id) => "GroupId can't be empty.",
+            _ if heartbeat.rack_id.as_deref().is_some_and(is_blank) => "RackId can't be empty.",
+            0 if heartbeat.topic_names.as_ref().is_none_or(Vec::is_empty) => {
+                "SubscribedTopicNames must be set in first request."
+            }
+            epoch if epoch < LEAVE_EPOCH => "MemberEpoch is invalid.",
+            _ => return None,
+        };
+        Some(ApiError::new(KafkaError::InvalidRequest, text))
+    }
+}
+
+/// To a [`Request`] that was taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    Standing(Standing),
+    /// With which the share coordinator is to be asked.
+    StateEpoch(i32),
+    /// `None` if the group has never had a state.
+    ToDelete(Option<Partitions>),
+    Done,
+}
+
+/// The answer to a [`Heartbeat`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Standing {
+    pub member_id: String,
+    pub member_epoch: i32,
+    pub heartbeat_interval_ms: i32,
+    /// If the member may not know it.
+    pub assignment: Option<TopicPartitions>,
+    /// What the share coordinator is to be asked for. The result comes as [`Operation::Initialized`] or [`Operation::NotInitialized`].
+    pub to_initialize: Vec<Start>,
+    pub state_epoch: i32,
+}
+
+/// Where a group begins in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Start {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    /// −1: where `share.auto.offset.reset` says at the first fetch.
+    pub offset: i64,
+}
+
+impl Start {
+    pub fn partitions(starts: &[Start]) -> Partitions {
+        Partitions::of(&mut starts.iter().map(|start| (start.topic_id, start.partition)))
+    }
+}

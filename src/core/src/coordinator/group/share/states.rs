@@ -1,0 +1,88 @@
+//! For which partitions of a group the share coordinator has a state, or may have one (`ShareGroupStatePartitionMetadata`).
+
+use crate::coordinator::group::modern::{Assigned, Partitions, uuid_hash};
+use crate::metadata::MetadataImage;
+use ottla_base::ids::{Uuid, hash_order};
+use ottla_record::generated::group::{
+    ShareGroupStatePartitionMetadataValue as Value, ShareGroupStatePartitionMetadataValueTopicInfo as TopicInfo,
+    TopicPartitionsInfo,
+};
+use std::collections::BTreeSet;
+
+/// See the module. One whose start offset is being set anew is both initializing and initialized.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct States {
+    pub initializing: Partitions,
+    pub initialized: Partitions,
+    pub deleting: BTreeSet<Uuid>,
+}
+
+impl States {
+    pub const NONE: States =
+        States { initializing: Partitions::EMPTY, initialized: Partitions::EMPTY, deleting: BTreeSet::new() };
+
+    pub fn of(value: &Value) -> States {
+        let partitions = |topics: &[TopicPartitionsInfo]| {
+            Partitions::listed(&topics.iter().map(|it| (it.topic_id, it.partitions.clone())).collect::<Vec<_>>(), 0)
+        };
+        let mut deleting = BTreeSet::new();
+        deleting.extend(value.deleting_topics.iter().map(|topic| topic.topic_id));
+        States {
+            initializing: partitions(&value.initializing_topics),
+            initialized: partitions(&value.initialized_topics),
+            deleting,
+        }
+    }
+
+    pub fn value(&self, image: &MetadataImage) -> Value {
+        let name = |topic_id| image.topic_name(topic_id).map_or("<UNKNOWN>", |name| name).to_owned();
+        let topics = |partitions: &Partitions| {
+            let topic =
+                |(topic_id, partitions)| TopicPartitionsInfo { topic_id, topic_name: name(topic_id), partitions };
+            partitions.list().into_iter().map(topic).collect()
+        };
+        let mut deleting_topics: Vec<_> =
+            self.deleting.iter().map(|&topic_id| TopicInfo { topic_id, topic_name: name(topic_id) }).collect();
+        hash_order(&mut deleting_topics, |topic| uuid_hash(topic.topic_id));
+        Value {
+            initializing_topics: topics(&self.initializing),
+            initialized_topics: topics(&self.initialized),
+            deleting_topics,
+        }
+    }
+
+    pub fn with_initializing(&self, partitions: &Partitions) -> States {
+        let (initializing, mut deleting) = (self.initializing.with(partitions.all()), self.deleting.clone());
+        deleting.retain(|topic_id| !initializing.has_topic(*topic_id));
+        States { initializing, initialized: self.initialized.clone(), deleting }
+    }
+
+    /// With the result of an initialization. What was deleted while that was under way stays so; Kafka takes it for initialized.
+    pub fn with_result(&self, partitions: &Partitions, has_succeeded: bool) -> States {
+        let (ended, initializing) = self.initializing.split(&|one| partitions.has(one));
+        let initialized = self.initialized.with(if has_succeeded { ended.all() } else { &[] });
+        States { initializing, initialized, deleting: self.deleting.clone() }
+    }
+
+    /// Begins to delete the topics that `is_meant`; with their partitions. Those of a deletion that was not finished are among them.
+    pub fn with_deleting(&self, is_meant: &dyn Fn(Uuid) -> bool, image: &MetadataImage) -> (States, Partitions) {
+        let split = |partitions: &Partitions| partitions.split(&|one| is_meant(one.topic_id));
+        let ((begun, initializing), (finished, initialized)) = (split(&self.initializing), split(&self.initialized));
+        let mut all: Vec<Assigned> = [begun.all(), finished.all()].concat();
+        for topic in self.deleting.iter().filter(|id| is_meant(**id)).filter_map(|id| image.topic_by_id(*id)) {
+            all.extend(topic.partitions.keys().map(|&partition| Assigned { topic_id: topic.id, partition, epoch: 0 }));
+        }
+        let mut deleting = self.deleting.clone();
+        deleting.extend(all.iter().map(|one| one.topic_id));
+        (States { initializing, initialized, deleting }, Partitions::new(all))
+    }
+
+    /// `gone` is sorted.
+    pub fn without_topics(&self, gone: &[Uuid]) -> States {
+        let stays = |topic_id: &Uuid| gone.binary_search(topic_id).is_err();
+        let rest = |partitions: &Partitions| partitions.split(&|one| stays(&one.topic_id)).0;
+        let mut deleting = self.deleting.clone();
+        deleting.retain(stays);
+        States { initializing: rest(&self.initializing), initialized: rest(&self.initialized), deleting }
+    }
+}
