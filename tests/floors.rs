@@ -3,9 +3,10 @@
 use std::path::Path;
 
 /// From the top.
-const FLOORS: [&str; 12] = [
+const FLOORS: [&str; 13] = [
     "boot",
     "server",
+    "share",
     "node",
     "security",
     "coordination",

@@ -1,7 +1,8 @@
 //! The broker: shells around the pure cores, and what ties them into a node.
 //!
 //! Floors, from the top; each uses those below it, never one above (a test reads the `use` lines): [`boot`] (puts a node together and
-//! ends it), [`server`] (sockets to handlers), [`node`] (what handlers share), [`coordination`] (coordinators), [`replica`]
+//! ends it), [`server`] (sockets to handlers), [`share`] (share groups at leaders),
+//! [`node`] (what handlers share), [`coordination`] (coordinators), [`replica`]
 //! (partitions), [`controlling`] (metadata and controller), [`limits`] (memory, connections, quotas), [`client`] (connections to other
 //! nodes), [`telemetry`], [`errors`], [`time`] (the clock).
 //!
@@ -19,6 +20,7 @@ pub mod node;
 pub mod replica;
 pub mod security;
 pub mod server;
+pub mod share;
 pub mod telemetry;
 
 pub use ottla_client::time;

@@ -126,6 +126,9 @@ const EFFECTIVE_BROKER: &[&str] = &[
     "transaction.state.log.num.partitions",
     "transaction.state.log.replication.factor",
     "transaction.state.log.segment.bytes",
+    // Dead letters.
+    "errors.deadletterqueue.auto.create.topics.enable",
+    "errors.deadletterqueue.topic.name.prefix",
     // The share coordinator.
     "share.coordinator.cold.partition.snapshot.interval.ms",
     "share.coordinator.load.buffer.size",
@@ -290,6 +293,7 @@ const EFFECTIVE_TOPIC: &[&str] = &[
     "unclean.leader.election.enable",
     "cleanup.policy",
     "delete.retention.ms",
+    "errors.deadletterqueue.group.enable",
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
     "max.compaction.lag.ms",
@@ -323,6 +327,8 @@ const EFFECTIVE_GROUP: &[&str] = &[
     "consumer.assignment.interval.ms",
     "consumer.heartbeat.interval.ms",
     "consumer.session.timeout.ms",
+    "errors.deadletterqueue.copy.record.enable",
+    "errors.deadletterqueue.topic.name",
 ];
 
 const OWN_PACE: Effect = Effect::NoMeaning("connections between nodes have limits of their own");
@@ -347,8 +353,6 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Topic, "preallocate", GROWS),
     (Scope::Topic, "remote.*", TIERED),
     (Scope::Topic, "local.*", TIERED),
-    (Scope::Topic, "errors.deadletterqueue.*", SHARE),
-    (Scope::Group, "errors.deadletterqueue.*", SHARE),
     (Scope::Group, "consumer.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "share.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "share.*", SHARE),
@@ -411,7 +415,6 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Broker, "group.share.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.share.*", SHARE),
     (Scope::Broker, "group.streams.*", STREAMS),
-    (Scope::Broker, "errors.deadletterqueue.*", SHARE),
     (Scope::Broker, "share.*", SHARE),
     (
         Scope::Broker,

@@ -19,7 +19,7 @@ use crate::controlling::handle::OwnController;
 use crate::controlling::observer::ObserverThread;
 use crate::controlling::thread::{ControllerThread, QuorumStart};
 use crate::controlling::{ControllerHandle, MetadataCache};
-use crate::coordination::{Coordinators, GroupCoordinators, Host, Releases, ShareCoordinators, Transactions};
+use crate::coordination::{Brokers, Coordinators, GroupCoordinators, Host, Releases, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
@@ -483,6 +483,7 @@ fn start_with(
     };
     let releases = Arc::new(Releases::new(&config, &host));
     let share_coordinators = ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), rng.fork());
+    let dead_letter_leaders = Brokers::new(&config, &host, format!("dlq-client-{id}"));
     let groups = GroupCoordinators::new(&config, host, rng.fork());
     let transactions = Transactions::new(
         &config,
@@ -534,6 +535,7 @@ fn start_with(
         groups,
         transactions,
         share_coordinators,
+        dead_letter_leaders,
         releases,
         coordinators,
         fetch_sessions: Mutex::new(FetchSessions::new(

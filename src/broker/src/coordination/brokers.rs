@@ -20,7 +20,7 @@ const CONNECTIONS_MAX: usize = 32;
 
 /// See the module.
 #[derive(Debug)]
-pub(super) struct Brokers {
+pub struct Brokers {
     host: Host,
     client_id: String,
     listener: String,

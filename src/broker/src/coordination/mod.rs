@@ -17,6 +17,7 @@ pub mod share_states;
 pub mod transactions;
 mod verification;
 
+pub use brokers::Brokers;
 pub use groups::GroupCoordinators;
 pub use releases::{Releases, Unserved};
 pub use shards::{Coordinators, Host};

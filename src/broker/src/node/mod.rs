@@ -9,7 +9,7 @@ pub mod life;
 pub mod topics;
 
 use crate::controlling::{ControllerHandle, MetadataCache};
-use crate::coordination::{Coordinators, GroupCoordinators, Releases, ShareCoordinators, Transactions};
+use crate::coordination::{Brokers, Coordinators, GroupCoordinators, Releases, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;
@@ -57,6 +57,8 @@ pub struct Node {
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
     pub share_coordinators: Arc<ShareCoordinators>,
+    /// The way to the leaders of dead-letter topics.
+    pub dead_letter_leaders: Brokers,
     pub releases: Arc<Releases>,
     /// The shards of all three.
     pub coordinators: Vec<Arc<dyn Coordinators>>,

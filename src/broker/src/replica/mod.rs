@@ -4,7 +4,7 @@
 //! inbox), [`changes`] (what wakes periodic work), [`directories`] (in service, full, offline), [`effects`]
 //! (what logs want done elsewhere: syncs, removals), [`manager`] (all of them: creation, roles, deletion, checkpoints,
 //! retention), [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch
-//! from their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync).
+//! from their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync), [`validation`] (what producers send).
 //!
 //! Who runs it: connections append and read on the data runtime; roles change on the metadata publisher's thread;
 //! syncs and removals run on the blocking pool.
@@ -21,6 +21,7 @@ pub mod moves;
 #[allow(clippy::module_inception)]
 pub mod replica;
 pub mod throttles;
+pub mod validation;
 pub mod waiter;
 
 pub use manager::ReplicaManager;

@@ -18,6 +18,7 @@ use self::transactional::Verdict;
 use super::{rights, take_denied, text, wait_for_latest_metadata};
 use crate::errors;
 use crate::replica::replica::Replica;
+use crate::replica::validation::validate;
 use crate::server::context::RequestContext;
 use crate::server::registry::{Api, HandlerFuture, Reply};
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
@@ -29,19 +30,15 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::Decodable;
-use ottla_base::config::topic::{TopicCompression, TopicSettings};
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::metadata::image::{MetadataImage, TopicImage};
 use ottla_core::partition::{Acks, AppendResult, Work};
-use ottla_record::batch::MAX_DECOMPRESSED_BYTES;
 use ottla_record::batch::validate::{
-    MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, check_request, peek_transactional,
-    validate_for_produce,
+    MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, check_request, peek_transactional,
 };
-use ottla_record::compression::Compression;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::future::poll_fn;
@@ -49,7 +46,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 /// Registry entry.
 pub const API: Api = Api {
@@ -62,21 +59,8 @@ pub const API: Api = Api {
     handle,
 };
 
-/// What the records of one batch may take when decompressed so that it is validated on the connection's own worker: a few
-/// milliseconds.
-const INLINE_BYTES: usize = 4 << 20;
-
-/// The same where the topic has them compressed anew, which takes far longer.
-const INLINE_COMPRESSED_BYTES: usize = 256 << 10;
-
 /// For how long one request with many partitions keeps a worker from others.
 const TURN: Duration = Duration::from_millis(5);
-
-/// Batches that are validated on the blocking pool at once.
-static LONG_VALIDATIONS: Semaphore = Semaphore::const_new(2);
-
-/// The codec in a batch's attributes.
-const CODEC_BITS: u8 = 0x07;
 
 /// The client id of Kafka's own admin tools, which alone may write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
@@ -409,67 +393,6 @@ async fn append(
         replica.append(work).await;
     }
     Outcome::Appending { index, replica, size, result }
-}
-
-/// Validates a batch: here, or on the blocking pool when it takes long. Other requests of the connection wait either way, for its
-/// batches are to be appended in their order. `None` when the pool is gone.
-async fn validate(
-    replica: &Arc<Replica>,
-    settings: &Arc<TopicSettings>,
-    records: &Bytes,
-    version: i16,
-    wall_ms: i64,
-) -> Option<Result<ValidatedBatch, ProduceError>> {
-    let is_compressed = records.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0);
-    let compresses = settings.compression != TopicCompression::Producer;
-    let inline_max = if compresses { INLINE_COMPRESSED_BYTES } else { INLINE_BYTES };
-    if !compresses || records.len() <= inline_max {
-        let mut rules = rules(replica, settings, version);
-        if is_compressed {
-            rules.max_decompressed_bytes = inline_max;
-        }
-        match validate_for_produce(records, &rules, wall_ms) {
-            // How much comes out of it is known only by taking it out.
-            Err(error) if is_compressed && error.code == ProduceErrorCode::MessageTooLarge => {}
-            validated => return Some(validated),
-        }
-    }
-    let (replica, settings, records) = (Arc::clone(replica), Arc::clone(settings), records.clone());
-    // On its own: this future is not polled while an earlier Produce of the connection waits for replicas, and would keep its slot.
-    let validating = tokio::spawn(async move {
-        let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
-        let validating = tokio::task::spawn_blocking(move || {
-            validate_for_produce(&records, &rules(&replica, &settings, version), wall_ms)
-        });
-        validating.await.ok()
-    });
-    validating.await.ok()?
-}
-
-fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16) -> ProduceRules<'a> {
-    let size = |n: i32| usize::try_from(n).unwrap_or(0);
-    ProduceRules {
-        topic: &replica.topic,
-        partition: replica.index,
-        origin: AppendOrigin::Client,
-        api_version,
-        compacted: settings.compact,
-        timestamp_type: settings.message_timestamp_type,
-        timestamp_before_max_ms: settings.message_timestamp_before_max_ms,
-        timestamp_after_max_ms: settings.message_timestamp_after_max_ms,
-        max_message_bytes: size(settings.max_message_bytes),
-        segment_bytes: size(settings.segment_bytes),
-        compression: match settings.compression {
-            TopicCompression::Producer => None,
-            TopicCompression::Uncompressed => Some(Compression::None),
-            TopicCompression::Gzip => Some(Compression::Gzip(settings.compression_gzip_level)),
-            TopicCompression::Snappy => Some(Compression::Snappy),
-            TopicCompression::Lz4 => Some(Compression::Lz4(settings.compression_lz4_level)),
-            TopicCompression::Zstd => Some(Compression::Zstd(settings.compression_zstd_level)),
-        },
-        max_decompressed_bytes: MAX_DECOMPRESSED_BYTES,
-        max_record_bytes: settings.max_decompressed_message_bytes,
-    }
 }
 
 /// Counts as Kafka does: the errors that it expects are no failures.

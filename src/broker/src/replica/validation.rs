@@ -1,0 +1,87 @@
+//! A producer's batch is checked by the rules of its topic before it goes to its replica.
+
+use super::Replica;
+use bytes::Bytes;
+use ottla_base::config::topic::{TopicCompression, TopicSettings};
+use ottla_core::log::AppendOrigin;
+use ottla_record::batch::MAX_DECOMPRESSED_BYTES;
+use ottla_record::batch::validate::{
+    ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, validate_for_produce,
+};
+use ottla_record::compression::Compression;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// What the records of one batch may take when decompressed so that it is validated on the connection's own worker: a few
+/// milliseconds.
+const INLINE_BYTES: usize = 4 << 20;
+
+/// The same where the topic has them compressed anew, which takes far longer.
+const INLINE_COMPRESSED_BYTES: usize = 256 << 10;
+
+/// Batches that are validated on the blocking pool at once.
+static LONG_VALIDATIONS: Semaphore = Semaphore::const_new(2);
+
+/// The codec in a batch's attributes.
+const CODEC_BITS: u8 = 0x07;
+
+/// Validates a batch: here, or on the blocking pool when it takes long. Other requests of the connection wait either way, for its
+/// batches are to be appended in their order. `None` when the pool is gone.
+pub async fn validate(
+    replica: &Arc<Replica>,
+    settings: &Arc<TopicSettings>,
+    records: &Bytes,
+    version: i16,
+    wall_ms: i64,
+) -> Option<Result<ValidatedBatch, ProduceError>> {
+    let is_compressed = records.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0);
+    let compresses = settings.compression != TopicCompression::Producer;
+    let inline_max = if compresses { INLINE_COMPRESSED_BYTES } else { INLINE_BYTES };
+    if !compresses || records.len() <= inline_max {
+        let mut rules = rules(replica, settings, version);
+        if is_compressed {
+            rules.max_decompressed_bytes = inline_max;
+        }
+        match validate_for_produce(records, &rules, wall_ms) {
+            // How much comes out of it is known only by taking it out.
+            Err(error) if is_compressed && error.code == ProduceErrorCode::MessageTooLarge => {}
+            validated => return Some(validated),
+        }
+    }
+    let (replica, settings, records) = (Arc::clone(replica), Arc::clone(settings), records.clone());
+    // On its own: this future is not polled while an earlier Produce of the connection waits for replicas, and would keep its slot.
+    let validating = tokio::spawn(async move {
+        let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
+        let validating = tokio::task::spawn_blocking(move || {
+            validate_for_produce(&records, &rules(&replica, &settings, version), wall_ms)
+        });
+        validating.await.ok()
+    });
+    validating.await.ok()?
+}
+
+fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16) -> ProduceRules<'a> {
+    let size = |n: i32| usize::try_from(n).unwrap_or(0);
+    ProduceRules {
+        topic: &replica.topic,
+        partition: replica.index,
+        origin: AppendOrigin::Client,
+        api_version,
+        compacted: settings.compact,
+        timestamp_type: settings.message_timestamp_type,
+        timestamp_before_max_ms: settings.message_timestamp_before_max_ms,
+        timestamp_after_max_ms: settings.message_timestamp_after_max_ms,
+        max_message_bytes: size(settings.max_message_bytes),
+        segment_bytes: size(settings.segment_bytes),
+        compression: match settings.compression {
+            TopicCompression::Producer => None,
+            TopicCompression::Uncompressed => Some(Compression::None),
+            TopicCompression::Gzip => Some(Compression::Gzip(settings.compression_gzip_level)),
+            TopicCompression::Snappy => Some(Compression::Snappy),
+            TopicCompression::Lz4 => Some(Compression::Lz4(settings.compression_lz4_level)),
+            TopicCompression::Zstd => Some(Compression::Zstd(settings.compression_zstd_level)),
+        },
+        max_decompressed_bytes: MAX_DECOMPRESSED_BYTES,
+        max_record_bytes: settings.max_decompressed_message_bytes,
+    }
+}

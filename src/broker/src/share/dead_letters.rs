@@ -1,0 +1,208 @@
+//! Tells a share group's dead-letter topic of records that the group has given up (KIP-1191, `ShareGroupDLQStateManager`).
+//!
+//! Runs in the task that asks, on the leader of the source partition. Letters of one partition go to one partition of the topic, with
+//! `acks=all`. One that was not confirmed is sent again, so it may be there twice.
+
+mod letters;
+
+use crate::errors;
+use crate::node::Node;
+use crate::replica::validation::validate;
+use crate::telemetry::metrics::{BatchSize, TopicMeter};
+use crate::time::{self, Instant};
+use bytes::Bytes;
+use letters::Letters;
+use ottla_base::config::keys;
+use ottla_base::ids::uuid_to_text;
+use ottla_core::controller::ApiError;
+use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
+use ottla_core::coordinator::share_state::SharePartitionKey;
+use ottla_core::errors::KafkaError;
+use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
+use ottla_core::metadata::features::SHARE_VERSION;
+use ottla_core::metadata::{ConfigResource, MetadataImage, TopicImage};
+use ottla_core::partition::{Acks, Work};
+use ottla_protocol::messages::ProduceRequest;
+use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+
+/// The first `share.version` with dead letters.
+const SINCE_SHARE_VERSION: i16 = 2;
+const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
+const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
+
+/// For how long one batch is tried: about what Kafka's five attempts take.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// Between attempts: at first, and at most.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+/// For the in-sync replicas, and for the controller.
+const TIMEOUT_MS: u16 = 30_000;
+const PRODUCE_VERSION: i16 = 13;
+
+/// Batches that are in memory at once.
+static TURNS: Semaphore = Semaphore::const_new(16);
+
+/// Why a record was given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    Rejected,
+    DeliveryCountExceeded,
+}
+
+/// Whether the group's records go through ARCHIVING. That the topic can be used is found out by [`enqueue`].
+pub fn is_enabled(_: &Node, image: &MetadataImage, group_id: &str) -> bool {
+    image.feature_level(SHARE_VERSION) >= SINCE_SHARE_VERSION && !of_group(image, group_id, TOPIC_NAME).is_empty()
+}
+
+/// Writes a letter for each offset from the first to the last. After an error the records are archived all the same, as in Kafka.
+pub async fn enqueue(
+    node: &Node,
+    key: &SharePartitionKey,
+    first_offset: i64,
+    last_offset: i64,
+    delivery_count: i16,
+    cause: Cause,
+) -> Result<(), ApiError> {
+    let topic = node.metadata.image().topic_name(key.topic_id).cloned();
+    let topic = topic.unwrap_or_else(|| uuid_to_text(key.topic_id).into());
+    let mut letters = Letters { key: key.clone(), topic, first_offset, last_offset, delivery_count, cause };
+    let (mut deadline, mut backoff) = (None, BACKOFF.0);
+    while letters.first_offset <= last_offset {
+        match Box::pin(send_some(node, &letters)).await {
+            Ok(next_offset) => (letters.first_offset, deadline, backoff) = (next_offset, None, BACKOFF.0),
+            Err(failure) => {
+                let now = Instant::now();
+                if !failure.error.is_retriable() || now >= *deadline.get_or_insert(now + PATIENCE) {
+                    return Err(failure);
+                }
+                time::sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF.1);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Sends as many as fit into a batch, and says where the others begin.
+async fn send_some(node: &Node, letters: &Letters) -> Result<i64, ApiError> {
+    let key = &letters.key;
+    let topic = destination(node, &key.group_id).await?;
+    let _turn = TURNS.acquire().await;
+    let image = node.metadata.image_full();
+    let bytes_max = image.config(&ConfigResource::topic(&*topic.name), keys::topic::MAX_MESSAGE_BYTES);
+    let bytes_max = bytes_max.or_else(|| dynamic(node, &image, keys::MESSAGE_MAX_BYTES.name));
+    let bytes_max = bytes_max.and_then(|text| text.trim().parse().ok());
+    let bytes_max = usize::try_from(bytes_max.unwrap_or(node.config.values.of(keys::MESSAGE_MAX_BYTES))).unwrap_or(0);
+    let copies = is_true(of_group(&image, &key.group_id, COPY_RECORD));
+    let wall_ms = node.clock.now().wall_ms;
+    let built = match node.replicas.get(key.topic_id, key.partition).filter(|_| copies) {
+        None => letters.batch(None, bytes_max, wall_ms),
+        Some(source) => {
+            let letters = letters.clone();
+            let read = move || letters.batch(Some(&source.view().log), bytes_max, wall_ms);
+            tokio::task::spawn_blocking(read).await.ok().flatten()
+        }
+    };
+    let (batch, next_offset) = built.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
+    let index = key.partition % i32::try_from(topic.partition_count()).unwrap_or(i32::MAX).max(1);
+    let code = match topic.partition(index).map_or(-1, |partition| partition.leader) {
+        leader if leader == node.id => append(node, &topic, index, batch).await,
+        leader => produce(node, leader, &topic, index, batch).await,
+    };
+    code.map(|()| next_offset).map_err(ApiError::bare)
+}
+
+/// The group's topic, if it may be used. It is made if the cluster allows that.
+async fn destination(node: &Node, group_id: &str) -> Result<Arc<TopicImage>, ApiError> {
+    let image = node.metadata.image_full();
+    let name = of_group(&image, group_id, TOPIC_NAME);
+    let refused = |why: &str| {
+        let text = format!("The dead-letter topic '{name}' of share group {group_id} {why}.");
+        Err(ApiError::new(KafkaError::InvalidConfig, text))
+    };
+    let (prefix, creates) =
+        (keys::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX, keys::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
+    let prefix = dynamic(node, &image, prefix.name).map_or_else(|| node.config.values.of(prefix), str::trim);
+    if name.is_empty() || name.starts_with("__") || !name.starts_with(prefix) {
+        return refused(&format!("needs a name that begins with '{prefix}', and not with '__'"));
+    }
+    let enable = keys::topic::ERRORS_DEADLETTERQUEUE_GROUP_ENABLE;
+    match image.topic(name) {
+        Some(topic) if image.config(&ConfigResource::topic(name), enable).is_some_and(is_true) => Ok(Arc::clone(topic)),
+        Some(_) => refused(&format!("does not have {enable}=true")),
+        None if dynamic(node, &image, creates.name).map_or_else(|| node.config.values.of(creates), is_true) => {
+            create(node, name).await?;
+            // The next attempt looks at it: somebody else may have made it.
+            Err(ApiError::bare(KafkaError::UnknownTopicOrPartition))
+        }
+        None => refused(&format!("does not exist, and {} is false", creates.name)),
+    }
+}
+
+async fn create(node: &Node, name: &str) -> Result<(), ApiError> {
+    let _turn = TURNS.acquire().await;
+    if node.metadata.image().topic(name).is_some() {
+        return Ok(());
+    }
+    let mut topic = CreatableTopic::new(name, -1, -1);
+    topic.configs = vec![
+        (keys::topic::ERRORS_DEADLETTERQUEUE_GROUP_ENABLE.into(), Some("true".into())),
+        (keys::topic::MESSAGE_TIMESTAMP_TYPE.into(), Some("CreateTime".into())),
+    ];
+    let request = Request::CreateTopics(CreateTopics { topics: vec![topic], validate_only: false });
+    let Response::CreateTopics(mut created) = node.controller.request_and_apply(request, TIMEOUT_MS.into()).await?
+    else {
+        return Ok(());
+    };
+    let failure = created.pop().map(|topic| topic.error);
+    failure.filter(|it| it.is_failure() && it.error != KafkaError::TopicAlreadyExists).map_or(Ok(()), Err)
+}
+
+/// To a partition that this node leads, by the rules for any producer.
+async fn append(node: &Node, topic: &TopicImage, index: i32, records: Bytes) -> Result<(), KafkaError> {
+    let replica = node.replicas.get(topic.id, index).ok_or(KafkaError::NotLeaderOrFollower)?;
+    replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
+    let validated = validate(&replica, &replica.settings(), &records, PRODUCE_VERSION, node.clock.now().wall_ms).await;
+    let validated = validated.ok_or(KafkaError::UnknownServerError)?.map_err(|error| error_of(error.code.code()))?;
+    let batch = AppendBatch { header: validated.header, pinned: validated.payload.len(), records: validated.payload };
+    let (size, (token, appended)) = (BatchSize::of(&batch), oneshot::channel());
+    let (origin, txn) = (AppendOrigin::Client, TxnCheck::None);
+    replica.append(Work { batches: vec![batch], origin, txn, acks: Acks::All, token }).await;
+    match time::timeout(Duration::from_millis(TIMEOUT_MS.into()), appended).await {
+        Ok(Ok(result)) => result.map(|_| replica.meters.appended(size)).map_err(|failure| errors::append(&failure)),
+        Ok(Err(_)) | Err(_) => Err(KafkaError::RequestTimedOut),
+    }
+}
+
+async fn produce(node: &Node, leader: i32, topic: &TopicImage, index: i32, records: Bytes) -> Result<(), KafkaError> {
+    let partition = PartitionProduceData::default().with_index(index).with_records(Some(records));
+    let topic = TopicProduceData::default().with_topic_id(topic.id).with_partition_data(vec![partition]);
+    let request =
+        ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS.into()).with_topic_data(vec![topic]);
+    let response = node.dead_letter_leaders.ask(leader, &request, PRODUCE_VERSION..=PRODUCE_VERSION).await?;
+    let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
+    match partition.map_or(KafkaError::UnknownServerError, |partition| error_of(partition.error_code)) {
+        KafkaError::None => Ok(()),
+        error => Err(error),
+    }
+}
+
+fn error_of(code: i16) -> KafkaError {
+    KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)
+}
+
+/// Empty if it is not set.
+fn of_group<'a>(image: &'a MetadataImage, group_id: &str, key: &str) -> &'a str {
+    image.config(&ConfigResource::new(ConfigResource::GROUP, group_id), key).unwrap_or_default().trim()
+}
+
+/// What was set for this broker while it runs, or for all.
+fn dynamic<'a>(node: &Node, image: &'a MetadataImage, key: &str) -> Option<&'a str> {
+    image.config(&ConfigResource::broker(node.id), key).or_else(|| image.config(&ConfigResource::cluster(), key))
+}
+
+fn is_true(text: &str) -> bool {
+    text.trim().eq_ignore_ascii_case("true")
+}
