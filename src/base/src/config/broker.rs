@@ -362,16 +362,16 @@ impl BrokerConfig {
             return Err(self.refused(&text, &[SELECTOR]));
         }
         let is_set = |key: &str| self.values.get(key).is_some_and(|value| !value.to_text().is_empty());
-        let (keys, reasons): (Vec<&str>, Vec<&str>) = super::def::table(Scope::Broker)
+        let (keys, purposes): (Vec<&str>, Vec<&str>) = super::def::table(Scope::Broker)
             .iter()
             .filter_map(|def| match def.effect() {
-                Effect::Refused(reason) if is_set(def.name) => Some((def.name, reason)),
+                Effect::Refused(purpose) if is_set(def.name) => Some((def.name, purpose)),
                 _ => None,
             })
             .unzip();
-        match (&keys[..], &reasons[..]) {
-            ([key, ..], [reason, ..]) => {
-                Err(self.refused(&format!("{key} is to guard the cluster, and {reason}"), &keys))
+        match (&keys[..], &purposes[..]) {
+            ([key, ..], [purpose, ..]) => {
+                Err(self.refused(&format!("{key} is to {purpose}, and {}", super::effect::REFUSAL), &keys))
             }
             _ => Ok(()),
         }

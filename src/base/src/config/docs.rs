@@ -91,7 +91,7 @@ fn section(page: &mut String, title: &str, scope: Scope, keys: &[ConfigDef]) {
             Effect::Effective => {}
             Effect::NoEffectYet(reason) => reasons.entry(format!("No effect yet: {reason}")).or_default().push(def),
             Effect::NoMeaning(reason) => reasons.entry(format!("No meaning here: {reason}")).or_default().push(def),
-            Effect::Refused(reason) => reasons.entry(format!("Refused: {reason}")).or_default().push(def),
+            Effect::Refused(_) => reasons.entry(format!("Refused: {}", super::effect::REFUSAL)).or_default().push(def),
         }
     }
     if !effective.is_empty() {

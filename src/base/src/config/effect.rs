@@ -15,9 +15,12 @@ pub enum Effect {
     NoEffectYet(&'static str),
     /// It is accepted and shown; what it governs does not exist in this design.
     NoMeaning(&'static str),
-    /// It is to guard the cluster, which this build cannot do: a node that is given a value does not start.
+    /// It names a Java class that is to do this, and cannot be left out unnoticed: a node that is given a value does not start.
     Refused(&'static str),
 }
+
+/// Why a key is [`Effect::Refused`].
+pub const REFUSAL: &str = "this broker cannot load its Java class";
 
 /// The effect of a key.
 pub fn of(def: &ConfigDef) -> Effect {
@@ -260,6 +263,24 @@ const EFFECTIVE_BROKER: &[&str] = &[
     "group.consumer.min.session.timeout.ms",
     "group.consumer.regex.refresh.interval.ms",
     "group.consumer.session.timeout.ms",
+    "group.streams.acceptable.recovery.lag",
+    "group.streams.assignment.interval.ms",
+    "group.streams.assignors",
+    "group.streams.heartbeat.interval.ms",
+    "group.streams.initial.rebalance.delay.ms",
+    "group.streams.max.assignment.interval.ms",
+    "group.streams.max.heartbeat.interval.ms",
+    "group.streams.max.session.timeout.ms",
+    "group.streams.max.size",
+    "group.streams.max.standby.replicas",
+    "group.streams.min.assignment.interval.ms",
+    "group.streams.min.heartbeat.interval.ms",
+    "group.streams.min.session.timeout.ms",
+    "group.streams.min.task.offset.interval.ms",
+    "group.streams.num.standby.replicas",
+    "group.streams.rack.aware.assignment.tags",
+    "group.streams.session.timeout.ms",
+    "group.streams.task.offset.interval.ms",
     "offset.metadata.max.bytes",
     "offsets.commit.timeout.ms",
     "offsets.load.buffer.size",
@@ -329,18 +350,27 @@ const EFFECTIVE_GROUP: &[&str] = &[
     "consumer.session.timeout.ms",
     "errors.deadletterqueue.copy.record.enable",
     "errors.deadletterqueue.topic.name",
+    "streams.acceptable.recovery.lag",
+    "streams.assignment.interval.ms",
+    "streams.assignor.name",
+    "streams.heartbeat.interval.ms",
+    "streams.initial.rebalance.delay.ms",
+    "streams.num.standby.replicas",
+    "streams.rack.aware.assignment.tags",
+    "streams.session.timeout.ms",
+    "streams.task.offset.interval.ms",
 ];
 
 const OWN_PACE: Effect = Effect::NoMeaning("connections between nodes have limits of their own");
 const SHARE: Effect = Effect::NoEffectYet("share groups are not served yet");
-const STREAMS: Effect = Effect::NoEffectYet("streams groups are not served yet");
+const WARMUPS: Effect = Effect::NoMeaning("no warm-up tasks are given, as in Kafka 4.4.0");
 const OFFLOAD: Effect = Effect::NoMeaning("assignments are computed in the heartbeat that needs them");
 const METRICS: Effect = Effect::NoMeaning("there are no JMX metrics");
 const TELEMETRY: Effect = Effect::NoMeaning(
     "clients are not asked for metrics without a reporter, which is a Java class, as in Kafka without one",
 );
 const TIERED: Effect = Effect::NoEffectYet("tiered storage is not built");
-const GUARD: Effect = Effect::Refused("this broker cannot load its Java class");
+const GUARD: Effect = Effect::Refused("guard the cluster");
 const JAVA: Effect = Effect::NoMeaning("names a Java class, which this broker cannot load");
 const THREADS: Effect = Effect::NoMeaning("there are no such threads: one runtime serves everything");
 const GROWS: Effect = Effect::NoMeaning("files grow as they are written; space is not allocated ahead");
@@ -356,7 +386,8 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Group, "consumer.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "share.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "share.*", SHARE),
-    (Scope::Group, "streams.*", STREAMS),
+    (Scope::Group, "streams.assignor.offload.enable", OFFLOAD),
+    (Scope::Group, "streams.num.warmup.replicas", WARMUPS),
     (Scope::ClientMetrics, "*", TELEMETRY),
     (Scope::Broker, "alter.config.policy.class.name", GUARD),
     (Scope::Broker, "create.topic.policy.class.name", GUARD),
@@ -414,7 +445,14 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Broker, "group.consumer.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.share.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.share.*", SHARE),
-    (Scope::Broker, "group.streams.*", STREAMS),
+    (Scope::Broker, "group.streams.assignor.offload.enable", OFFLOAD),
+    (Scope::Broker, "group.streams.max.warmup.replicas", WARMUPS),
+    (Scope::Broker, "group.streams.num.warmup.replicas", WARMUPS),
+    (
+        Scope::Broker,
+        "group.streams.topology.description.plugin.class",
+        Effect::Refused("keep descriptions of topologies"),
+    ),
     (Scope::Broker, "share.*", SHARE),
     (
         Scope::Broker,

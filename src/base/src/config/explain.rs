@@ -103,7 +103,7 @@ fn effect_note(def: &ConfigDef) -> Option<String> {
         Effect::Effective => None,
         Effect::NoEffectYet(reason) => Some(format!("no effect yet: {reason}")),
         Effect::NoMeaning(reason) => Some(format!("no effect: {reason}")),
-        Effect::Refused(reason) => Some(format!("refused: {reason}")),
+        Effect::Refused(_) => Some(format!("refused: {}", super::effect::REFUSAL)),
     }
 }
 

@@ -123,7 +123,7 @@ impl Values {
     }
 
     /// An INT key that is not null.
-    pub(super) fn int(&self, name: &str) -> i32 {
+    pub fn int(&self, name: &str) -> i32 {
         match self.get(name) {
             Some(Value::Int(v)) => *v,
             _ => missing(name),

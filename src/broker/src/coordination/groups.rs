@@ -14,11 +14,12 @@ use ottla_core::coordinator::group::consumer::api::Matches;
 use ottla_core::coordinator::group::consumer::assignor::Assignor;
 use ottla_core::coordinator::group::modern::{Bounded, Described, MembershipConfig, Partitions};
 use ottla_core::coordinator::group::share::ShareConfig;
+use ottla_core::coordinator::group::streams::{StreamsConfig, StreamsGroup};
 use ottla_core::coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
 use ottla_core::coordinator::runtime::StateMachine;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::MetadataImage;
-use ottla_core::metadata::features::GROUP_VERSION;
+use ottla_core::metadata::features::{GROUP_VERSION, STREAMS_VERSION};
 use ottla_record::compression::{Compression, CompressionType};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -38,6 +39,8 @@ pub struct GroupKind {
     pub(super) brokers: Brokers,
     /// `consumer` is among `group.coordinator.rebalance.protocols`.
     has_consumer_protocol: bool,
+    /// And `streams`.
+    has_streams_protocol: bool,
     /// Those that wait for `matching`.
     line: Semaphore,
     /// One at a time: patterns may be made to take long.
@@ -74,6 +77,7 @@ impl GroupCoordinators {
             config: group_config(config),
             brokers: Brokers::new(config, &host, format!("broker-{}-end-offsets", config.node_id)),
             has_consumer_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Consumer.name())),
+            has_streams_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Streams.name())),
             line: Semaphore::new(MATCHINGS_MAX),
             matching: Semaphore::new(1),
         };
@@ -83,6 +87,16 @@ impl GroupCoordinators {
     /// Whether configuration and `group.version` allow consumer groups.
     pub fn has_consumer_protocol(&self) -> bool {
         self.kind.has_consumer_protocol && self.host.metadata.latest().feature_level(GROUP_VERSION) >= 1
+    }
+
+    /// Whether configuration and `streams.version` allow streams groups.
+    pub fn has_streams_protocol(&self) -> bool {
+        self.kind.has_streams_protocol && self.host.metadata.latest().feature_level(STREAMS_VERSION) >= 1
+    }
+
+    /// StreamsGroupDescribe of one group.
+    pub async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroup, ApiError> {
+        self.read(group, |coordinator| coordinator.describe_streams_group(group)).await.map_err(ApiError::bare)?
     }
 
     /// To compile or match the patterns of a consumer group. `None` when too many wait for that.
@@ -160,6 +174,7 @@ pub(crate) fn group_config(config: &BrokerConfig) -> GroupConfig {
         offsets_retention_ms: groups.offsets_retention_ms,
         offsets_retention_check_interval_ms: unsigned(groups.offsets_retention_check_interval_ms),
         share: share_config(config),
+        streams: streams_config(config),
         consumer: consumer_config(config),
         ..GroupConfig::default()
     }
@@ -167,59 +182,56 @@ pub(crate) fn group_config(config: &BrokerConfig) -> GroupConfig {
 
 fn share_config(config: &BrokerConfig) -> ShareConfig {
     let values = &config.values;
-    let bounded = |default, min, max| Bounded { default: values.of(default), min: values.of(min), max: values.of(max) };
-    let membership = MembershipConfig {
-        kind: GroupType::Share,
-        node_id: config.node_id,
-        session_timeout: bounded(
-            keys::GROUP_SHARE_SESSION_TIMEOUT_MS,
-            keys::GROUP_SHARE_MIN_SESSION_TIMEOUT_MS,
-            keys::GROUP_SHARE_MAX_SESSION_TIMEOUT_MS,
-        ),
-        heartbeat_interval: bounded(
-            keys::GROUP_SHARE_HEARTBEAT_INTERVAL_MS,
-            keys::GROUP_SHARE_MIN_HEARTBEAT_INTERVAL_MS,
-            keys::GROUP_SHARE_MAX_HEARTBEAT_INTERVAL_MS,
-        ),
-        assignment_interval: bounded(
-            keys::GROUP_SHARE_ASSIGNMENT_INTERVAL_MS,
-            keys::GROUP_SHARE_MIN_ASSIGNMENT_INTERVAL_MS,
-            keys::GROUP_SHARE_MAX_ASSIGNMENT_INTERVAL_MS,
-        ),
-        max_size: usize::try_from(values.of(keys::GROUP_SHARE_MAX_SIZE)).unwrap_or(0),
-    };
+    let membership = membership_config(config, GroupType::Share);
     let retry_ms =
         values.of(keys::GROUP_SHARE_INITIALIZE_RETRY_INTERVAL_MS).max(config.groups.offsets_commit_timeout_ms);
     ShareConfig { membership, initialize_retry_interval_ms: u64::try_from(retry_ms).unwrap_or(0) }
 }
 
+fn membership_config(config: &BrokerConfig, kind: GroupType) -> MembershipConfig {
+    let number = |name: &str| config.values.int(&format!("group.{}.{name}", kind.name()));
+    let bounded = |name: &str| Bounded {
+        default: number(name),
+        min: number(&format!("min.{name}")),
+        max: number(&format!("max.{name}")),
+    };
+    MembershipConfig {
+        kind,
+        node_id: config.node_id,
+        session_timeout: bounded("session.timeout.ms"),
+        heartbeat_interval: bounded("heartbeat.interval.ms"),
+        assignment_interval: bounded("assignment.interval.ms"),
+        max_size: usize::try_from(number("max.size")).unwrap_or(0),
+    }
+}
+
+fn streams_config(config: &BrokerConfig) -> StreamsConfig {
+    let values = &config.values;
+    let bounded = |default, min, max| Bounded { default: values.of(default), min, max };
+    StreamsConfig {
+        membership: membership_config(config, GroupType::Streams),
+        standbys: bounded(
+            keys::GROUP_STREAMS_NUM_STANDBY_REPLICAS,
+            0,
+            values.of(keys::GROUP_STREAMS_MAX_STANDBY_REPLICAS),
+        ),
+        initial_delay: bounded(keys::GROUP_STREAMS_INITIAL_REBALANCE_DELAY_MS, 0, i32::MAX),
+        task_offset_interval: bounded(
+            keys::GROUP_STREAMS_TASK_OFFSET_INTERVAL_MS,
+            values.of(keys::GROUP_STREAMS_MIN_TASK_OFFSET_INTERVAL_MS),
+            i32::MAX,
+        ),
+        acceptable_recovery_lag: values.of(keys::GROUP_STREAMS_ACCEPTABLE_RECOVERY_LAG),
+        tags: values.of(keys::GROUP_STREAMS_RACK_AWARE_ASSIGNMENT_TAGS).to_vec(),
+    }
+}
+
 fn consumer_config(config: &BrokerConfig) -> ConsumerConfig {
     let values = &config.values;
-    let bounded = |default, min, max| Bounded { default: values.of(default), min: values.of(min), max: values.of(max) };
     let policy = values.of(keys::GROUP_CONSUMER_MIGRATION_POLICY);
     let allows = |way: &str| policy.eq_ignore_ascii_case(way) || policy.eq_ignore_ascii_case("bidirectional");
-    let membership = MembershipConfig {
-        kind: GroupType::Consumer,
-        node_id: config.node_id,
-        session_timeout: bounded(
-            keys::GROUP_CONSUMER_SESSION_TIMEOUT_MS,
-            keys::GROUP_CONSUMER_MIN_SESSION_TIMEOUT_MS,
-            keys::GROUP_CONSUMER_MAX_SESSION_TIMEOUT_MS,
-        ),
-        heartbeat_interval: bounded(
-            keys::GROUP_CONSUMER_HEARTBEAT_INTERVAL_MS,
-            keys::GROUP_CONSUMER_MIN_HEARTBEAT_INTERVAL_MS,
-            keys::GROUP_CONSUMER_MAX_HEARTBEAT_INTERVAL_MS,
-        ),
-        assignment_interval: bounded(
-            keys::GROUP_CONSUMER_ASSIGNMENT_INTERVAL_MS,
-            keys::GROUP_CONSUMER_MIN_ASSIGNMENT_INTERVAL_MS,
-            keys::GROUP_CONSUMER_MAX_ASSIGNMENT_INTERVAL_MS,
-        ),
-        max_size: usize::try_from(values.of(keys::GROUP_CONSUMER_MAX_SIZE)).unwrap_or(0),
-    };
     ConsumerConfig {
-        membership,
+        membership: membership_config(config, GroupType::Consumer),
         assignors: group::assignors(values, "consumer").into_iter().flatten().filter_map(Assignor::named).collect(),
         upgrades: allows("upgrade"),
         downgrades: allows("downgrade"),

@@ -6,6 +6,7 @@
 pub mod config;
 pub mod configs;
 pub mod life;
+mod streams_topics;
 pub mod topics;
 
 use crate::controlling::{ControllerHandle, MetadataCache};

@@ -4,6 +4,7 @@
 //! connection. So nobody waits for long, nor again and again for a controller that does not answer.
 
 use super::Node;
+use super::streams_topics::StreamsTopics;
 use crate::controlling::ControllerHandle;
 use crate::coordination::ShareCoordinators;
 use crate::coordination::persister::Home;
@@ -34,6 +35,7 @@ const ATTEMPT_MS: i32 = 30_000;
 /// What is known of topics that are being made.
 #[derive(Debug, Default)]
 pub struct Creating {
+    pub for_streams: StreamsTopics,
     /// The controller has not answered the last time.
     is_unanswered: AtomicBool,
     /// The latest attempt to make each internal topic.

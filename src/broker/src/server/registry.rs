@@ -188,9 +188,12 @@ pub static APIS: &[Api] = &[
     handlers::share_group_state::WRITE,
     handlers::share_group_state::DELETE,
     handlers::share_group_state::SUMMARY,
+    handlers::streams_group_heartbeat::API,
+    handlers::streams_group_describe::API,
     handlers::describe_share_group_offsets::API,
     handlers::alter_share_group_offsets::API,
     handlers::delete_share_group_offsets::API,
+    handlers::streams_group_topology_description_update::API,
     handlers::unregister_controller::API,
 ];
 

@@ -66,7 +66,7 @@ impl Drop for Share {
 pub struct Held(Option<Arc<Share>>);
 
 impl Held {
-    fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.0.as_ref().map_or(0, |share| share.bytes)
     }
 }

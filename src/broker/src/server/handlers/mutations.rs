@@ -6,7 +6,7 @@
 
 use crate::server::context::RequestContext;
 use ottla_base::ids::is_internal_topic;
-use ottla_core::controller::requests::{ApiError, CreateTopics, Request, Response};
+use ottla_core::controller::requests::{ApiError, CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::KafkaError;
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 const WAIT_MS: i32 = 2_000;
 
 /// `Errors.THROTTLING_QUOTA_EXCEEDED.message()`.
-const EXCEEDED: &str = "The throttling quota has been exceeded.";
+pub(super) const EXCEEDED: &str = "The throttling quota has been exceeded.";
 
 /// What one request may still change.
 #[derive(Debug)]
@@ -55,9 +55,18 @@ impl<'a> Mutations<'a> {
     /// Of topics that are to be made because `context`'s client asked for them: which the quota allows, and which it does not. The
     /// client is not told, and does not wait.
     pub async fn affordable(context: &RequestContext, names: Vec<String>) -> (Vec<String>, Vec<String>) {
-        let Some(mut quota) = Mutations::of(context, 0) else { return (names, Vec::new()) };
+        if Mutations::of(context, 0).is_none() {
+            return (names, Vec::new());
+        }
         let new = names.iter().filter(|name| !is_internal_topic(name) && validate_topic_name(name).is_ok());
         let topics = new.map(|name| context.node().creatable_topic(name)).collect();
+        let refused = Mutations::unaffordable(context, topics).await;
+        names.into_iter().partition(|name| !refused.contains(name))
+    }
+
+    /// Counts such topics, and names those that the quota does not allow.
+    pub async fn unaffordable(context: &RequestContext, topics: Vec<CreatableTopic>) -> BTreeSet<String> {
+        let Some(mut quota) = Mutations::of(context, 0) else { return BTreeSet::new() };
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: true });
         let mut refused = BTreeSet::new();
         if let Ok(Response::CreateTopics(results)) = context.node().controller.request(request, WAIT_MS).await {
@@ -69,7 +78,7 @@ impl<'a> Mutations<'a> {
                 }
             }
         }
-        names.into_iter().partition(|name| !refused.contains(name))
+        refused
     }
 
     /// For how long the client is to wait from now on; has its connection wait.

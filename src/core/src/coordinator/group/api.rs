@@ -6,6 +6,7 @@
 use super::config::GroupConfig;
 use super::consumer::api as consumer;
 use super::share::api as share;
+use super::streams::api as streams;
 use crate::controller::ApiError;
 use crate::coordinator::entries::Marker;
 use crate::errors::KafkaError;
@@ -48,6 +49,8 @@ pub enum GroupRequest {
     ConsumerHeartbeat(Requester, Box<consumer::Heartbeat>),
     /// What the answer to one has asked for.
     Matches(consumer::Matches),
+    /// StreamsGroupHeartbeat.
+    StreamsHeartbeat(Requester, Box<streams::Heartbeat>),
     /// OffsetCommit.
     OffsetCommit(Requester, OffsetCommitRequest),
     /// Answered like an OffsetCommit. The offsets count once the transaction commits.
@@ -87,6 +90,9 @@ impl GroupRequest {
             GroupRequest::SyncGroup(request) if request.group_id.is_empty() => {
                 Some(GroupResponse::SyncGroup(SyncGroupResponse::error(error)))
             }
+            GroupRequest::StreamsHeartbeat(_, request) => {
+                request.refusal().map(|error| GroupResponse::StreamsHeartbeat(Err(error)))
+            }
             GroupRequest::Heartbeat(request) if request.group_id.is_empty() => Some(GroupResponse::Heartbeat(error)),
             GroupRequest::LeaveGroup(request) if request.group_id.is_empty() => {
                 Some(GroupResponse::LeaveGroup(LeaveGroupResponse { error, members: Vec::new() }))
@@ -110,6 +116,8 @@ pub enum GroupResponse {
     Heartbeat(KafkaError),
     /// To LeaveGroup.
     LeaveGroup(LeaveGroupResponse),
+    /// To StreamsHeartbeat.
+    StreamsHeartbeat(Result<Box<streams::Standing>, ApiError>),
     /// To OffsetCommit.
     OffsetCommit(OffsetCommitResponse),
     /// To OffsetFetchStable.

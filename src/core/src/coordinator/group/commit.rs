@@ -96,8 +96,7 @@ impl GroupCoordinator {
             None => Err(KafkaError::IllegalGeneration),
             Some(Group::Share(_)) => Err(KafkaError::GroupIdNotFound),
             Some(Group::Consumer(group)) => group.validate_commit(request, is_transactional, context.api_version),
-            Some(Group::Streams) if from_group || !request.member_id.is_empty() => Err(KafkaError::UnknownMemberId),
-            Some(Group::Streams) => Ok(()),
+            Some(Group::Streams(group)) => group.validate_commit(request, is_transactional, context.api_version),
             Some(Group::Classic(group)) => {
                 group.validate_offset_commit(request, is_transactional)?;
                 // A commit shows that its member lives.
@@ -121,9 +120,12 @@ impl GroupCoordinator {
             View::Latest => self.groups.latest(group_id),
             View::Committed => self.groups.committed(group_id),
         };
-        if let Some(Group::Consumer(group)) = group
-            && let Err(error) = group.validate_fetch(request)
-        {
+        let allowed = match group {
+            Some(Group::Consumer(group)) => group.validate_fetch(request),
+            Some(Group::Streams(group)) => group.validate_fetch(request),
+            _ => Ok(()),
+        };
+        if let Err(error) = allowed {
             return OffsetFetchResponse { group_id: group_id.to_owned(), error, topics: Vec::new() };
         }
         let exists = group.is_some();
@@ -188,7 +190,7 @@ impl GroupCoordinator {
         match group {
             Group::Classic(group) if group.state == ClassicState::Empty || group.uses_consumer_protocol() => {}
             Group::Share(_) => return Err(KafkaError::GroupIdNotFound),
-            Group::Consumer(_) => {}
+            Group::Consumer(_) | Group::Streams(_) => {}
             _ => return Err(KafkaError::NonEmptyGroup),
         }
         let mut records = Vec::new();
@@ -224,8 +226,6 @@ impl GroupCoordinator {
         for group_id in group_ids {
             let error = match self.groups.latest(&group_id) {
                 None => KafkaError::GroupIdNotFound,
-                // Its other records are not ours to end: a tombstone for some of them would leave a torn group behind.
-                Some(Group::Streams) => KafkaError::UnsupportedVersion,
                 Some(group) if !group.is_empty() => KafkaError::NonEmptyGroup,
                 Some(group) => {
                     records.extend(self.offset_tombstones(&group_id));
@@ -331,12 +331,12 @@ impl OffsetExpiry {
 
 impl Group {
     /// Whether it is known to have no members.
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         match self {
             Group::Classic(group) => group.state == ClassicState::Empty,
             Group::Share(group) => group.may_end(),
             Group::Consumer(group) => group.members.is_empty(),
-            Group::Streams => false,
+            Group::Streams(group) => group.members.is_empty(),
         }
     }
 
@@ -345,7 +345,7 @@ impl Group {
             Group::Classic(group) => group.is_subscribed_to(topic),
             Group::Share(_) => true,
             Group::Consumer(group) => group.is_subscribed_to(topic),
-            Group::Streams => true,
+            Group::Streams(group) => group.is_subscribed_to(topic),
         }
     }
 
@@ -353,17 +353,16 @@ impl Group {
         match self {
             Group::Classic(group) => group.offset_expiry(),
             Group::Share(_) => None,
-            Group::Consumer(_) => Some(OffsetExpiry::SinceCommit),
-            Group::Streams => None,
+            Group::Consumer(_) | Group::Streams(_) => Some(OffsetExpiry::SinceCommit),
         }
     }
 
-    fn tombstones(&self) -> Vec<CoordinatorRecord> {
+    pub(super) fn tombstones(&self) -> Vec<CoordinatorRecord> {
         match self {
             Group::Classic(group) => vec![group_metadata_tombstone(&group.group_id)],
             Group::Share(group) => group.tombstones(),
             Group::Consumer(group) => group.tombstones(),
-            Group::Streams => Vec::new(),
+            Group::Streams(group) => group.tombstones(),
         }
     }
 }
@@ -424,12 +423,14 @@ fn write_in_parts(records: Vec<CoordinatorRecord>, deleted: Option<&Arc<[Deleted
     let mut size = 0;
     for record in records {
         let next = record.estimated_size();
-        // The tombstones of a consumer group stay together: a part of them is no group that could go on.
+        // The tombstones of a group stay together: a part of them is no group that could go on.
         let is_inside = matches!(
             record.key,
             Key::ConsumerGroupRegularExpression(_)
                 | Key::ConsumerGroupPartitionMetadata(_)
                 | Key::ConsumerGroupMetadata(_)
+                | Key::StreamsGroupMetadata(_)
+                | Key::StreamsGroupTopology(_)
         );
         if size + next > CLEANUP_WRITE_BYTES && !is_inside {
             cx.write(std::mem::take(&mut part), Replay::Yes, followup());

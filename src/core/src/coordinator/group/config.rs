@@ -4,6 +4,7 @@
 
 use super::consumer::ConsumerConfig;
 use super::share::ShareConfig;
+use super::streams::StreamsConfig;
 use crate::coordinator::memory::Memory;
 use std::sync::Arc;
 
@@ -34,6 +35,7 @@ pub struct GroupConfig {
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: u64,
     pub share: ShareConfig,
+    pub streams: StreamsConfig,
     pub consumer: ConsumerConfig,
 }
 
@@ -51,6 +53,7 @@ impl Default for GroupConfig {
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             offsets_retention_check_interval_ms: 600_000,
             share: ShareConfig::default(),
+            streams: StreamsConfig::default(),
             consumer: ConsumerConfig::default(),
         }
     }

@@ -30,6 +30,7 @@ mod rebalance;
 pub mod records;
 mod registry;
 pub mod share;
+pub mod streams;
 mod versioned;
 
 #[cfg(test)]
@@ -53,6 +54,7 @@ use self::rebalance::Env;
 use self::records::empty_group_metadata;
 use self::registry::GroupRegistry;
 use self::share::ShareGroup;
+use self::streams::StreamsGroup;
 use super::entries::Entries;
 use super::runtime::{
     Cx, NO_PRODUCER_ID, Replay, ReplayEnv, RequestToken, Shard, StateMachine, TransactionResult, WriteFailure,
@@ -96,8 +98,8 @@ pub enum Group {
     Share(Box<ShareGroup>),
     /// Joined by ConsumerGroupHeartbeat.
     Consumer(Box<ConsumerGroup>),
-    /// Not served yet: it exists, and is left alone.
-    Streams,
+    /// Joined by StreamsGroupHeartbeat.
+    Streams(Box<StreamsGroup>),
 }
 
 /// `Group.GroupType`.
@@ -134,6 +136,8 @@ pub enum TimerKey {
     Undeleted,
     /// The join phase of a group.
     Join(Arc<str>),
+    /// The wait for more members of a streams group that was empty.
+    InitialDelay(Arc<str>),
     /// The sync phase of a group.
     Sync(Arc<str>),
     /// The session of a member, or of an id that was handed out: (group, member).
@@ -184,7 +188,7 @@ pub enum Followup {
     Awaited(TimerKey),
     /// A consumer group becomes a classic one with its members.
     Downgraded { group_id: Arc<str>, generation_id: i32, rebalances: bool },
-    /// One without members does, for this JoinGroup.
+    /// A consumer or streams group without members does, for this JoinGroup.
     Join(Box<Join>),
 }
 
@@ -239,11 +243,12 @@ impl GroupCoordinator {
             Group::Classic(group) => group.listed(),
             Group::Share(group) => modern(group_id, GroupType::Share, group.state()),
             Group::Consumer(group) => modern(group_id, GroupType::Consumer, group.state()),
-            Group::Streams => modern(group_id, GroupType::Streams, "Empty"),
+            Group::Streams(group) => modern(group_id, GroupType::Streams, group.state()),
         });
         listed
             .filter(|group| {
-                states.is_empty() || states.iter().any(|s| s.trim().eq_ignore_ascii_case(group.group_state))
+                states.is_empty()
+                    || states.iter().any(|s| s.trim().eq_ignore_ascii_case(streams::in_filters(group.group_state)))
             })
             .filter(|group| types.is_empty() || types.iter().any(|t| t.eq_ignore_ascii_case(group.group_type)))
             .collect()
@@ -310,6 +315,16 @@ impl GroupCoordinator {
         }
         let is_new = match self.groups.latest(&request.group_id) {
             Some(Group::Classic(_)) => false,
+            Some(group @ (Group::Consumer(_) | Group::Streams(_))) if group.is_empty() => {
+                if request.member_id != api::UNKNOWN_MEMBER_ID {
+                    let response = JoinGroupResponse::error(KafkaError::UnknownMemberId, &request.member_id);
+                    return cx.reply(token, GroupResponse::JoinGroup(response));
+                }
+                let records =
+                    [group.tombstones(), vec![empty_group_metadata(&request.group_id, cx.now.wall_ms)]].concat();
+                let join = Join { token, context, request, memory: Held::default() };
+                return cx.write(records, Replay::Yes, Some(Followup::Join(Box::new(join))));
+            }
             Some(Group::Consumer(group)) => {
                 return self.join_consumer_group(
                     &group.clone(),
@@ -379,6 +394,7 @@ impl StateMachine for GroupCoordinator {
                 self.take_matches(matches, cx);
                 cx.reply_when_committed(token, GroupResponse::Done(KafkaError::None));
             }
+            GroupRequest::StreamsHeartbeat(sender, request) => self.streams_heartbeat(token, &sender, *request, cx),
             GroupRequest::SyncGroup(request) if let Some(group) = self.consumer_group(&request.group_id) => {
                 match self.sync_consumer_group(group, request, cx) {
                     Ok(response) => cx.reply_when_committed(token, GroupResponse::SyncGroup(response)),
@@ -511,11 +527,12 @@ impl StateMachine for GroupCoordinator {
                     _ => self.groups.put(&key.group, None, offset),
                 }
             }
-            (Key::StreamsGroupMetadata(key), value) => {
-                self.groups.put_modern(&key.group_id, Group::Streams, value.is_some(), offset);
+            (key, value) if streams::Change::is_about_streams(&key) => {
+                if let Some((group_id, change)) = streams::Change::of(key, value) {
+                    self.replay_streams(offset, &group_id, change, env);
+                }
             }
             (key, value) => {
-                // Parts of groups that are not served yet stay in the log.
                 if let Some((group_id, change)) = Change::of(key, value) {
                     self.replay_consumer(offset, &group_id, change, env);
                 }
@@ -607,6 +624,7 @@ impl StateMachine for GroupCoordinator {
             TimerKey::Member(group_id, member_id, deadline) => {
                 return self.on_deadline(group_id, member_id, deadline, cx);
             }
+            TimerKey::InitialDelay(group_id) => return self.on_initial_delay_over(&group_id, cx),
             TimerKey::Join(group_id) | TimerKey::Sync(group_id) => (group_id, None),
             TimerKey::Heartbeat(group_id, member_id) => (group_id, Some(member_id)),
         };
@@ -634,6 +652,9 @@ impl StateMachine for GroupCoordinator {
             }
             if let Some(group) = self.consumer_group(&group_id) {
                 self.on_consumer_group_loaded(group, cx);
+            }
+            if let Some(group) = self.streams_group(&group_id) {
+                self.on_streams_group_loaded(group, cx);
             }
             let Some((group, mut env)) = self.classic_and_env(&group_id, cx) else { continue };
             tracing::info!("Loaded classic group {group_id} with {} members.", group.members.len());
@@ -683,6 +704,7 @@ impl StateMachine for GroupCoordinator {
             GroupResponse::Share(_) => GroupResponse::Share(Err(ApiError::bare(mapped))),
             GroupResponse::ConsumerHeartbeat(_) => GroupResponse::ConsumerHeartbeat(Err(ApiError::bare(mapped))),
             GroupResponse::Heartbeat(_) => GroupResponse::Heartbeat(mapped),
+            GroupResponse::StreamsHeartbeat(_) => GroupResponse::StreamsHeartbeat(Err(ApiError::bare(mapped))),
             GroupResponse::LeaveGroup(_) => {
                 GroupResponse::LeaveGroup(LeaveGroupResponse { error: mapped, members: Vec::new() })
             }

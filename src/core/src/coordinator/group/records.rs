@@ -45,6 +45,9 @@ impl CoordinatorRecord {
         const FRAME: usize = 32;
         let key = match &self.key {
             CoordinatorRecordKey::OffsetCommit(key) => key.group.len() + key.topic.len(),
+            CoordinatorRecordKey::StreamsGroupMetadata(key) => key.group_id.len(),
+            CoordinatorRecordKey::StreamsGroupTopology(key) => key.group_id.len(),
+            CoordinatorRecordKey::StreamsGroupTargetAssignmentMetadata(key) => key.group_id.len(),
             CoordinatorRecordKey::GroupMetadata(key) => key.group.len(),
             CoordinatorRecordKey::ConsumerGroupMetadata(key) => key.group_id.len(),
             CoordinatorRecordKey::ConsumerGroupPartitionMetadata(key) => key.group_id.len(),

@@ -108,16 +108,6 @@ impl GroupRegistry {
         }
     }
 
-    /// A record at `offset` says whether a group of another type exists.
-    pub fn put_modern(&mut self, group_id: &str, kind: Group, exists: bool, offset: i64) {
-        match (self.latest(group_id), exists) {
-            (Some(is), true) if *is == kind => {}
-            (_, true) => self.put(group_id, Some(kind), offset),
-            (Some(is), false) if *is == kind => self.put(group_id, None, offset),
-            (_, false) => {}
-        }
-    }
-
     /// An offset was committed at `offset`: without a group of that name there is a simple one now.
     pub fn ensure_exists(&mut self, group_id: &str, offset: i64, wall_ms: i64) {
         if self.latest(group_id).is_none() {

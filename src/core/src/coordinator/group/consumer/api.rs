@@ -2,11 +2,9 @@
 
 use super::ConsumerConfig;
 use crate::controller::ApiError;
+pub use crate::coordinator::group::modern::PAUSE_EPOCH;
 use crate::coordinator::group::modern::{LEAVE_EPOCH, TopicPartitions, is_blank};
 use crate::errors::KafkaError;
-
-/// The epoch with which a static member leaves that will be back. It keeps its partitions for the time of a session.
-pub const PAUSE_EPOCH: i32 = -2;
 
 /// ConsumerGroupHeartbeat. `None` and −1 mean "as before".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,11 +11,9 @@ use crate::coordinator::group::api::{
 };
 use crate::coordinator::group::join::{FIRST_VERSION_WITH_MEMBER_ID_REQUIRED, Join};
 use crate::coordinator::group::modern::{Deadline, Plan, sorted_names};
-use crate::coordinator::group::records::empty_group_metadata;
 use crate::coordinator::group::{
     CONSUMER_PROTOCOL_TYPE, Followup, GroupCoordinator, GroupCx, GroupResponse, Requester, TimerKey,
 };
-use crate::coordinator::runtime::Replay;
 use crate::errors::KafkaError;
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use std::collections::BTreeSet;
@@ -30,12 +28,6 @@ impl GroupCoordinator {
     ) {
         let (token, is_unknown) = (join.token, join.request.member_id == UNKNOWN_MEMBER_ID);
         let refusal = |error, member_id: &str| GroupResponse::JoinGroup(JoinGroupResponse::error(error, member_id));
-        if group.members.is_empty() && is_unknown {
-            let records = [group.tombstones(), vec![empty_group_metadata(&group.id, cx.now.wall_ms)]].concat();
-            return cx.write(records, Replay::Yes, Some(Followup::Join(Box::new(join))));
-        } else if group.members.is_empty() {
-            return cx.reply(token, refusal(KafkaError::UnknownMemberId, &join.request.member_id));
-        }
         let member_id = if is_unknown { uuid_to_text(random_uuid(cx.rng)) } else { join.request.member_id.clone() };
         match self.draft(group, cx.now).join(&member_id, &join.context, &join.request) {
             Err(error @ KafkaError::MemberIdRequired) => cx.reply(token, refusal(error, &member_id)),

@@ -8,9 +8,8 @@ use super::group::ConsumerGroup;
 use super::member::{Current, Goal, Member, Subscription, regex_of};
 use super::records::Change;
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::{Part, TopicPartitions, Topics, check_memory, is_among};
+use crate::coordinator::group::modern::{Instances, Part, TopicPartitions, Topics, check_memory, is_among};
 use crate::coordinator::group::{CoordinatorRecord, GroupConfig};
-use crate::errors::KafkaError;
 use ottla_base::clock::Now;
 use std::sync::Arc;
 
@@ -58,11 +57,7 @@ impl Draft<'_> {
     ) -> Result<Arc<Member>, ApiError> {
         if let (Some(instance_id), Some(old)) = (instance_id, self.group.static_member(instance_id).cloned()) {
             if !is_classic && old.classic().is_none() && old.current.epoch != PAUSE_EPOCH {
-                let text = format!(
-                    "Static member {member_id} with instance id {instance_id} cannot join the group because the instance id is owned by {} member.",
-                    old.id
-                );
-                return Err(ApiError::new(KafkaError::UnreleasedInstanceId, text));
+                return Err(Instances::unreleased(member_id, instance_id, &old.id));
             }
             tracing::info!(
                 "[GroupId {}] Static member with instance id {instance_id} re-joins the consumer group as {member_id}, in place of {}.",

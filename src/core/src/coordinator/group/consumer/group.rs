@@ -8,10 +8,9 @@ use super::member::{Current, Member, Subscription, regex_of};
 use super::records::Change;
 use crate::controller::ApiError;
 use crate::coordinator::group::modern::{
-    Assigned, Counts, Described, DescribedMember, ModernGroup, Partitions, is_among,
+    Assigned, Counts, Described, DescribedMember, Instances, ModernGroup, Partitions, is_among,
 };
 use crate::coordinator::memory::Memory;
-use crate::errors::KafkaError;
 use crate::metadata::MetadataImage;
 use imbl::OrdMap;
 use ottla_base::ids::{Uuid, hash_order, java_hash_bucket, java_string_hash};
@@ -27,8 +26,7 @@ pub struct ConsumerGroup {
     modern: ModernGroup<Member, Partitions>,
     pub(super) resolved: OrdMap<Arc<str>, Arc<Resolved>>,
     pub(super) has_topic_list: bool,
-    /// Instance id → member id.
-    instances: OrdMap<Arc<str>, Arc<str>>,
+    instances: Instances,
     pub(super) topic_names: Counts<Arc<str>>,
     pub(super) regexes: Counts<Arc<str>>,
     assignors: Counts<Arc<str>>,
@@ -57,7 +55,7 @@ impl ConsumerGroup {
             modern: ModernGroup::new(id),
             resolved: OrdMap::new(),
             has_topic_list: false,
-            instances: OrdMap::new(),
+            instances: Instances::default(),
             topic_names: Counts::default(),
             regexes: Counts::default(),
             assignors: Counts::default(),
@@ -119,12 +117,9 @@ impl ConsumerGroup {
             classic.supported_protocols.iter().for_each(|protocol| count(&mut self.classic_protocols, &protocol.name));
             self.classic_members = self.classic_members.saturating_add_signed(by);
         }
-        match subscription.instance_id.as_deref() {
-            Some(instance_id) if by > 0 => drop(self.instances.insert(instance_id.into(), Arc::clone(id))),
-            Some(instance_id) if self.instances.get(instance_id) == Some(id) => {
-                drop(self.instances.remove(instance_id))
-            }
-            _ => {}
+        match by > 0 {
+            true => self.instances.add(subscription.instance_id.as_deref(), id),
+            false => self.instances.remove(subscription.instance_id.as_deref(), id),
         }
     }
 
@@ -137,24 +132,13 @@ impl ConsumerGroup {
     }
 
     pub(super) fn static_member(&self, instance_id: Option<&str>) -> Option<&Arc<Member>> {
-        self.members.get(self.instances.get(instance_id?)?)
+        self.members.get(self.instances.member_id(instance_id)?)
     }
 
     /// The member that a request is from.
     pub(super) fn sender(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Arc<Member>, ApiError> {
-        match (instance_id, self.static_member(instance_id)) {
-            (None, _) => self.member(member_id),
-            (Some(instance_id), None) => {
-                Err(ApiError::new(KafkaError::UnknownMemberId, format!("Instance id {instance_id} is unknown.")))
-            }
-            (_, Some(member)) if *member.id == *member_id => Ok(member),
-            (Some(instance_id), Some(member)) => {
-                let id = &member.id;
-                let text =
-                    format!("Static member {member_id} with instance id {instance_id} was fenced by member {id}.");
-                Err(ApiError::new(KafkaError::FencedInstanceId, text))
-            }
-        }
+        self.instances.check(member_id, instance_id)?;
+        self.member(member_id)
     }
 
     /// The topics that a member names, and those that its pattern matches. Each is sorted.

@@ -5,8 +5,8 @@ use super::draft::{Draft, Resubscribed};
 use super::member::{Current, Member, State, Subscription};
 use super::records::Change;
 use crate::controller::ApiError;
-use crate::coordinator::group::modern::{Deadline, LEAVE_EPOCH, Partitions, Plan, sorted_names};
-use crate::coordinator::group::{Group, GroupCoordinator, GroupCx, GroupResponse, Requester};
+use crate::coordinator::group::modern::{Deadline, LEAVE_EPOCH, Partitions, Plan, check_epoch, sorted_names};
+use crate::coordinator::group::{Group, GroupCoordinator, GroupCx, GroupResponse, GroupType, Requester};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
 use ottla_base::ids::{random_uuid, uuid_to_text};
@@ -62,7 +62,7 @@ impl Draft<'_> {
             0 => self.admit(id, instance_id, false)?,
             _ => Arc::clone(self.group.sender(id, instance_id)?),
         };
-        check_epoch(&member.current, request)?;
+        check_standing(&member.current, request)?;
         let resubscribed = match subscription(&member, sender, request) {
             Some(subscription) => self.subscribe(&member, subscription)?,
             None => Resubscribed::default(),
@@ -116,7 +116,7 @@ impl Draft<'_> {
     }
 }
 
-fn check_epoch(known: &Current, request: &Heartbeat) -> Result<(), ApiError> {
+fn check_standing(known: &Current, request: &Heartbeat) -> Result<(), ApiError> {
     let (said, owned) = (request.member_epoch, request.owned.as_ref());
     let has_nothing_else = || {
         owned.is_some_and(|owned| {
@@ -126,19 +126,13 @@ fn check_epoch(known: &Current, request: &Heartbeat) -> Result<(), ApiError> {
             })
         })
     };
-    let fault = if said != 0
-        && said != known.epoch
-        && !(said < known.epoch && said == known.previous_epoch && has_nothing_else())
-    {
-        let how = if said > known.epoch { "greater" } else { "smaller" };
-        format!("has a {how} member epoch ({said}) than the one known by the group coordinator ({})", known.epoch)
-    } else if known.state == State::Unknown && owned.is_none_or(|owned| !owned.is_empty()) {
-        "is in a unknown state".to_owned()
-    } else {
-        return Ok(());
-    };
-    let text = format!("The consumer group member {fault}. The member must abandon all its partitions and rejoin.");
-    Err(ApiError::new(KafkaError::FencedMemberEpoch, text))
+    check_epoch(GroupType::Consumer, said, (known.epoch, known.previous_epoch), &has_nothing_else)?;
+    if known.state == State::Unknown && owned.is_none_or(|owned| !owned.is_empty()) {
+        let text =
+            "The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.";
+        return Err(ApiError::new(KafkaError::FencedMemberEpoch, text));
+    }
+    Ok(())
 }
 
 /// What a member says of itself now; `None` for the usual heartbeat, which says nothing new.

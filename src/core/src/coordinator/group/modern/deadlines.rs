@@ -60,7 +60,7 @@ impl GroupCoordinator {
             Some(Group::Share(group)) => self.fence_share_member(group, &member_id, why, now),
             Some(Group::Classic(_)) | None => None,
             Some(Group::Consumer(group)) => self.fence_consumer(group, &member_id, why, now),
-            Some(Group::Streams) => None,
+            Some(Group::Streams(group)) => self.fence_streams_member(group, &member_id, why, now),
         };
         let Some(plan) = plan else { return };
         let followup = Followup::Fenced(TimerKey::Member(group_id, member_id, deadline), plan.followup.map(Box::new));

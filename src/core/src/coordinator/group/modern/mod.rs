@@ -1,12 +1,15 @@
 //! What groups have in common whose work the coordinator assigns itself: consumer, share and streams groups.
 //!
-//! Modules in reading order: `config`, `group` (the state), `plan` (a decision on it), `deadlines`; `counts`, `described`, `order`, `partitions`, `topics`.
+//! Modules in reading order: `config`, `group` (the state), `plan` (a decision on it), `deadlines`, `identity`, `offsets`; `counts`,
+//! `described`, `order`, `partitions`, `topics`.
 
 mod config;
 mod counts;
 mod deadlines;
 mod described;
 mod group;
+mod identity;
+mod offsets;
 mod order;
 mod partitions;
 mod plan;
@@ -18,6 +21,9 @@ pub use deadlines::Deadline;
 pub use described::{Described, DescribedMember};
 pub use group::ModernGroup;
 pub(super) use group::{Part, Soft};
+pub use identity::PAUSE_EPOCH;
+pub(super) use identity::{Instances, check_epoch};
+pub(super) use offsets::{Committer, validate_commit, validate_fetch};
 pub(super) use order::{copied, java_order};
 pub(super) use partitions::uuid_hash;
 pub use partitions::{Assigned, NamedPartitions, Partitions, TopicPartitions};

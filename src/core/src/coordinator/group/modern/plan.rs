@@ -43,7 +43,7 @@ impl Group {
             Group::Share(group) => Some(&mut group.soft),
             Group::Classic(_) => None,
             Group::Consumer(group) => Some(&mut group.soft),
-            Group::Streams => None,
+            Group::Streams(group) => Some(&mut group.soft),
         }
     }
 }

@@ -1,0 +1,45 @@
+//! The internal topics of streams groups that are being made, and why others could not be (`AutoTopicCreationManager`).
+//!
+//! Nobody waits for them: members are told that they are missing until they are there, and why if that is known.
+
+use crate::time::Instant;
+use ottla_core::controller::requests::CreatableTopic;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Topics beyond these are made at a later heartbeat.
+const TOPICS_MAX: usize = 10_000;
+/// A text may repeat a value from the topology.
+const FAILURE_BYTES_MAX: usize = 1_024;
+
+/// For each topic: until when it is not tried again, and what the last attempt has met with.
+#[derive(Debug, Default)]
+pub struct StreamsTopics(Mutex<BTreeMap<String, (Instant, Option<String>)>>);
+
+impl StreamsTopics {
+    /// Those of `topics` that the caller is to make within `time`, and `topic (why)` for those that have failed lately.
+    pub fn claim(&self, mut topics: Vec<CreatableTopic>, time: Duration) -> (Vec<CreatableTopic>, Vec<String>) {
+        let (mut known, now, mut failures) = (self.0.lock(), Instant::now(), Vec::new());
+        known.retain(|_, (until, _)| *until > now);
+        topics.retain(|CreatableTopic { name, .. }| match known.get(name) {
+            Some((_, failure)) => {
+                failures.extend(failure.as_ref().map(|why| format!("{name} ({why})")));
+                false
+            }
+            None => known.len() < TOPICS_MAX && known.insert(name.clone(), (now + time, None)).is_none(),
+        });
+        (topics, failures)
+    }
+
+    /// Ends a claim. After a failure the topic is left alone for `pause`.
+    pub fn release(&self, name: &str, failure: Option<&str>, pause: Duration) {
+        let mut known = self.0.lock();
+        match (known.get_mut(name), failure) {
+            (Some(entry), Some(why)) => {
+                *entry = (Instant::now() + pause, Some(why[..why.floor_char_boundary(FAILURE_BYTES_MAX)].to_owned()));
+            }
+            _ => drop(known.remove(name)),
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! StreamsGroupDescribe (key 89), versions 0–1.
+//!
+//! Behaviour
+//! - A group with a topic that the caller may not describe is refused as a whole.
+//! - While the group is ready, internal topics are shown with the partitions that they have, else as the application has named them.
+//! Versions
+//! - 1: the assignor; the description of the topology, of which none is ever stored (KIP-1331).
+
+use super::{NO_ROOM, Room, text, typed_api};
+use crate::server::context::RequestContext;
+use kafka_protocol::protocol::StrBytes;
+use ottla_base::ids::{hash_order, java_string_hash};
+use ottla_core::acl::{Operation, Resource};
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::group::streams::api::TaskOffset;
+use ottla_core::coordinator::group::streams::tasks::Tasks;
+use ottla_core::coordinator::group::streams::topology::{InternalTopic, Subtopology, topic_names};
+use ottla_core::coordinator::group::streams::{Configured, Member, StreamsGroup, assignor};
+use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::streams_group_describe_response::{self as told, DescribedGroup};
+use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+
+typed_api!("StreamsGroupDescribe", 89, 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
+
+/// `TopologyDescriptionStatus`.
+const NOT_STORED: i8 = 1;
+
+async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
+    let (mut groups, mut room, mut denied) = (Vec::new(), Room::new(&context), Vec::new());
+    for id in &request.group_ids {
+        let mut group = match Box::pin(find(&context, id, &mut room)).await {
+            Ok(group) => described(&group),
+            Err(ApiError { error, message }) => {
+                DescribedGroup { error_code: error.code(), error_message: message.map(text), ..Default::default() }
+            }
+        };
+        group.group_id = text(id.as_str());
+        if group.error_code == 0 && request.include_authorized_operations {
+            group.authorized_operations = context.authorized_operations(Resource::Group(id));
+        }
+        if group.error_code == 0 && request.include_topology_description {
+            group.topology_description_status = NOT_STORED;
+        }
+        if group.error_code == KafkaError::GroupAuthorizationFailed.code() { &mut denied } else { &mut groups }
+            .push(group);
+    }
+    denied.append(&mut groups);
+    StreamsGroupDescribeResponse { groups: denied, ..Default::default() }
+}
+
+async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<StreamsGroup, ApiError> {
+    let groups = &context.node().groups;
+    if !groups.has_streams_protocol() {
+        return Err(ApiError::bare(KafkaError::UnsupportedVersion));
+    }
+    context.authorize(Operation::Describe, Resource::Group(id)).map_err(ApiError::bare)?;
+    match () {
+        () if id.is_empty() => return Err(ApiError::bare(KafkaError::InvalidGroupId)),
+        () if !room.is_left().await => return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM)),
+        () => {}
+    }
+    let group = groups.describe_streams_group(id).await?;
+    room.use_up(group.bytes());
+    for name in group.topology().into_iter().flat_map(|topology| topic_names(topology)) {
+        context.authorize(Operation::Describe, Resource::Topic(name)).map_err(|error| {
+            ApiError::new(error, "The described group uses topics that the client is not authorized to describe.")
+        })?;
+    }
+    Ok(group)
+}
+
+fn described(group: &StreamsGroup) -> DescribedGroup {
+    let topology = group.topology().map(|topology| {
+        let ids = topology.subtopologies.iter().map(|part| part.subtopology_id.as_str());
+        let parts = order(ids.collect()).map(|at| subtopology(&topology.subtopologies[at], group.ready_topology()));
+        told::Topology { epoch: topology.epoch, subtopologies: Some(parts.collect()) }
+    });
+    DescribedGroup {
+        group_state: text(group.state()),
+        group_epoch: group.epoch,
+        assignment_epoch: group.target_epoch,
+        topology,
+        members: group.members.values().map(|it| member(group, it)).collect(),
+        assignor_name: Some(text(assignor::NAME)),
+        ..Default::default()
+    }
+}
+
+/// The places of `names` in the order of the alphabet.
+fn order(names: Vec<&str>) -> impl Iterator<Item = usize> {
+    let mut places: Vec<(&str, usize)> = names.into_iter().zip(0..).collect();
+    places.sort_unstable();
+    places.into_iter().map(|(_, at)| at)
+}
+
+fn subtopology(part: &Subtopology, configured: Option<&Configured>) -> told::Subtopology {
+    let names = |names: &[String]| {
+        let mut names: Vec<StrBytes> =
+            order(names.iter().map(String::as_str).collect()).map(|at| text(&names[at])).collect();
+        if configured.is_some() {
+            names.dedup();
+        }
+        names
+    };
+    let topic = |topic: &InternalTopic| {
+        let mut topic_configs: Vec<_> = topic.topic_configs.iter().map(|it| pair(&it.key, &it.value)).collect();
+        if configured.is_some() {
+            hash_order(&mut topic_configs, key_hash);
+        }
+        let partitions = configured.map_or(topic.partitions, |configured| configured.partitions_of(topic));
+        told::TopicInfo {
+            name: text(&topic.name),
+            partitions,
+            replication_factor: topic.replication_factor,
+            topic_configs,
+        }
+    };
+    let topics =
+        |all: &[InternalTopic]| order(all.iter().map(|it| &*it.name).collect()).map(|at| topic(&all[at])).collect();
+    told::Subtopology {
+        subtopology_id: text(&part.subtopology_id),
+        source_topics: names(&part.source_topics),
+        repartition_sink_topics: names(&part.repartition_sink_topics),
+        state_changelog_topics: topics(&part.state_changelog_topics),
+        repartition_source_topics: topics(&part.repartition_source_topics),
+    }
+}
+
+fn member(group: &StreamsGroup, member: &Member) -> told::Member {
+    let (profile, reported) = (&member.profile, group.reported(&member.id));
+    let mut client_tags: Vec<_> = profile.client_tags.iter().map(|tag| pair(&tag.key, &tag.value)).collect();
+    hash_order(&mut client_tags, key_hash);
+    told::Member {
+        member_id: text(&*member.id),
+        member_epoch: member.current.epoch,
+        instance_id: profile.instance_id.as_ref().map(text),
+        rack_id: profile.rack_id.as_ref().map(text),
+        client_id: text(&profile.client_id),
+        client_host: text(&profile.client_host),
+        topology_epoch: profile.topology_epoch,
+        process_id: text(&profile.process_id),
+        user_endpoint: profile.user_endpoint.as_ref().map(|it| told::Endpoint { host: text(&it.host), port: it.port }),
+        client_tags,
+        task_offsets: offsets(reported.map_or(&[], |it| &it.offsets)),
+        task_end_offsets: offsets(reported.map_or(&[], |it| &it.end_offsets)),
+        assignment: assignment(&member.current.assigned),
+        target_assignment: assignment(group.target(&member.id)),
+        is_classic: false,
+    }
+}
+
+fn assignment(tasks: &Tasks) -> told::Assignment {
+    let entry = |(id, partitions): (String, _)| told::TaskIds { subtopology_id: text(id), partitions };
+    let [active_tasks, standby_tasks, warmup_tasks] = tasks.lists().map(|list| list.into_iter().map(entry).collect());
+    told::Assignment { active_tasks, standby_tasks, warmup_tasks }
+}
+
+fn offsets(all: &[TaskOffset]) -> Vec<told::TaskOffset> {
+    let one = |TaskOffset { subtopology, partition, offset }: &TaskOffset| told::TaskOffset {
+        subtopology_id: text(subtopology),
+        partition: *partition,
+        offset: *offset,
+    };
+    all.iter().map(one).collect()
+}
+
+fn pair(key: &str, value: &str) -> told::KeyValue {
+    told::KeyValue { key: text(key), value: text(value) }
+}
+
+fn key_hash(pair: &told::KeyValue) -> i32 {
+    java_string_hash(&pair.key)
+}

@@ -1,0 +1,28 @@
+//! StreamsGroupTopologyDescriptionUpdate (key 93), version 0 (KIP-1331).
+//!
+//! Behaviour
+//! - Always refused, as by a Kafka without a plugin that keeps such descriptions. No member is asked to send one.
+
+use super::{text, typed_api};
+use crate::server::context::RequestContext;
+use ottla_core::acl::{Operation, Resource};
+use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::{
+    StreamsGroupTopologyDescriptionUpdateRequest as Update, StreamsGroupTopologyDescriptionUpdateResponse as Answer,
+};
+
+typed_api!("StreamsGroupTopologyDescriptionUpdate", 93, 0..=0, Update, handle; Read Group);
+
+async fn handle(context: RequestContext, request: Update) -> Answer {
+    let mut answer = Answer { error_code: KafkaError::UnsupportedVersion.code(), ..Answer::default() };
+    if context.node().groups.has_streams_protocol() {
+        match context.authorize(Operation::Read, Resource::Group(&request.group_id)) {
+            Err(error) => answer.error_code = error.code(),
+            Ok(()) => {
+                answer.error_message =
+                    Some(text("The broker has no streams group topology description plugin configured."));
+            }
+        }
+    }
+    answer
+}

@@ -1,0 +1,132 @@
+//! Requests and responses of streams groups, free of wire versions.
+
+use super::tasks::{TaskList, TaskLists};
+use super::topology::{self, Topology, has_repeats};
+use crate::controller::ApiError;
+use crate::controller::requests::CreatableTopic;
+use crate::coordinator::group::modern::{PAUSE_EPOCH, is_blank};
+use crate::errors::KafkaError;
+pub use ottla_record::generated::group::{Endpoint, KeyValue};
+
+/// StreamsGroupHeartbeat. `None` and −1 mean "as before".
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Heartbeat {
+    pub group_id: String,
+    pub member_id: String,
+    /// 0 to join.
+    pub member_epoch: i32,
+    /// Of the endpoints that the member knows.
+    pub endpoint_epoch: i32,
+    pub instance_id: Option<String>,
+    pub rack_id: Option<String>,
+    pub rebalance_timeout_ms: i32,
+    pub topology: Option<Topology>,
+    /// What the member has now, in each role.
+    pub owned: [Option<TaskList>; 3],
+    pub process_id: Option<String>,
+    /// Where it answers interactive queries.
+    pub endpoint: Option<Endpoint>,
+    pub client_tags: Option<Vec<KeyValue>>,
+    pub task_offsets: Option<Vec<TaskOffset>>,
+    pub task_end_offsets: Option<Vec<TaskOffset>>,
+    /// All members are to stop.
+    pub shuts_down: bool,
+}
+
+impl Heartbeat {
+    /// What no coordinator would take, whatever groups it has.
+    pub(in crate::coordinator::group) fn refusal(&self) -> Option<ApiError> {
+        let (epoch, joins) = (self.member_epoch, self.member_epoch == 0);
+        let claims = |role: usize| joins && self.owned[role].as_ref().is_none_or(|owned| !owned.is_empty());
+        let mut parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
+        let named_roles = self.owned.iter().flatten().count();
+        let faults = [
+            (
+                parts.any(|part| !part.source_topic_regex.is_empty()),
+                "Regular expressions for source topics are not supported yet.",
+            ),
+            (is_blank(&self.member_id), "MemberId can't be empty."),
+            (is_blank(&self.group_id), "GroupId can't be empty."),
+            (self.instance_id.as_deref().is_some_and(is_blank), "InstanceId can't be empty."),
+            (self.rack_id.as_deref().is_some_and(is_blank), "RackId can't be empty."),
+            (joins && self.rebalance_timeout_ms == -1, "RebalanceTimeoutMs must be provided in first request."),
+            (claims(0), "ActiveTasks must be empty when (re-)joining."),
+            (claims(1), "StandbyTasks must be empty when (re-)joining."),
+            (claims(2), "WarmupTasks must be empty when (re-)joining."),
+            (joins && self.topology.is_none(), "Topology must be non-null when (re-)joining."),
+            (epoch == PAUSE_EPOCH && self.instance_id.is_none(), "InstanceId can't be null."),
+            (epoch < PAUSE_EPOCH, ""),
+            (matches!(named_roles, 1 | 2), "If one task-type is non-null, all must be non-null."),
+            (!joins && self.topology.is_some(), "Topology can only be provided when (re-)joining."),
+        ];
+        let text = match faults.into_iter().find(|(holds, _)| *holds) {
+            Some((_, "")) => format!("MemberEpoch is {epoch}, but must be greater than or equal to -2."),
+            Some((_, text)) => text.to_owned(),
+            None if has_repeats(self.client_tags.iter().flatten().map(|tag| tag.key.as_str()).collect()) => {
+                return Some(ApiError::bare(KafkaError::UnknownServerError));
+            }
+            None => return topology::check(self.topology.as_ref()?).err(),
+        };
+        Some(ApiError::new(KafkaError::InvalidRequest, text))
+    }
+}
+
+/// How far the state of a task is: the sum of the offsets of its changelogs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TaskOffset {
+    pub subtopology: String,
+    pub partition: i32,
+    pub offset: i64,
+}
+
+impl TaskOffset {
+    pub(super) fn task(&self) -> (&str, i32) {
+        (&self.subtopology, self.partition)
+    }
+}
+
+/// The answer to a [`Heartbeat`] that was taken.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Standing {
+    pub member_id: String,
+    pub member_epoch: i32,
+    pub heartbeat_interval_ms: i32,
+    pub task_offset_interval_ms: i32,
+    pub acceptable_recovery_lag: i64,
+    pub status: Vec<Status>,
+    /// If the member may not know them.
+    pub tasks: Option<TaskLists>,
+    pub endpoint_epoch: i32,
+    /// If the member knows those of another epoch.
+    pub endpoints: Option<Vec<Served>>,
+    /// Internal topics that are to be made, if this member may do that.
+    pub to_create: Vec<CreatableTopic>,
+}
+
+/// Where the state of which partitions can be queried.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Served {
+    pub endpoint: Endpoint,
+    /// (topic, partitions).
+    pub active: Vec<(String, Vec<i32>)>,
+    pub standby: Vec<(String, Vec<i32>)>,
+}
+
+/// Something that a member should know of its group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Status {
+    pub code: StatusCode,
+    pub detail: String,
+}
+
+/// With the numbers of the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatusCode {
+    StaleTopology = 0,
+    MissingSourceTopics = 1,
+    IncorrectlyPartitionedTopics = 2,
+    MissingInternalTopics = 3,
+    ShutdownApplication = 4,
+    AssignmentDelayed = 5,
+    MissingClientTags = 6,
+}
