@@ -16,4 +16,5 @@ pub mod metadata;
 pub mod partition;
 pub mod quota;
 pub mod raft;
+pub mod share_partition;
 pub mod storage_tool;

@@ -519,6 +519,7 @@ fn start_with(
     let publisher =
         std::thread::Builder::new().name("metadata".into()).spawn(move || publisher.run(&incoming)).map_err(failed)?;
     let budget_bytes = usize::try_from(config.sockets.memory_budget_bytes).unwrap_or(usize::MAX);
+    let session_partitions_max = FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES);
     let node = Arc::new(Node {
         id,
         cluster_id: dirs.cluster_id.clone(),
@@ -540,8 +541,9 @@ fn start_with(
         coordinators,
         fetch_sessions: Mutex::new(FetchSessions::new(
             usize::try_from(config.fetch.session_slots).unwrap_or(0),
-            FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES),
+            session_partitions_max,
         )),
+        shares: crate::node::shares::Shares::new(&config, session_partitions_max),
         rng: Mutex::new(rng.fork()),
         metrics,
         serves: AtomicBool::new(false),

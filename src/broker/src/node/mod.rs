@@ -1,11 +1,12 @@
 //! A node: what handlers share.
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`life`] (the broker at its
-//! controller), `topics` (those that come into being by being used).
+//! controller), [`shares`] (of share consumers), `topics` (those that come into being by being used).
 
 pub mod config;
 pub mod configs;
 pub mod life;
+pub mod shares;
 mod streams_topics;
 pub mod topics;
 
@@ -65,6 +66,7 @@ pub struct Node {
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Incremental fetch sessions.
     pub fetch_sessions: Mutex<FetchSessions>,
+    pub shares: shares::Shares,
     /// For ids.
     pub rng: Mutex<Rng>,
     pub metrics: Arc<Metrics>,

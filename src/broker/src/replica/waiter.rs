@@ -24,9 +24,14 @@ impl FetchWaiter {
 
     /// Returns when enough became readable.
     pub async fn ready(&self) {
-        while !self.done.load(Ordering::Acquire) {
+        while !self.is_done() {
             self.notify.notified().await;
         }
+    }
+
+    /// Whether it was woken or cancelled.
+    pub fn is_done(&self) -> bool {
+        self.done.load(Ordering::Acquire)
     }
 
     /// Nobody waits any longer (time is up).
@@ -52,7 +57,7 @@ impl FetchWait for Parked {
     }
 
     fn is_done(&self) -> bool {
-        self.0.done.load(Ordering::Acquire)
+        self.0.is_done()
     }
 }
 

@@ -53,6 +53,8 @@ pub struct ConnectionInfo {
     pub activity: Arc<Activity>,
     /// The broker that fetches here as a follower; −1 while nobody does.
     pub follower: AtomicI32,
+    /// It has asked for a share session.
+    pub shares: AtomicBool,
     /// Software name and version from ApiVersions v3+.
     pub software: OnceLock<(String, String)>,
 }
@@ -71,6 +73,12 @@ impl ConnectionInfo {
     pub fn admit(&self, caller: Caller) -> &Caller {
         self.guest.iter().for_each(Guest::leave);
         self.caller.get_or_init(|| caller)
+    }
+
+    /// What share sessions know it by. They are told when it ends, before the number can be that of another.
+    pub fn share_id(&self) -> u64 {
+        self.shares.store(true, Ordering::Relaxed);
+        std::ptr::from_ref(self).addr() as u64
     }
 
     /// Whose listener it came to.

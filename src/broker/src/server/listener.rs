@@ -180,6 +180,7 @@ pub async fn accept_loop(
             cork: Cork::default(),
             activity: Arc::clone(&slot.activity),
             follower: AtomicI32::new(-1),
+            shares: false.into(),
             software: OnceLock::new(),
         });
         let node = Arc::clone(&node);
@@ -193,12 +194,15 @@ pub async fn accept_loop(
                 }
             };
             let closed = tokio::select! {
-                closed = admission::serve(stream, &info) => closed,
-                () = slot.evicted() => {
-                    debug!(%peer, "connection closed: there are more than max.connections");
-                    return;
-                }
+                closed = admission::serve(stream, &info) => Some(closed),
+                () = slot.evicted() => None,
                 _ = stop.wait_for(|stopped| *stopped) => return,
+            };
+            if info.shares.load(Ordering::Relaxed) {
+                crate::share::partitions::on_disconnected(&node, info.share_id());
+            }
+            let Some(closed) = closed else {
+                return debug!(%peer, "connection closed: there are more than max.connections");
             };
             debug!(%peer, reason = %closed, "connection closed");
             let follower = info.follower.load(Ordering::Relaxed);

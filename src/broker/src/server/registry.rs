@@ -26,9 +26,9 @@ pub const API_VERSIONS_KEY: i16 = 18;
 /// Key of Envelope.
 pub const ENVELOPE_KEY: i16 = 58;
 
-/// APIs that may wait for minutes for what others do: Fetch, JoinGroup, SyncGroup. While they do, nothing of theirs holds a
+/// APIs that may wait for minutes for what others do: Fetch, JoinGroup, SyncGroup, ShareFetch. While they do, nothing of theirs holds a
 /// slice of the request's frame.
-pub const WAITING_KEYS: [i16; 3] = [FETCH_KEY, 11, 14];
+pub const WAITING_KEYS: [i16; 4] = [FETCH_KEY, 11, 14, 78];
 
 /// APIs that a Produce may wait for: Fetch, AddPartitionsToTxn, WriteTxnMarkers.
 pub const AWAITED_KEYS: [i16; 3] = [FETCH_KEY, 24, 27];
@@ -180,6 +180,8 @@ pub static APIS: &[Api] = &[
     handlers::describe_topic_partitions::API,
     handlers::share_group_heartbeat::API,
     handlers::share_group_describe::API,
+    handlers::share_fetch::API,
+    handlers::share_acknowledge::API,
     handlers::add_raft_voter::API,
     handlers::remove_raft_voter::API,
     handlers::update_raft_voter::API,

@@ -52,7 +52,7 @@ pub enum Cause {
 }
 
 /// Whether the group's records go through ARCHIVING. That the topic can be used is found out by [`enqueue`].
-pub fn is_enabled(_: &Node, image: &MetadataImage, group_id: &str) -> bool {
+pub fn is_enabled(image: &MetadataImage, group_id: &str) -> bool {
     image.feature_level(SHARE_VERSION) >= SINCE_SHARE_VERSION && !of_group(image, group_id, TOPIC_NAME).is_empty()
 }
 

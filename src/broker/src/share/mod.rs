@@ -1,3 +1,6 @@
-//! Share groups at the leaders of partitions (KIP-932).
+//! Share groups at the leaders of partitions (KIP-932): [`partitions`] drives their cores, [`read`] hands out records, [`dead_letters`] copies those
+//! that a group gives up. What they keep is in [`crate::node::shares`].
 
 pub mod dead_letters;
+pub mod partitions;
+pub mod read;

@@ -14,6 +14,10 @@ use ottla_record::batch::{BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, Recor
 use smallvec::SmallVec;
 use std::sync::Arc;
 
+const HEADER_BYTES: u64 = ottla_record::batch::RECORD_BATCH_OVERHEAD as u64;
+/// What is read at once in search of headers.
+const HEADERS_BYTES: u64 = 4096;
+
 /// A published view of a log.
 #[derive(Clone, Debug)]
 pub struct LogSnapshot {
@@ -66,6 +70,27 @@ pub struct FetchPlan {
 }
 
 impl FetchPlan {
+    /// The parts of `len` of its bytes, from `from` on.
+    pub fn slice(&self, mut from: u64, mut len: u64) -> FetchPlan {
+        let mut slice = FetchPlan { position: self.position + from, parts: SmallVec::new(), size: 0, ..*self };
+        for part in &self.parts {
+            let whole = match part {
+                PlanPart::Bytes(bytes) => bytes.len() as u64,
+                PlanPart::FileRange { len, .. } => *len,
+            };
+            let (skipped, taken) = (from.min(whole), len.min(whole.saturating_sub(from)));
+            (from, len, slice.size) = (from - skipped, len - taken, slice.size + taken);
+            slice.parts.push(match part {
+                _ if taken == 0 => continue,
+                PlanPart::Bytes(bytes) => PlanPart::Bytes(bytes.slice(skipped as usize..(skipped + taken) as usize)),
+                PlanPart::FileRange { file, position, .. } => {
+                    PlanPart::FileRange { file: Arc::clone(file), position: position + skipped, len: taken }
+                }
+            });
+        }
+        slice
+    }
+
     /// The bytes of the plan, files read.
     pub fn read_all(&self) -> Result<Bytes, StorageError> {
         if let [PlanPart::Bytes(bytes)] = self.parts.as_slice() {
@@ -143,6 +168,40 @@ impl LogSnapshot {
             return self.file_plan(segment, batch.header.base_offset, batch.position, len, wanted < first_size);
         }
         Ok(FetchPlan { base_offset: fetch_offset, ..FetchPlan::default() })
+    }
+
+    /// The whole batches that `plan` begins with, until they have `count` offsets from `from` on. Only their headers are read.
+    pub fn headers(&self, plan: &FetchPlan, from: i64, count: i64) -> Result<Vec<BatchHeader>, ReadError> {
+        let Some(segment) = self.segments.iter().rfind(|it| it.base_offset == plan.segment_base_offset) else {
+            return Ok(Vec::new());
+        };
+        let (mut headers, mut at) = (Vec::<BatchHeader>::new(), 0);
+        let (mut piece, mut piece_at, mut last_size) = (Bytes::new(), 0, 0);
+        let end = from.max(plan.base_offset).saturating_add(count);
+        while at < plan.size && headers.last().is_none_or(|last| last.next_offset() < end) {
+            if at + HEADER_BYTES > piece_at + piece.len() as u64 {
+                // Small batches come many at a time.
+                let len = if last_size < HEADERS_BYTES / 4 { HEADERS_BYTES } else { HEADER_BYTES };
+                (piece, piece_at) = (plan.slice(at, len).read_all()?, at);
+            }
+            let next = headers.last().map_or(i64::MIN, BatchHeader::next_offset);
+            let header = BatchHeader::parse_stored(&piece[(at - piece_at) as usize..]).ok().filter(|header| {
+                header.base_offset >= next && (header.base_offset..self.log_end_offset).contains(&header.last_offset())
+            });
+            match header {
+                Some(header) if at + header.size_in_bytes() as u64 <= plan.size => {
+                    last_size = header.size_in_bytes() as u64;
+                    at += last_size;
+                    headers.push(header);
+                }
+                _ if at == 0 && !plan.first_entry_incomplete => {
+                    return Err(segment.corrupt(plan.position, "no whole batch".to_owned()));
+                }
+                // It is cut, or the next read finds the damage.
+                _ => break,
+            }
+        }
+        Ok(headers)
     }
 
     /// Whether the batch that holds `offset` is as it was written, which its header alone does not tell.

@@ -15,7 +15,7 @@
 
 mod encode;
 mod metadata;
-mod served;
+pub(super) mod served;
 
 use super::rights;
 use crate::node::Node;
@@ -38,9 +38,8 @@ use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::{
     FetchContext, FetchPartition, PartitionOutcome, PartitionRequest, SessionReply, SessionRequest, Settled,
 };
-use ottla_core::log::{PlanPart, ReadError};
+use ottla_core::log::ReadError;
 use ottla_core::partition::{FollowerFetch, PartitionView, ReadBound};
-use served::ServedFile;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -411,18 +410,7 @@ fn read_one(
                 let aborted = view.log.aborted_transactions(asked.fetch_offset, end).map_err(failed)?;
                 out.aborted = Some(aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
             }
-            out.records = plan
-                .parts
-                .into_iter()
-                .map(|part| match part {
-                    PlanPart::Bytes(bytes) => Part::Bytes(bytes),
-                    PlanPart::FileRange { file, position, len } => Part::FileRange {
-                        file: ServedFile::of(file, context.node(), replica),
-                        position,
-                        len: usize::try_from(len).unwrap_or(0),
-                    },
-                })
-                .collect();
+            out.records = served::parts_of(plan, context.node(), replica);
         }
     }
     if params.bound == ReadBound::LastStableOffset && out.aborted.is_none() {

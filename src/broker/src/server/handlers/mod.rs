@@ -70,6 +70,8 @@ pub mod produce;
 mod refusals;
 pub mod remove_raft_voter;
 pub mod sasl;
+pub mod share_acknowledge;
+pub mod share_fetch;
 pub mod share_group_describe;
 pub mod share_group_heartbeat;
 pub mod share_group_state;

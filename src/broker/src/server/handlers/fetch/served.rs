@@ -3,11 +3,25 @@
 
 use crate::node::Node;
 use crate::replica::Replica;
+use crate::server::output::Part;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::File;
-use ottla_core::log::{ReadError, StorageError};
+use ottla_core::log::{FetchPlan, PlanPart, ReadError, StorageError};
 use std::io::{self, IoSlice};
 use std::sync::Arc;
+
+/// What was read from `replica`, as pieces of a response.
+pub(in crate::server::handlers) fn parts_of(plan: FetchPlan, node: &Arc<Node>, replica: &Arc<Replica>) -> Vec<Part> {
+    let part = |part| match part {
+        PlanPart::Bytes(bytes) => Part::Bytes(bytes),
+        PlanPart::FileRange { file, position, len } => Part::FileRange {
+            file: ServedFile::of(file, node, replica),
+            position,
+            len: usize::try_from(len).unwrap_or(0),
+        },
+    };
+    plan.parts.into_iter().map(part).collect()
+}
 
 /// See the module.
 #[derive(Debug)]

@@ -1,0 +1,70 @@
+//! What a broker keeps for share consumers: their sessions, and the share partitions that it leads. [`crate::share`] works with them.
+//!
+//! Locks are taken in this order: the sessions, the map of partitions, one partition.
+
+use crate::replica::waiter::FetchWaiter;
+use ottla_base::config::{BrokerConfig, keys};
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::share_state::SharePartitionKey;
+use ottla_core::errors::KafkaError;
+use ottla_core::share_partition::sessions::ShareSessions;
+use ottla_core::share_partition::{SharePartition, SharePartitionConfig, WriteId};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Shares {
+    pub config: SharePartitionConfig,
+    pub sessions: Mutex<ShareSessions>,
+    /// Only those that their coordinator knows stay here, and only while their group has a session.
+    pub partitions: Mutex<BTreeMap<SharePartitionKey, Arc<Led>>>,
+}
+
+impl Shares {
+    /// `partitions_max`: of all sessions together.
+    pub fn new(config: &BrokerConfig, partitions_max: usize) -> Shares {
+        let sessions_max = usize::try_from(config.values.of(keys::GROUP_SHARE_MAX_SHARE_SESSIONS)).unwrap_or(0);
+        Shares {
+            config: SharePartitionConfig::of(config),
+            sessions: Mutex::new(ShareSessions::new(sessions_max, partitions_max)),
+            partitions: Mutex::default(),
+        }
+    }
+}
+
+/// A share partition that this broker leads.
+#[derive(Debug)]
+pub struct Led {
+    pub key: SharePartitionKey,
+    pub state: Mutex<LedState>,
+}
+
+/// The core, and who waits for it.
+#[derive(Debug, Default)]
+pub struct LedState {
+    pub phase: Phase,
+    /// The last in which this broker was seen to lead. It has led without a break since the state was read.
+    pub leader_epoch: i32,
+    /// Each with the offset that was next when it began to wait.
+    pub fetches: Vec<(Arc<FetchWaiter>, Option<i64>)>,
+    pub acknowledgements: Vec<(WriteId, oneshot::Sender<Result<(), ApiError>>)>,
+    /// When a task will look at the locks.
+    pub timer_ms: Option<u64>,
+    /// Its group has no session here. It goes as soon as it is at rest.
+    pub is_abandoned: bool,
+}
+
+/// Its life.
+#[derive(Debug, Default)]
+pub enum Phase {
+    #[default]
+    Loading,
+    Active(SharePartition),
+    /// It could not be loaded.
+    Failed(KafkaError),
+    /// Whoever needs it loads it anew.
+    Dropped,
+}

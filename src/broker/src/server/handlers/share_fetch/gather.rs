@@ -1,0 +1,154 @@
+//! The wait of a ShareFetch for records that nobody holds (`DelayedShareFetch`).
+
+use super::encode::Partition;
+use crate::node::shares::{Led, Phase};
+use crate::replica::Replica;
+use crate::replica::waiter::{CancelOnDrop, FetchWaiter};
+use crate::server::context::RequestContext;
+use crate::server::handlers::fetch::served::parts_of;
+use crate::server::handlers::share_acknowledge::readable;
+use crate::share::partitions;
+use crate::share::read::{Reading, Taken};
+use crate::telemetry::metrics::TopicMeter;
+use crate::time::{self, Instant};
+use ottla_core::errors::KafkaError;
+use ottla_core::partition::PartitionView;
+use ottla_core::share_partition::sessions::{MemberKey, PartitionId};
+use ottla_core::share_partition::{Settings, Wanted};
+use std::sync::Arc;
+
+/// What the request says.
+pub(super) struct Asked<'a> {
+    pub member: &'a MemberKey,
+    /// Its epoch, and its connection.
+    pub turn: (i32, u64),
+    pub wanted: Wanted,
+    pub min_bytes: u64,
+    pub max_bytes: u64,
+    pub deadline: Instant,
+    pub settings: &'a Settings,
+}
+
+/// A partition that this broker leads.
+struct Source {
+    id: PartitionId,
+    replica: Arc<Replica>,
+    led: Arc<Led>,
+}
+
+/// What was seen of a [`Source`].
+struct Seen {
+    view: Arc<PartitionView>,
+    /// `None` while it loads, or has too many records in flight.
+    next: Option<i64>,
+}
+
+/// The partitions that have an error, and those that had room for more records in flight.
+pub(super) async fn gather(
+    context: &RequestContext,
+    asked: &Asked<'_>,
+    ids: &[PartitionId],
+) -> Vec<(PartitionId, Partition)> {
+    let node = context.node();
+    let (mut sources, mut found) = (Vec::with_capacity(ids.len()), Vec::new());
+    for &id in ids {
+        let opened = readable(context, id).and_then(|name| {
+            if asked.wanted.max_records <= 0 || asked.max_bytes == 0 {
+                return Ok(None);
+            }
+            let replica = node.find_replica(&name, id.1)?;
+            Ok(Some(Source { id, led: partitions::open(node, &asked.member.group_id, &replica)?, replica }))
+        });
+        match opened {
+            Ok(source) => sources.extend(source),
+            Err(error) => found.push((id, Partition::error(error))),
+        }
+    }
+    let mut is_over = sources.is_empty();
+    loop {
+        let mut seen = Vec::with_capacity(sources.len());
+        // One that cannot be loaded does not end the wait, or the client would ask again at once.
+        sources.retain_mut(|source| match look(context, asked, source) {
+            Ok(it) => {
+                seen.push(it);
+                true
+            }
+            Err(error) => {
+                is_over |= !source.replica.is_leader();
+                found.push((source.id, Partition::error(error)));
+                false
+            }
+        });
+        is_over |= Instant::now() >= asked.deadline;
+        let missing = asked.min_bytes.saturating_sub(seen.iter().map(|it| available(asked, it)).sum());
+        if is_over || missing == 0 && seen.iter().any(|it| it.next.is_some()) {
+            let mut taken = take(context, asked, &sources, &seen);
+            let has_news = taken.iter().any(|(_, it)| !it.acquired.is_empty() || it.error != KafkaError::None);
+            if is_over || has_news || asked.min_bytes == 0 {
+                taken.append(&mut found);
+                return taken;
+            }
+            // Another member was quicker, or all was aborted. Of that there may be any amount.
+            tokio::task::yield_now().await;
+        }
+        let waiter = CancelOnDrop(FetchWaiter::new(i64::try_from(missing).unwrap_or(i64::MAX).max(1)));
+        for (Source { replica, led, .. }, Seen { view, next }) in sources.iter().zip(seen) {
+            partitions::park(led, &waiter.0, next, asked.settings);
+            if next.is_some() {
+                let bound = asked.settings.bound;
+                replica.park(Arc::clone(&waiter.0), bound, view.bound(bound)).await;
+            }
+        }
+        is_over = time::timeout_at(asked.deadline, waiter.0.ready()).await.is_err();
+        if !node.shares.sessions.lock().is_current(asked.member, asked.turn) {
+            return found;
+        }
+    }
+}
+
+fn look(context: &RequestContext, asked: &Asked<'_>, source: &mut Source) -> Result<Seen, KafkaError> {
+    let view = source.replica.view();
+    let state = source.led.state.lock();
+    let is_current = view.is_leader && view.leader_epoch == state.leader_epoch;
+    match &state.phase {
+        Phase::Failed(error) => return Err(*error),
+        Phase::Active(partition) if is_current => {
+            return Ok(Seen { next: partition.next_offset(asked.settings), view });
+        }
+        Phase::Loading if is_current => return Ok(Seen { view, next: None }),
+        _ => drop(state),
+    }
+    source.led = partitions::open(context.node(), &asked.member.group_id, &source.replica)?;
+    Ok(Seen { view, next: None })
+}
+
+/// How many bytes there are to hand out, as far as that matters.
+fn available(asked: &Asked<'_>, Seen { view, next }: &Seen) -> u64 {
+    let bound = view.bound(asked.settings.bound);
+    match *next {
+        Some(next) if next < bound && asked.min_bytes > 1 => {
+            let bytes = view.log.bytes_between(next, bound).ok().flatten();
+            bytes.unwrap_or(asked.min_bytes).min(asked.min_bytes)
+        }
+        Some(next) => u64::from(next < bound),
+        None => 0,
+    }
+}
+
+fn take(
+    context: &RequestContext,
+    asked: &Asked<'_>,
+    sources: &[Source],
+    seen: &[Seen],
+) -> Vec<(PartitionId, Partition)> {
+    let (node, wanted) = (context.node(), asked.wanted.clone());
+    let mut reading = Reading { node, settings: asked.settings, wanted, max_bytes: asked.max_bytes, is_first: true };
+    let one = |(Source { id, replica, led }, seen): (&Source, &Seen)| {
+        let read = reading.take(led, replica, &seen.view).map(|Taken { acquired, records }| {
+            replica.meters.mark(TopicMeter::BytesOut, records.size as usize);
+            Partition { acquired, records: parts_of(records, node, replica), ..Partition::default() }
+        });
+        (*id, read.unwrap_or_else(Partition::error))
+    };
+    sources.iter().zip(seen).filter(|(_, seen)| seen.next.is_some()).map(one).collect()
+}

@@ -1,0 +1,81 @@
+//! Reading the log for a member of a share group. Only the headers of batches are looked at; records leave from where they lie.
+
+use super::partitions::carry_on;
+use crate::node::Node;
+use crate::node::shares::{Led, Phase};
+use crate::replica::Replica;
+use ottla_core::errors::KafkaError;
+use ottla_core::log::{FetchPlan, ReadError};
+use ottla_core::partition::{PartitionView, ReadBound};
+use ottla_core::share_partition::{Acquired, LogBatch, Settings, SharePartition, Span, Wanted};
+use std::sync::Arc;
+
+/// What a member has got of one partition.
+#[derive(Debug, Default)]
+pub struct Taken {
+    pub acquired: Vec<Acquired>,
+    /// The batches that have them.
+    pub records: FetchPlan,
+}
+
+/// What one member may still get.
+#[derive(Debug)]
+pub struct Reading<'a> {
+    pub node: &'a Arc<Node>,
+    pub settings: &'a Settings,
+    pub wanted: Wanted,
+    pub max_bytes: u64,
+    /// It has got nothing so far, so a batch is not too large for it.
+    pub is_first: bool,
+}
+
+impl Reading<'_> {
+    /// Hands out what there is in `view`, and counts it.
+    pub fn take(&mut self, led: &Arc<Led>, replica: &Arc<Replica>, view: &PartitionView) -> Result<Taken, KafkaError> {
+        let mut state = led.state.lock();
+        let Phase::Active(partition) = &mut state.phase else { return Ok(Taken::default()) };
+        partition.on_log_start(view.log.log_start_offset);
+        let next = partition.next_offset(self.settings);
+        let Some(next) = next.filter(|next| *next < view.bound(self.settings.bound) && self.wanted.max_records > 0)
+        else {
+            return Ok(Taken::default());
+        };
+        let taken = self.read(partition, next, view);
+        carry_on(self.node, led, state, self.settings);
+        let taken = taken.map_err(|error| self.node.replicas.report_read(replica, next, &error))?;
+        self.wanted.max_records -= taken.acquired.iter().map(|it| it.offsets.count()).sum::<i64>();
+        self.max_bytes = self.max_bytes.saturating_sub(taken.records.size);
+        self.is_first &= taken.acquired.is_empty();
+        Ok(taken)
+    }
+
+    fn read(&self, partition: &mut SharePartition, next: i64, view: &PartitionView) -> Result<Taken, ReadError> {
+        let (log, settings) = (&view.log, self.settings);
+        let max_bytes = u32::try_from(self.max_bytes).unwrap_or(u32::MAX);
+        let plan = log.read(next, max_bytes, view.bound(settings.bound), self.is_first)?;
+        let headers = log.headers(&plan, next, partition.reach(next, &self.wanted, settings))?;
+        let aborted = match headers.last() {
+            Some(last) if settings.bound == ReadBound::LastStableOffset => {
+                log.aborted_transactions(next, last.next_offset())?
+            }
+            _ => Vec::new(),
+        };
+        let mut batches = Vec::<LogBatch>::with_capacity(headers.len());
+        for header in &headers {
+            // A compressed message of an old format does not say where it begins.
+            let after_last = || batches.last().map_or(next, |last| last.offsets.last + 1);
+            let first = if header.is_legacy() { after_last() } else { header.base_offset };
+            let is_aborted = header.is_transactional()
+                && aborted.iter().any(|txn| {
+                    txn.producer_id == header.producer_id && (txn.first_offset..txn.last_offset).contains(&first)
+                });
+            batches.push(LogBatch { offsets: Span { first, last: header.last_offset() }, is_aborted });
+        }
+        let acquired = partition.acquire(next, &batches, &self.wanted, settings, self.node.clock.now());
+        let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Ok(Taken::default()) };
+        let bytes_of = |count: usize| headers[..count].iter().map(|header| header.size_in_bytes() as u64).sum::<u64>();
+        let from = bytes_of(batches.partition_point(|batch| batch.offsets.last < first.offsets.first));
+        let to = bytes_of(batches.partition_point(|batch| batch.offsets.first <= last.offsets.last));
+        Ok(Taken { acquired, records: plan.slice(from, to.saturating_sub(from)) })
+    }
+}

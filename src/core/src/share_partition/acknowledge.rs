@@ -1,0 +1,128 @@
+//! What a member says of the records that it holds (`SharePartition.acknowledge`).
+//!
+//! Invariant: what one request says of a partition is taken whole or not at all.
+
+use super::window::{Change, Span, State};
+use super::{Settings, SharePartition, WriteId};
+use crate::controller::ApiError;
+use crate::errors::KafkaError;
+use ottla_base::clock::Now;
+
+/// The offset has no record.
+pub(super) const GAP: i8 = 0;
+pub(super) const ACCEPT: i8 = 1;
+pub(super) const RELEASE: i8 = 2;
+pub(super) const REJECT: i8 = 3;
+pub(super) const RENEW: i8 = 4;
+
+/// Into how many pieces with different fates the records in flight may fall. Kafka has no bound for it.
+const RUNS_MAX: usize = 50_000;
+
+/// `AcknowledgementBatch`.
+#[derive(Clone, Debug)]
+pub struct Acknowledgement {
+    pub offsets: Span,
+    /// One for all offsets, or one for each.
+    pub types: Vec<i8>,
+}
+
+impl Acknowledgement {
+    /// Neighbours of the same type together.
+    fn pieces(&self) -> impl Iterator<Item = (Span, i8)> {
+        let mut first = self.offsets.first;
+        self.types.chunk_by(|one, next| one == next).map(move |same| {
+            let last = if self.types.len() == 1 { self.offsets.last } else { first + (same.len() as i64 - 1) };
+            (Span { first: std::mem::replace(&mut first, last.saturating_add(1)), last }, same[0])
+        })
+    }
+}
+
+/// Whether they are in order, and have known types for all of their offsets. `may_renew`: the request says that it renews locks.
+pub fn are_well_formed(all: &[Acknowledgement], may_renew: bool) -> bool {
+    let (known, mut before) = (GAP..=if may_renew { RENEW } else { REJECT }, -1);
+    all.iter().all(|Acknowledgement { offsets: Span { first, last }, types }| {
+        (std::mem::replace(&mut before, *last)..=*last).contains(first)
+            && (types.len() == 1 || last.checked_sub(*first) == Some(types.len() as i64 - 1))
+            && types.iter().all(|kind| known.contains(kind))
+    })
+}
+
+impl SharePartition {
+    /// Says which write decides on them, if one is needed. Precondition: [`are_well_formed`].
+    pub fn acknowledge(
+        &mut self,
+        member_id: &str,
+        all: &[Acknowledgement],
+        settings: &Settings,
+        now: Now,
+    ) -> Result<Option<WriteId>, ApiError> {
+        let (mut before, mut runs) = (i64::MIN, self.window.run_count());
+        for one in all.iter().filter(|one| one.offsets.last >= self.window.start()) {
+            self.check(member_id, one, settings)?;
+            if std::mem::replace(&mut before, one.offsets.last) == one.offsets.first {
+                return Err(wrong_state(NOT_ACQUIRED));
+            }
+            runs += one.pieces().count() - 1;
+            let ends = [one.offsets.first, one.offsets.last + 1].map(|first| Span { first, last: first - 1 });
+            runs += ends.into_iter().filter(|end| self.window.touching(*end).next().is_some()).count();
+        }
+        if runs > RUNS_MAX.max(self.window.run_count()) {
+            let text = format!("The records in flight would fall into {runs} pieces; {RUNS_MAX} are allowed.");
+            return Err(ApiError::new(KafkaError::InvalidRequest, text));
+        }
+        let mut write = None;
+        for (offsets, kind) in all.iter().flat_map(Acknowledgement::pieces) {
+            for run in self.window.carve(offsets) {
+                let to = match (kind, &mut run.state) {
+                    (RENEW, State::Acquired(_, until_ms)) => {
+                        *until_ms = settings.lock_until_ms(now);
+                        continue;
+                    }
+                    (ACCEPT, _) => State::Acknowledged,
+                    (RELEASE, _) => run.released(settings),
+                    (REJECT, _) => State::given_up(settings),
+                    _ => State::Archived,
+                };
+                run.change = Some(Change { to, write: *write.insert(self.next_write), is_rejected: kind == REJECT });
+            }
+        }
+        self.has_news |= write.is_some();
+        Ok(write)
+    }
+
+    fn check(&self, member_id: &str, one: &Acknowledgement, settings: &Settings) -> Result<(), ApiError> {
+        let Span { first, last } = one.offsets;
+        let past = |which: &str| {
+            let text = format!("Batch record not found. The {which} offset in request is past acquired records.");
+            Err(ApiError::new(KafkaError::InvalidRequest, text))
+        };
+        let reaches = |first, last| self.window.touching(Span { first, last }).next().is_some();
+        if !reaches(self.window.start(), first.max(self.window.start())) {
+            return Err(wrong_state("Batch record not found. The request batch offsets are not found in the cache."));
+        } else if !reaches(first, last) {
+            return past("first");
+        } else if !reaches(last, last) {
+            return past("last");
+        }
+        for run in self.window.touching(one.offsets) {
+            // Kafka has other words for a batch that has been taken apart.
+            return Err(wrong_state(match (run.holder(), run.offsets == run.batch) {
+                (Some(holder), _) if holder == member_id => continue,
+                (Some(_), true) => "Member is not the owner of batch record",
+                (Some(_), false) => "Member is not the owner of offset",
+                (None, true) => "The batch cannot be acknowledged. The batch is not in the acquired state.",
+                (None, false) => NOT_ACQUIRED,
+            }));
+        }
+        if !settings.renews && one.types.contains(&RENEW) {
+            return Err(wrong_state("Renewing acquisition locks is not enabled for the group."));
+        }
+        Ok(())
+    }
+}
+
+const NOT_ACQUIRED: &str = "The offset cannot be acknowledged. The offset is not acquired.";
+
+fn wrong_state(text: &str) -> ApiError {
+    ApiError::new(KafkaError::InvalidRecordState, text)
+}
