@@ -3,6 +3,7 @@
 use ottla_base::ids::Uuid;
 use ottla_core::coordinator::group::consumer::assignor::{Assignor, Subscriber};
 use ottla_core::coordinator::group::modern::Partitions;
+use ottla_core::coordinator::group::share;
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 
@@ -27,6 +28,27 @@ fn partitions(text: &str) -> Partitions {
     Partitions::listed(&text.split_whitespace().map(topic).collect::<Vec<_>>(), 0)
 }
 
+type Topics = HashMap<String, (Uuid, usize)>;
+
+fn of_consumers(assignor: Assignor, is_homogeneous: bool, members: &[Member], topics: &Topics) -> Vec<Partitions> {
+    let subscribers = members.iter().map(|member| Subscriber {
+        id: &member.id,
+        instance_id: Some(member.instance_id.as_str()).filter(|id| !id.is_empty()),
+        topics: [&member.topics[0], &member.topics[1]],
+        before: &member.before,
+    });
+    assignor.assign(&subscribers.collect::<Vec<_>>(), is_homogeneous, &|name| topics.get(name).copied())
+}
+
+fn of_share_group(members: &[Member], topics: &Topics) -> Vec<Partitions> {
+    let all = Partitions::of(&mut topics.values().flat_map(|&(id, count)| (0..count as i32).map(move |at| (id, at))));
+    let subscribers =
+        members.iter().map(|it| share::assignor::Subscriber { id: &it.id, topics: &it.topics[0], before: &it.before });
+    share::assignor::assign(&subscribers.collect::<Vec<_>>(), &|name| {
+        topics.get(name).map_or(&[], |(id, _)| all.of_topic(*id))
+    })
+}
+
 #[test]
 #[ignore = "needs a JVM's cases: scripts/compat assignor-oracle runs it"]
 fn our_assignors_assign_as_kafkas() {
@@ -43,15 +65,10 @@ fn our_assignors_assign_as_kafkas() {
                 expected: partitions(expected),
             }),
             ["assign", assignor, is_homogeneous] => {
-                let subscribers = members.iter().map(|member| Subscriber {
-                    id: &member.id,
-                    instance_id: Some(member.instance_id.as_str()).filter(|id| !id.is_empty()),
-                    topics: [&member.topics[0], &member.topics[1]],
-                    before: &member.before,
-                });
-                let (subscribers, lookup) = (subscribers.collect::<Vec<_>>(), |name: &str| topics.get(name).copied());
-                let targets =
-                    Assignor::named(assignor).unwrap().assign(&subscribers, is_homogeneous == "true", &lookup);
+                let targets = match Assignor::named(assignor) {
+                    Some(assignor) => of_consumers(assignor, is_homogeneous == "true", &members, &topics),
+                    None => of_share_group(&members, &topics),
+                };
                 if !targets.iter().eq(members.iter().map(|member| &member.expected)) {
                     wrong.push(format!("line {number}: {line}, {} members, {} topics", members.len(), topics.len()));
                 }

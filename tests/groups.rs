@@ -612,21 +612,6 @@ fn coordinators_that_do_not_exist_are_refused_finally() {
 }
 
 #[test]
-fn heartbeats_of_groups_that_do_not_exist_yet_are_refused_finally() {
-    let broker = Broker::start();
-    if broker.is_oracle() {
-        return;
-    }
-    let mut client = broker.connect();
-    // librdkafka asks for ever where the API has no name here.
-    let named: Vec<i16> =
-        client.call(&ApiVersionsRequest::default(), 0).api_keys.iter().map(|api| api.api_key).collect();
-    assert!(named.contains(&76), "{named:?}");
-    let heartbeat = ShareGroupHeartbeatRequest::default().with_group_id(group("g")).with_member_id(s("m"));
-    assert_eq!(client.call(&heartbeat, 1).error_code, 35);
-}
-
-#[test]
 fn what_no_coordinator_would_take_is_refused_without_one() {
     let broker = Broker::start();
     let mut client = broker.connect();

@@ -6,12 +6,15 @@ import org.apache.kafka.coordinator.group.api.assignor.MemberAssignment;
 import org.apache.kafka.coordinator.group.api.assignor.PartitionAssignor;
 import org.apache.kafka.coordinator.group.api.assignor.SubscriptionType;
 import org.apache.kafka.coordinator.group.assignor.RangeAssignor;
+import org.apache.kafka.coordinator.group.assignor.SimpleAssignor;
 import org.apache.kafka.coordinator.group.assignor.UniformAssignor;
 import org.apache.kafka.coordinator.group.generated.ConsumerGroupTargetAssignmentMemberValue;
 import org.apache.kafka.coordinator.group.modern.Assignment;
 import org.apache.kafka.coordinator.group.modern.TargetAssignmentBuilder.ConsumerTargetAssignmentBuilder;
+import org.apache.kafka.coordinator.group.modern.TargetAssignmentBuilder.ShareTargetAssignmentBuilder;
 import org.apache.kafka.coordinator.group.modern.consumer.ConsumerGroupMember;
 import org.apache.kafka.coordinator.group.modern.consumer.ResolvedRegularExpression;
+import org.apache.kafka.coordinator.group.modern.share.ShareGroupMember;
 
 import java.io.IOException;
 import java.io.Writer;
@@ -27,10 +30,11 @@ import java.util.Random;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
+import java.util.stream.IntStream;
 
 /**
  * Kafka's assignors, called through the coordinator's own builder, assign random groups that change from round to round.
- * Arguments: file, cases, seed. Prints how often each kind of case came up. tests/assignors.rs reads the file.
+ * Arguments: file, cases (of consumer groups, and as many of share groups), seed. Prints how often each kind of case came up. tests/assignors.rs reads the file.
  *
  * Results depend on the order of hash maps, and so on the order in which they were filled. Here that is the sorted one.
  */
@@ -56,8 +60,12 @@ public final class AssignorOracle implements CoordinatorMetadataImage {
     private final int staticPercent;
     private Map<String, MemberAssignment> last = Map.of();
     private boolean isRange;
+    private final boolean isShare;
+    /** How many partitions of each topic a share group may assign. */
+    private final Map<Uuid, Integer> initialized = new HashMap<>();
 
-    AssignorOracle(Random random) {
+    AssignorOracle(Random random, boolean isShare) {
+        this.isShare = isShare;
         this.random = random;
         boolean isLarge = oneIn(40);
         int count = 1 + random.nextInt(!isLarge && oneIn(8) ? 50 : 6);
@@ -84,7 +92,7 @@ public final class AssignorOracle implements CoordinatorMetadataImage {
     }
 
     private Subscription subscription() {
-        String pattern = oneIn(4) ? any(List.of("a", "b", "c")) : "";
+        String pattern = !isShare && oneIn(4) ? any(List.of("a", "b", "c")) : "";
         int percent = !pattern.isEmpty() && oneIn(2) ? 0 : any(List.of(30, 70, 100));
         return new Subscription(names.stream().filter(name -> random.nextInt(100) < percent).sorted().toList(), pattern);
     }
@@ -168,18 +176,23 @@ public final class AssignorOracle implements CoordinatorMetadataImage {
         Subscription first = members.firstEntry().getValue().subscription;
         boolean isHomogeneous = members.values().stream().allMatch(member -> member.subscription.equals(first))
             && (first.names.isEmpty() || first.pattern.isEmpty());
-        PartitionAssignor assignor = isRange ? new RangeAssignor() : new UniformAssignor();
-        last = new ConsumerTargetAssignmentBuilder("g", 1, assignor).withTime(Time.SYSTEM).withMembers(built)
-            .withSubscriptionType(isHomogeneous ? SubscriptionType.HOMOGENEOUS : SubscriptionType.HETEROGENEOUS)
-            .withTargetAssignment(before).withInvertedTargetAssignment(owners).withMetadataImage(this)
+        PartitionAssignor assignor = isShare ? new SimpleAssignor() : isRange ? new RangeAssignor() : new UniformAssignor();
+        var type = isHomogeneous ? SubscriptionType.HOMOGENEOUS : SubscriptionType.HETEROGENEOUS;
+        last = isShare ? shareOut(assignor, type, before) : new ConsumerTargetAssignmentBuilder("g", 1, assignor).withTime(Time.SYSTEM).withMembers(built)
+            .withSubscriptionType(type).withTargetAssignment(before).withInvertedTargetAssignment(owners).withMetadataImage(this)
             .withResolvedRegularExpressions(resolved).build().targetAssignment();
 
-        for (Topic topic : topics.values()) out.write("topic\t" + topic.name + "\t" + hex(topic.id) + "\t" + topic.partitionCount + "\n");
+        for (Topic topic : topics.values()) {
+            out.write("topic\t" + topic.name + "\t" + hex(topic.id) + "\t" + initialized.getOrDefault(topic.id, topic.partitionCount) + "\n");
+        }
         for (var entry : members.entrySet()) {
             Member member = entry.getValue();
+            var target = sorted(last.get(entry.getKey()));
+            // Kafka leaves topics that nobody has any more in the targets of a share group, and takes them out before it tells a member.
+            target.topicPartitions().removeIf(it -> isShare && !(byId.containsKey(it.topicId()) && member.subscription.names.contains(byId.get(it.topicId()).name)));
             out.write(String.join("\t", "member", entry.getKey(), member.instance == null ? "" : member.instance,
                 String.join(" ", member.subscription.names), String.join(" ", matched(member.subscription.pattern)),
-                texts.get(entry.getKey()), text(sorted(last.get(entry.getKey())))) + "\n");
+                texts.get(entry.getKey()), text(target)) + "\n");
         }
         out.write("assign\t" + assignor.name() + "\t" + isHomogeneous + "\n");
 
@@ -190,6 +203,20 @@ public final class AssignorOracle implements CoordinatorMetadataImage {
         saw("a missing topic", !topics.keySet().containsAll(first.names));
         saw("earlier targets", !owners.isEmpty());
         saw("earlier targets of a deleted topic", !byId.keySet().containsAll(owners.keySet()));
+    }
+
+    private Map<String, MemberAssignment> shareOut(PartitionAssignor assignor, SubscriptionType type, Map<String, Assignment> before) {
+        Map<String, ShareGroupMember> built = new TreeMap<>();
+        members.forEach((id, member) -> built.put(id, new ShareGroupMember.Builder(id).maybeUpdateSubscribedTopicNames(Optional.of(member.subscription.names)).build()));
+        Map<Uuid, Set<Integer>> assignable = new HashMap<>();
+        for (Topic topic : topics.values()) {
+            int count = initialized.compute(topic.id, (id, known) -> !oneIn(6) ? topic.partitionCount : known == null ? 0 : known);
+            assignable.put(topic.id, new HashSet<>(IntStream.range(0, count).boxed().toList()));
+        }
+        saw("partitions that are not initialized", topics.values().stream().anyMatch(topic -> initialized.get(topic.id) < topic.partitionCount));
+        saw("more members than partitions", members.size() > assignable.values().stream().mapToInt(Set::size).sum());
+        return new ShareTargetAssignmentBuilder("g", 1, assignor).withTime(Time.SYSTEM).withMembers(built).withSubscriptionType(type)
+            .withTargetAssignment(before).withTopicAssignablePartitionsMap(assignable).withMetadataImage(this).build().targetAssignment();
     }
 
     private static void saw(String what, boolean is) { SEEN.merge(what, is ? 1 : 0, Integer::sum); }
@@ -205,11 +232,13 @@ public final class AssignorOracle implements CoordinatorMetadataImage {
     public static void main(String[] args) throws IOException {
         Random random = new Random(Long.parseLong(args[2]));
         try (Writer out = Files.newBufferedWriter(Path.of(args[0]))) {
-            AssignorOracle group = null;
-            for (int n = Integer.parseInt(args[1]); n > 0; n--) {
-                if (group == null || random.nextInt(6) == 0) group = new AssignorOracle(random);
-                else group.change();
-                group.assign(out);
+            for (boolean isShare : List.of(false, true)) {
+                AssignorOracle group = null;
+                for (int n = Integer.parseInt(args[1]); n > 0; n--) {
+                    if (group == null || random.nextInt(6) == 0) group = new AssignorOracle(random, isShare);
+                    else group.change();
+                    group.assign(out);
+                }
             }
         }
         SEEN.forEach((what, count) -> System.out.println(what + "\t" + count));

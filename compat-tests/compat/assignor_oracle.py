@@ -9,7 +9,8 @@ from . import cache, summary
 
 TEST = "assignors::our_assignors_assign_as_kafkas"
 KINDS = ("uniform, homogeneous", "uniform, heterogeneous", "range, homogeneous", "range, heterogeneous", "over 100 members", "static members",
-         "names and a pattern", "a missing topic", "earlier targets", "earlier targets of a deleted topic")
+         "names and a pattern", "a missing topic", "earlier targets", "earlier targets of a deleted topic",
+         "simple, homogeneous", "simple, heterogeneous", "partitions that are not initialized", "more members than partitions")
 
 
 def generate(file: Path, cases: int, seed: int) -> dict[str, int]:
@@ -32,5 +33,5 @@ def main(cases: int, seed: int) -> int:
                               cwd=cache.ROOT, env={**os.environ, "OTTLA_ASSIGNOR_CASES": str(file)}, stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     # A name that matches no test passes, too.
-    report.check(f"{cases} groups are assigned as by Kafka", done.returncode == 0 and "test result: ok. 1 passed;" in done.stdout, done.stdout[-4000:])
+    report.check(f"{cases} consumer groups and as many share groups are assigned as by Kafka", done.returncode == 0 and "test result: ok. 1 passed;" in done.stdout, done.stdout[-4000:])
     return report.close()

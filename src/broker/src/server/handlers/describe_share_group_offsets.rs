@@ -71,6 +71,10 @@ async fn describe(context: &RequestContext, asked: &Asked, room: &mut Room) -> R
                 denied.push(topic);
             }
             Ok(()) if topic_id == ZERO_UUID => unknown.push(topic),
+            // What Kafka's persister takes for a fault of its caller.
+            Ok(()) if group_id.is_empty() || topic.partitions.iter().map(|it| it.partition_index).min() < Some(0) => {
+                return Err(with_own_text(KafkaError::UnknownServerError));
+            }
             Ok(()) => known.push(with_offsets(context, group_id, topic_id, topic).await),
         }
     }

@@ -176,7 +176,9 @@ impl Player {
 
     fn answer(&self, answer: &GroupResponse) -> String {
         match answer {
-            GroupResponse::ConsumerHeartbeat(_) => unreachable!("these scripts are of classic groups"),
+            GroupResponse::ConsumerHeartbeat(_) | GroupResponse::Share(_) | GroupResponse::StreamsHeartbeat(_) => {
+                unreachable!("these scripts are of classic groups")
+            }
             GroupResponse::JoinGroup(r) => {
                 let mut members: Vec<String> = r
                     .members

@@ -8,5 +8,6 @@ mod joining;
 mod loading;
 mod offsets;
 mod reading;
+mod shares;
 mod simulation;
 mod writing;
