@@ -89,6 +89,7 @@ def main():
     bench.add_argument("--cluster", action="store_true", help="three nodes each, into docs/benchmarks-cluster.md")
     bench.add_argument("--start", action="store_true", help="process start to first record, into docs/benchmarks-start.md")
     bench.add_argument("--transactions", action="store_true", help="transactions, into their section of docs/benchmarks.md")
+    bench.add_argument("--shares", action="store_true", help="share consumers, into docs/benchmarks-shares.md")
     bench.add_argument("--groups", action="store_true", help="consumer groups of the new protocol, into docs/benchmarks-groups.md")
     bench.add_argument("--security", action="store_true", help="TLS, logins and ACLs, into docs/benchmarks-security.md")
     bench.add_argument("--runs", type=int, default=100, help="with --start: starts for each client")
@@ -197,6 +198,9 @@ def main():
     if args.suite == "bench" and args.groups:
         from . import bench_groups
         return bench_groups.main(args.pairs, args.scale, not args.no_document)
+    if args.suite == "bench" and args.shares:
+        from . import bench_shares
+        return bench_shares.main(args.pairs, args.scale, not args.no_document)
     if args.suite == "bench" and args.security:
         from . import bench_security
         return bench_security.main(args.pairs, args.scale, not args.no_document)

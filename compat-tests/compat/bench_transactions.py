@@ -83,17 +83,17 @@ class Client:
 
 
 @contextlib.contextmanager
-def java_client() -> Iterator[Client]:
-    source, jars = cache.COMPAT / "bench" / "Transactions.java", f"{frameworks.jars()}/*"
+def java_client(name: str = "Transactions") -> Iterator[Client]:
+    source, jars = cache.COMPAT / "bench" / f"{name}.java", f"{frameworks.jars()}/*"
 
     def compile_to(folder: Path) -> None:
         cache.command(["javac", "-encoding", "UTF-8", "-proc:none", "-cp", jars, "-d", folder, source])
 
-    classes = cache.ensure("bench-transactions", [jars, source], compile_to)
+    classes = cache.ensure(f"bench-{name.lower()}", [jars, source], compile_to)
     # Streams keeps its state there, and RocksDB its library.
     with tempfile.TemporaryDirectory(prefix="ottla-bench-") as scratch:
         command = ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", f"-Djava.io.tmpdir={scratch}",
-                   "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{classes}:{jars}", "Transactions"]
+                   "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{classes}:{jars}", name]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
             try:
                 yield Client(process)
