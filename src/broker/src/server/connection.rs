@@ -31,6 +31,7 @@ use crate::server::request_time::{Counted, Timed};
 use crate::time::{self, Instant, Sleep};
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
+use ottla_client::transport::Transport;
 use ottla_protocol::header::{RequestHeader, parse_header};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -40,7 +41,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tracing::debug;
 
 /// Produces of one connection that may wait for durability at once. Kafka's clients send at most five.
@@ -130,10 +130,7 @@ fn frame_bytes_max(info: &ConnectionInfo, login: Option<&Login>) -> usize {
 }
 
 /// Serves one connection until it ends.
-pub async fn serve<S>(stream: S, info: &Arc<ConnectionInfo>) -> Closed
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
+pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed {
     let node = &info.node;
     let now = Instant::now();
     let login = info.guard.sasl.clone().map(|server| Box::new(Login::new(server)));
@@ -193,8 +190,8 @@ impl InFlight {
     }
 }
 
-struct Connection<S> {
-    stream: S,
+struct Connection<'a> {
+    stream: &'a mut Transport,
     info: Arc<ConnectionInfo>,
     input: Input,
     login: Option<Box<Login>>,
@@ -219,7 +216,7 @@ struct Connection<S> {
     muted: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+impl Connection<'_> {
     /// Does what can be done until the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         let polled = self.poll_steps(cx);
@@ -484,7 +481,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn poll_write(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
         let mut progress = false;
         while !self.out.is_empty() {
-            match self.out.poll_write(cx, &mut self.stream) {
+            let written = match self.stream {
+                Transport::Plain(socket) => self.out.poll_send(cx, socket),
+                Transport::Tls(_) => self.out.poll_write(cx, self.stream),
+            };
+            match written {
                 Poll::Ready(n) => {
                     self.moved(n?);
                     progress = true;
@@ -605,7 +606,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 }
 
-impl<S> Drop for Connection<S> {
+impl Drop for Connection<'_> {
     fn drop(&mut self) {
         if !self.queue.is_empty() {
             debug!(in_flight = self.queue.len(), "connection ended with requests in flight");

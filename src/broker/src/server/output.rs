@@ -1,22 +1,22 @@
 //! What a connection has still to write: response frames as pieces of memory and ranges of files.
 //!
-//! Owner: the connection's task. Ranges of files are read when the socket has room for them, through one buffer of at
-//! most [`CHUNK`] bytes, so that a peer that reads slowly, or not at all, costs a chunk and not what it asked for. What lies in
-//! memory, that buffer included, is counted in the node's budget (see [`crate::limits::budget`]); once responses take half of it, the buffers are
-//! of [`CHUNK_MIN`] bytes. What is not in the page cache is read on the blocking pool: a disk
-//! never holds up the other connections of a worker.
-//!
-//! Deliberately absent: sendfile (on loopback it was measured to be no gain).
+//! Owner: the connection's task. A large range that lies in the page cache leaves by `sendfile`, unless there is TLS. Other ranges are read when the
+//! socket has room for them, through one buffer of at most [`CHUNK`] bytes, so that a peer that reads slowly, or not at all, costs a chunk and not
+//! what it asked for. What lies in memory, that buffer included, is counted in the node's budget (see [`crate::limits::budget`]); once responses
+//! take half of it, the buffers are of [`CHUNK_MIN`] bytes. What is not in the page cache is read on the blocking pool: a disk never holds up the
+//! other connections of a worker.
 
 use crate::limits::budget::Budget;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_base::storage::File;
+use rustix::net::SendFlags;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncWrite, Interest};
+use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
 /// The most that is read from files ahead of the socket.
@@ -27,6 +27,11 @@ const CHUNK_MIN: usize = 16 * 1024;
 const COPY_MAX: usize = 4 * 1024;
 /// Pieces handed to one system call.
 const SLICES_MAX: usize = 64;
+
+/// Smaller ranges are copied: several of them, and what lies between them, then take one call.
+const SENDFILE_MIN: usize = 16 * 1024;
+/// So much is taken to be in the page cache if its first and its last byte are.
+const CACHED_MAX: usize = 1024 * 1024;
 
 /// A piece of a response.
 #[derive(Clone, Debug)]
@@ -139,6 +144,8 @@ pub struct Output {
     chunk_counted: usize,
     /// What TLS has taken and the socket has not. It is part of `len`, and counted in the budget.
     unflushed: usize,
+    /// How much of the first range of a file was found in the page cache, and is not sent yet.
+    cached: usize,
 }
 
 impl Output {
@@ -154,6 +161,7 @@ impl Output {
             counted: 0,
             chunk_counted: 0,
             unflushed: 0,
+            cached: 0,
         }
     }
 
@@ -178,6 +186,60 @@ impl Output {
         self.parts.push_back(part);
     }
 
+    /// As [`Output::poll_write`], for a socket that can be given files.
+    pub fn poll_send(&mut self, cx: &mut Context<'_>, socket: &mut TcpStream) -> Poll<io::Result<usize>> {
+        while self.chunk_at == self.chunk.len() && self.reading.is_none() && self.starts_with_cached_file()? {
+            ready!(socket.poll_write_ready(cx))?;
+            match socket.try_io(Interest::WRITABLE, || self.send(socket)) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Ok(n @ 1..) => {
+                    self.written(n);
+                    return Poll::Ready(Ok(n));
+                }
+                // The other way tells whether the file or the socket is at fault.
+                _ => break,
+            }
+        }
+        self.cached = 0;
+        self.poll_write(cx, socket)
+    }
+
+    /// Whether the next piece, or the one behind a head, can leave by `sendfile`.
+    fn starts_with_cached_file(&mut self) -> io::Result<bool> {
+        let range = self.parts.iter().take(2).find(|part| matches!(part, Part::FileRange { .. }));
+        if let (0, Some(Part::FileRange { file, position, len: len @ SENDFILE_MIN.. })) = (self.cached, range)
+            && file.as_std().is_some()
+        {
+            let len = (*len).min(CACHED_MAX);
+            let is_cached = |at: u64| file.read_at_now(&mut [0], at).map(|read| read == Some(1));
+            if is_cached(*position)? && is_cached(position + len as u64 - 1)? {
+                self.cached = len;
+            }
+        }
+        Ok(self.cached > 0)
+    }
+
+    fn send(&mut self, socket: &TcpStream) -> io::Result<usize> {
+        match self.parts.front_mut() {
+            Some(Part::Bytes(head)) => {
+                // It waits for the records, and they share a packet.
+                let n = rustix::net::send(socket, head, SendFlags::MORE | SendFlags::NOSIGNAL)?;
+                self.advance(n);
+                Ok(n)
+            }
+            Some(Part::FileRange { file, position, len }) => {
+                let file = file.as_std().ok_or(io::ErrorKind::Unsupported)?;
+                let n = rustix::fs::sendfile(socket, file, Some(position), self.cached)?;
+                (self.cached, *len) = (self.cached - n, *len - n);
+                if *len == 0 {
+                    self.pop();
+                }
+                Ok(n)
+            }
+            None => Ok(0),
+        }
+    }
+
     /// Writes as much as the socket takes; ready with the number of bytes, which is not 0, or an error. A file that turns out
     /// to be shorter than planned is an error: its length has been announced.
     pub fn poll_write<S: AsyncWrite + Unpin>(
@@ -195,6 +257,11 @@ impl Output {
         if !is_flushed {
             return Poll::Pending;
         }
+        self.written(n);
+        Poll::Ready(Ok(n))
+    }
+
+    fn written(&mut self, n: usize) {
         self.len -= n;
         if self.len == 0 {
             // An idle connection holds no buffer.
@@ -202,7 +269,6 @@ impl Output {
             self.chunk_at = 0;
             self.count_chunk(0);
         }
-        Poll::Ready(Ok(n))
     }
 
     fn poll_hand_over<S: AsyncWrite + Unpin>(
@@ -421,6 +487,41 @@ mod tests {
         drop(near);
         assert_eq!(reader.await.unwrap(), expected);
         assert_eq!(budget.outgoing(), 0);
+    }
+
+    #[tokio::test]
+    async fn large_ranges_reach_a_socket_without_a_buffer_and_a_file_that_is_cut_meanwhile_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = DiskStorage::new(SyncMode::Ephemeral).open(&dir.path().join("segment"), OpenMode::Create).unwrap();
+        let content = pattern(2 * CACHED_MAX + SENDFILE_MIN + 7, 5);
+        file.write_all_at(&content, 0).unwrap();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        socket2::SockRef::from(&near).set_send_buffer_size(10_000).unwrap();
+        let (mut far, _) = listener.accept().await.unwrap();
+        let reader = tokio::spawn(async move {
+            let mut got = Vec::new();
+            far.read_to_end(&mut got).await.map(|_| got).unwrap()
+        });
+        let mut output = Output::new(&Budget::new(1 << 20));
+        let push = |output: &mut Output| {
+            output.push(Part::Bytes(Bytes::from_static(b"head")));
+            output.push(Part::FileRange { file: Arc::clone(&file), position: 7, len: content.len() - 7 });
+            output.push(Part::Bytes(Bytes::from_static(b"tail")));
+        };
+        push(&mut output);
+        while !output.is_empty() {
+            std::future::poll_fn(|cx| output.poll_send(cx, &mut near)).await.unwrap();
+            assert_eq!(output.chunk.capacity(), 0);
+        }
+        push(&mut output);
+        assert_eq!(std::future::poll_fn(|cx| output.poll_send(cx, &mut near)).await.unwrap(), 4);
+        let cut = dir.path().join("segment");
+        std::fs::OpenOptions::new().write(true).open(cut).unwrap().set_len(0).unwrap();
+        let error = std::future::poll_fn(|cx| output.poll_send(cx, &mut near)).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+        drop(near);
+        assert!(reader.await.unwrap() == [b"head", &content[7..], b"tail", b"head"].concat());
     }
 
     #[tokio::test]

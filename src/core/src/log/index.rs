@@ -193,6 +193,9 @@ impl<const N: usize> IndexFile<N> {
     }
 }
 
+/// A search reads its last entries at once.
+const PAGE_BYTES: usize = 4096;
+
 /// Outcome of [`IndexFile::search`].
 #[derive(Debug)]
 pub(crate) enum Search<const N: usize> {
@@ -213,7 +216,7 @@ impl<const N: usize> Search<N> {
             Search::InFile(file, entries) => (file, entries),
         };
         let (mut low, mut high, mut best) = (0, entries, None);
-        while low < high {
+        while (high - low) as usize * N > PAGE_BYTES {
             let middle = low + (high - low) / 2;
             let mut entry = [0; N];
             file.read_exact_at(&mut entry, u64::from(middle) * N as u64)?;
@@ -224,7 +227,11 @@ impl<const N: usize> Search<N> {
                 high = middle;
             }
         }
-        Ok(best)
+        let mut page = [0; PAGE_BYTES];
+        let page = &mut page[..(high - low) as usize * N];
+        file.read_exact_at(page, u64::from(low) * N as u64)?;
+        let (rest, _) = page.as_chunks::<N>();
+        Ok(rest[..rest.partition_point(before)].last().copied().or(best))
     }
 }
 
