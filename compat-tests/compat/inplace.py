@@ -265,6 +265,7 @@ def main(target):
     for how in ("stopped", "killed") if full else ("stopped",):
         hand_over(report, target, "57-consumer-restart", how, None)
         hand_over(report, target, "59-share-restart", how, None)
+        hand_over(report, target, "97-share-state-restart", how, None)
     with tools.ToolJvm() as jvm:
         for quorum, ends in variants:
             for former in (None, cache.FORMER_KAFKA):

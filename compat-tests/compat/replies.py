@@ -227,7 +227,7 @@ class Rules:
         return cls(tomllib.loads((DATA / "rules.toml").read_text())["rule"])
 
     def matching(self, api, path):
-        return [entry for entry in self.entries if entry["api"] in ("*", api) and entry["at"].match(path)]
+        return [entry for entry in self.entries if fnmatch.fnmatchcase(api, entry["api"]) and entry["at"].match(path)]
 
     def normal(self, reply, node):
         """The reply with what differs by nature replaced by a word in angle brackets."""

@@ -5,7 +5,7 @@ use crate::errors::KafkaError;
 use crate::log::{AppendBatch, Producer, TxnCheck};
 use bytes::Bytes;
 use ottla_base::wire::WireError;
-use ottla_record::batch::BatchBuilder;
+use ottla_record::batch::{BatchBuilder, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE};
 use ottla_record::codec::CoordinatorRecordError;
 use ottla_record::compression::Compression;
 use ottla_record::control::end_transaction_batch;
@@ -14,6 +14,9 @@ use std::io;
 
 /// A record of an internal topic.
 pub trait Record: Debug + Sized {
+    /// Of a batch outside transactions. It means nothing there, but Kafka's coordinators differ in it.
+    const BASE_SEQUENCE: i32 = NO_SEQUENCE;
+
     /// Key and value as they are in the log. An error when a name is longer than the schema can say.
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError>;
 
@@ -65,7 +68,10 @@ impl<R: Record> Entries<R> {
         let mut builder = BatchBuilder::new(0);
         let check = match self {
             Entries::Marker(marker) => return marker.batch(wall_ms),
-            Entries::Records(_) => TxnCheck::None,
+            Entries::Records(_) => {
+ builder.producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH, R::BASE_SEQUENCE);
+ TxnCheck::None
+ }
             Entries::Transactional(_, producer, _) if producer.id < 0 || producer.epoch < 0 => {
                 return Err(KafkaError::UnknownServerError);
             }

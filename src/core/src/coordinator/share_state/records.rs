@@ -73,6 +73,8 @@ macro_rules! progress {
 }
 
 impl Record for ShareStateRecord {
+    const BASE_SEQUENCE: i32 = 0;
+
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
         let (group_id, topic_id, partition) =
             (String::from(&*self.key.group_id), self.key.topic_id, self.key.partition);
