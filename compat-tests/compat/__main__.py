@@ -59,6 +59,8 @@ def main():
     stock.add_argument("--only", default="", help="a regular expression that names of parts match, such as flink-exactly-once")
     uses = suite("uses", "what UIs, exporters, operators, frameworks and probes do to a broker")
     uses.add_argument("--only", action="append", help="a case of compat-tests/uses; default: all")
+    shares = suite("shares", "Java's share consumer, on one node and on three of which one is killed")
+    shares.add_argument("--only", action="append", help="a case of Queues.java or QueueFaults.java in compat-tests/uses; default: all")
     watching = suites.add_parser("metrics", help="/metrics beside Apache Kafka's JMX exporter, and under Prometheus")
     watching.add_argument("--record", metavar="RULES", help="record Apache Kafka's series, with this rules file of the exporter")
     image = suites.add_parser("containers", help="the image: its contract, testcontainers, compose ($OTTLA_CONTAINERS=full: all)")
@@ -153,6 +155,9 @@ def main():
     if args.suite == "uses":
         from . import uses
         return uses.main(args.target, args.only)
+    if args.suite == "shares":
+        from . import shares as queues
+        return queues.main(args.target, args.only)
     if args.suite == "metrics":
         from . import metrics
         return metrics.record(args.record) if args.record else metrics.main()

@@ -9,6 +9,7 @@ import tempfile
 from . import cache, nodes, summary
 
 SOURCES = cache.COMPAT / "uses"
+SUBJECTS = "Monitoring,Provisioning,Cleanup,Groups,Connections,Maintenance"
 SETTINGS = {
     "auto.create.topics.enable": "false",
     "offsets.topic.num.partitions": "3",
@@ -31,33 +32,37 @@ def broker(target: str) -> nodes.Node:
     return nodes.Ottla(SETTINGS)
 
 
-def follow(jvm: subprocess.Popen[str], node: nodes.Node, report: summary.Report) -> None:
-    """Counts the cases that the JVM tells of, and stops and starts the node when it asks."""
+def follow(jvm: subprocess.Popen[str], members: list[nodes.Node], report: summary.Report) -> None:
+    """Counts the cases that the JVM tells of, and stops, kills and starts nodes when it asks."""
     assert jvm.stdin and jvm.stdout
     for line in map(str.rstrip, jvm.stdout):
-        if line == "stop":
-            node.stop()
-            print("stopped", file=jvm.stdin, flush=True)
-        elif line == "start":
-            node.start()
-            print("serves", file=jvm.stdin, flush=True)
+        name, _, outcome = line.partition(" ")
+        if name in ("stop", "kill", "start"):
+            getattr(members[int(outcome) - 1], name)()
+            print("done", file=jvm.stdin, flush=True)
         else:
-            name, _, outcome = line.partition(" ")
             report.check(name, outcome == "ok", outcome.removeprefix("fail ").replace("\t", "\n    "))
+
+
+def run(members: list[nodes.Node], subjects: str, only: list[str], report: summary.Report) -> None:
+    """The cases of these classes, which have commas between them."""
+    classes = cache.java_classes("uses", sorted(SOURCES.glob("*.java")))
+    java = ["java", *nodes.TEST_HEAP, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", cache.classpath(classes)]
+    command = [*java, f"-Dbroker.log={members[0].log}", f"-Dbroker.data={members[0].data}", "uses.Uses",
+               ",".join(member.bootstrap for member in members), subjects, *only]
+    with (tempfile.TemporaryFile("w+") as log,
+          subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as jvm):
+        try:
+            follow(jvm, members, report)
+            if jvm.wait() != 0:
+                log.seek(0)
+                report.check("the cases run to their end", False, log.read()[-2000:])
+        finally:
+            jvm.kill()
 
 
 def main(target: str, only: list[str] | None) -> int:
     report = summary.Report("uses")
-    classes = cache.java_classes("uses", sorted(SOURCES.glob("*.java")))
-    java = ["java", *nodes.TEST_HEAP, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", cache.classpath(classes)]
-    with broker(target) as node, tempfile.TemporaryFile("w+") as log:
-        command = [*java, f"-Dbroker.log={node.log}", f"-Dbroker.data={node.data}", "uses.Uses", node.bootstrap, *(only or [])]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as jvm:
-            try:
-                follow(jvm, node, report)
-                if jvm.wait() != 0:
-                    log.seek(0)
-                    report.check("the cases run to their end", False, log.read()[-2000:])
-            finally:
-                jvm.kill()
+    with broker(target) as node:
+        run([node], SUBJECTS, only or [], report)
     return report.close()

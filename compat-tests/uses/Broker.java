@@ -9,7 +9,7 @@ import java.nio.file.Path;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-/** The node's process and files. Whoever runs the cases obeys the lines {@code stop} and {@code start}, and answers with a line. */
+/** The node's process and files. Whoever runs the cases obeys the lines {@code stop ID}, {@code kill ID} and {@code start ID}, and answers with a line. */
 final class Broker {
     static final Path DATA = Path.of(System.getProperty("broker.data"));
     private static final BufferedReader INPUT = new BufferedReader(new InputStreamReader(System.in, UTF_8));
@@ -24,16 +24,24 @@ final class Broker {
 
     /** The stop is a clean one. Returns when the node serves again. */
     static void whileStopped(FileWork work) throws IOException {
-        ask("stop");
+        ask("stop 1");
         try {
             work.run();
         } finally {
-            ask("start");
+            start(1);
         }
     }
 
     static void restart() throws IOException {
         whileStopped(() -> { });
+    }
+
+    static void kill(int id) throws IOException {
+        ask("kill " + id);
+    }
+
+    static void start(int id) throws IOException {
+        ask("start " + id);
     }
 
     private static void ask(String action) throws IOException {

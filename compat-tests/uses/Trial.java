@@ -9,10 +9,12 @@ import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.DescribeConfigsOptions;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 import java.io.IOException;
@@ -47,7 +49,12 @@ final class Trial implements AutoCloseable {
 
     /** Settings are written KEY=VALUE everywhere. */
     static Map<String, String> pairs(String... settings) {
-        return Stream.of(settings).map(text -> text.split("=", 2)).collect(Collectors.toMap(pair -> pair[0], pair -> pair[1]));
+        return Stream.of(settings).map(text -> text.split("=", 2)).collect(Collectors.toMap(pair -> pair[0], pair -> pair[1], (a, b) -> b));
+    }
+
+    /** The settings, and the defaults that they do not name. */
+    static String[] with(String[] settings, String... defaults) {
+        return Stream.concat(Stream.of(defaults), Stream.of(settings)).toArray(String[]::new);
     }
 
     private Map<String, Object> clientSettings(String... own) {
@@ -65,6 +72,14 @@ final class Trial implements AutoCloseable {
 
     KafkaConsumer<byte[], byte[]> consumer(String... settings) {
         var consumer = new KafkaConsumer<>(clientSettings(settings), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        closers.add(consumer::close);
+        return consumer;
+    }
+
+    KafkaShareConsumer<String, String> shareConsumer(String... settings) {
+        var all = clientSettings(settings);
+        all.keySet().removeAll(List.of("enable.auto.commit", "auto.offset.reset"));
+        var consumer = new KafkaShareConsumer<>(all, new StringDeserializer(), new StringDeserializer());
         closers.add(consumer::close);
         return consumer;
     }

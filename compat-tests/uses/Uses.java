@@ -10,25 +10,22 @@ import java.util.Map;
 import java.util.stream.Stream;
 
 /**
- * {@code Uses BOOTSTRAP [NAME ...]} runs these cases, or all. It prints a line for each: {@code NAME ok}, or {@code NAME fail} and
+ * {@code Uses BOOTSTRAP CLASS,... [NAME ...]} runs these cases of these classes, or all. It prints a line for each: {@code NAME ok}, or {@code NAME fail} and
  * the case's sentence and differences, with tabs between them. {@link Broker} has the other lines.
  */
 final class Uses {
-    private static final List<Class<?>> SUBJECTS =
-            List.of(Monitoring.class, Provisioning.class, Cleanup.class, Groups.class, Connections.class, Maintenance.class);
-
-    public static void main(String[] args) throws IllegalAccessException {
-        var cases = cases();
-        for (String name : args.length > 1 ? List.of(args).subList(1, args.length) : cases.keySet()) {
+    public static void main(String[] args) throws ReflectiveOperationException {
+        var cases = cases(args[1].split(","));
+        for (String name : args.length > 2 ? List.of(args).subList(2, args.length) : cases.keySet()) {
             String outcome = cases.containsKey(name) ? run(name, cases.get(name), args[0]) : "fail is none of " + cases.keySet();
             System.out.println(name + " " + outcome.replace('\n', ' '));
         }
     }
 
-    private static Map<String, Method> cases() {
+    private static Map<String, Method> cases(String[] subjects) throws ClassNotFoundException {
         var cases = new LinkedHashMap<String, Method>();
-        for (Class<?> subject : SUBJECTS) {
-            Stream.of(subject.getDeclaredMethods())
+        for (String subject : subjects) {
+            Stream.of(Class.forName("uses." + subject).getDeclaredMethods())
                     .filter(method -> method.isAnnotationPresent(Use.class))
                     .sorted(Comparator.comparing(Method::getName))
                     .forEach(method -> cases.put(method.getName().replaceAll("[A-Z]", "-$0").toLowerCase(Locale.ROOT), method));
