@@ -69,9 +69,9 @@ impl<R: Record> Entries<R> {
         let check = match self {
             Entries::Marker(marker) => return marker.batch(wall_ms),
             Entries::Records(_) => {
- builder.producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH, R::BASE_SEQUENCE);
- TxnCheck::None
- }
+                builder.producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH, R::BASE_SEQUENCE);
+                TxnCheck::None
+            }
             Entries::Transactional(_, producer, _) if producer.id < 0 || producer.epoch < 0 => {
                 return Err(KafkaError::UnknownServerError);
             }

@@ -126,7 +126,9 @@ impl Fixture {
     }
 
     fn ask(&mut self, partition: i32, operation: Operation) -> Vec<ShareStateResponse> {
-        self.run(|shard, now| shard.handle(RequestToken(0), ShareStateRequest::Operation(key(partition), operation), now))
+        self.run(|shard, now| {
+            shard.handle(RequestToken(0), ShareStateRequest::Operation(key(partition), operation), now)
+        })
     }
 
     fn advance(&mut self, ms: u32) -> Vec<ShareStateResponse> {
@@ -193,7 +195,8 @@ fn random_step(f: &mut Fixture, model: &mut Model, rng: &mut Rng) {
                 *start = start_offset.max(*start);
                 lay(offsets, &batches, *start);
             }
-            let update = StateUpdate { state_epoch, leader_epoch: 0, start_offset, delivery_complete_count: 0, batches };
+            let update =
+                StateUpdate { state_epoch, leader_epoch: 0, start_offset, delivery_complete_count: 0, batches };
             f.ask(partition, Operation::Write(update));
         }
     }
@@ -204,7 +207,8 @@ fn what_is_committed_outlives_pruning_and_a_change_of_coordinator() {
     let (mut pruned, mut cut) = (0, 0);
     for seed in seeds(60) {
         let rng = &mut Rng::from_seed(seed);
-        let mut f = Fixture::new(ShareCoordinatorConfig { updates_per_snapshot: rng.below(6) as u32, ..Default::default() });
+        let mut f =
+            Fixture::new(ShareCoordinatorConfig { updates_per_snapshot: rng.below(6) as u32, ..Default::default() });
         f.is_replicated_at_once = false;
         let (mut model, mut committed) = (Model::new(), Model::new());
         for step in 0..150 {
@@ -218,9 +222,17 @@ fn what_is_committed_outlives_pruning_and_a_change_of_coordinator() {
                 model = committed.clone();
             }
             let found = states(&f.shard);
-            assert_eq!(found, states(&Fixture::load(&f.config, &f.log, f.log_start, f.now)), "seed {seed}, step {step}");
-            let found = found.into_iter().map(|(key, it)| (key.partition, it.state_epoch, it.progress.start_offset, it.progress.batches));
-            let wanted = model.iter().map(|(partition, (epoch, start, offsets))| (*partition, *epoch, *start, batches_of(offsets)));
+            assert_eq!(
+                found,
+                states(&Fixture::load(&f.config, &f.log, f.log_start, f.now)),
+                "seed {seed}, step {step}"
+            );
+            let found = found
+                .into_iter()
+                .map(|(key, it)| (key.partition, it.state_epoch, it.progress.start_offset, it.progress.batches));
+            let wanted = model
+                .iter()
+                .map(|(partition, (epoch, start, offsets))| (*partition, *epoch, *start, batches_of(offsets)));
             assert_eq!(found.collect::<Vec<_>>(), wanted.collect::<Vec<_>>(), "seed {seed}, step {step}");
         }
         pruned += f.log_start;
