@@ -34,7 +34,7 @@ import java.util.stream.IntStream;
 
 /**
  * Kafka's assignors, called through the coordinator's own builder, assign random groups that change from round to round.
- * Arguments: file, cases (of consumer groups, and as many of share groups), seed. Prints how often each kind of case came up. tests/assignors.rs reads the file.
+ * Arguments: file, cases of consumer groups, seed, cases of share groups. Prints how often each kind of case came up. tests/assignors.rs reads the file.
  *
  * Results depend on the order of hash maps, and so on the order in which they were filled. Here that is the sorted one.
  */
@@ -230,11 +230,11 @@ public final class AssignorOracle implements CoordinatorMetadataImage {
     public boolean isEmpty() { return false; }
 
     public static void main(String[] args) throws IOException {
-        Random random = new Random(Long.parseLong(args[2]));
         try (Writer out = Files.newBufferedWriter(Path.of(args[0]))) {
             for (boolean isShare : List.of(false, true)) {
+                Random random = new Random(Long.parseLong(args[2]));
                 AssignorOracle group = null;
-                for (int n = Integer.parseInt(args[1]); n > 0; n--) {
+                for (int n = Integer.parseInt(args[isShare ? 3 : 1]); n > 0; n--) {
                     if (group == null || random.nextInt(6) == 0) group = new AssignorOracle(random, isShare);
                     else group.change();
                     group.assign(out);
