@@ -4,6 +4,9 @@ use ottla_base::ids::Uuid;
 use ottla_core::coordinator::group::consumer::assignor::{Assignor, Subscriber};
 use ottla_core::coordinator::group::modern::Partitions;
 use ottla_core::coordinator::group::share;
+use ottla_core::coordinator::group::streams::api::TaskOffset;
+use ottla_core::coordinator::group::streams::assignor::{Extent, Runner, assign};
+use ottla_core::coordinator::group::streams::tasks::{Role, Task, Tasks};
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 
@@ -80,4 +83,56 @@ fn our_assignors_assign_as_kafkas() {
         }
     }
     assert!(asked > 0 && wrong.is_empty(), "{} of {asked} differ: {:#?}", wrong.len(), &wrong[..wrong.len().min(20)]);
+}
+
+/// `subtopology,partition` or `subtopology,partition,offset`, with spaces between.
+fn task_offsets(text: &str) -> Vec<TaskOffset> {
+    let one = |text: &str| {
+        let words: Vec<&str> = text.split(',').collect();
+        let offset = words.get(2).map_or(0, |offset| offset.parse().unwrap());
+        TaskOffset { subtopology: words[0].to_owned(), partition: words[1].parse().unwrap(), offset }
+    };
+    text.split_whitespace().map(one).collect()
+}
+
+fn tasks(active: &str, standby: &str) -> Tasks {
+    let task =
+        |role, it: TaskOffset| Task { role, subtopology: it.subtopology.into(), partition: it.partition, epoch: 0 };
+    let of = |role, text| task_offsets(text).into_iter().map(move |it| task(role, it));
+    Tasks::new(of(Role::Active, active).chain(of(Role::Standby, standby)).collect())
+}
+
+#[test]
+#[ignore = "needs a JVM's cases: scripts/compat assignor-oracle runs it"]
+fn our_task_assignor_assigns_as_kafkas() {
+    let text = std::fs::read_to_string(std::env::var("OTTLA_ASSIGNOR_CASES").unwrap()).unwrap();
+    let (mut parts, mut members, mut results) = (Vec::new(), Vec::new(), Vec::new());
+    for line in text.lines() {
+        match line.split('\t').collect::<Vec<_>>()[..] {
+            ["subtopology", id, tasks, is_stateful] => {
+                parts.push(Extent {
+                    id: id.to_owned(),
+                    tasks: tasks.parse().unwrap(),
+                    is_stateful: is_stateful == "true",
+                });
+            }
+            ["member", id, process_id, active, standby, offsets, to_run, to_copy] => {
+                members.push((id, process_id, tasks(active, standby), task_offsets(offsets), tasks(to_run, to_copy)));
+            }
+            ["assign", standbys] => {
+                let runners = members.iter().map(|(id, process_id, assigned, offsets, _)| Runner {
+                    id,
+                    process_id,
+                    assigned,
+                    offsets,
+                });
+                let targets =
+                    assign(&runners.collect::<Vec<_>>(), &std::mem::take(&mut parts), standbys.parse().unwrap());
+                results.push((members.len(), targets.into_iter().eq(members.drain(..).map(|member| member.4))));
+            }
+            _ => panic!("{line}"),
+        }
+    }
+    let wrong: Vec<_> = results.iter().enumerate().filter(|(_, (_, is_equal))| !is_equal).collect();
+    assert!(!results.is_empty() && wrong.is_empty(), "(group, members) that differ: {wrong:?}");
 }

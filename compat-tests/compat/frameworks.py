@@ -20,6 +20,9 @@ FOLDER = cache.COMPAT / "frameworks"
 FULL = os.environ.get("OTTLA_FRAMEWORKS") == "full"
 # A transaction whose producer never comes back is aborted within a second of its time-out, not within ten.
 SETTINGS = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000"}
+STREAMS_GROUPS = {"group.streams.num.standby.replicas": "1", "group.streams.initial.rebalance.delay.ms": "500",
+                  "group.streams.heartbeat.interval.ms": "500", "group.streams.min.heartbeat.interval.ms": "500",
+                  "group.streams.session.timeout.ms": "6000", "group.streams.min.session.timeout.ms": "6000"}
 Parts = dict[str, Callable[[], None]]
 
 
@@ -39,7 +42,7 @@ def compiled(name: str, libraries: Path, sources: list[Path]) -> Path:
 
 
 def classes() -> Path:
-    return compiled("frameworks", jars(), [FOLDER / "Frameworks.java", *sorted(FOLDER.glob("exactly-once/*.java"))])
+    return compiled("frameworks", jars(), [*sorted(FOLDER.glob("*.java")), *sorted(FOLDER.glob("exactly-once/*.java"))])
 
 
 def classpath() -> str:
@@ -186,7 +189,7 @@ def exactly_once(report: summary.Report, directory: Path, framework: str, librar
          directory=tempfile.mkdtemp(dir=directory), seconds=900, main="ExactlyOnce")
 
 
-def parts(report: summary.Report, node: nodes.Node, directory: Path) -> tuple[Parts, Parts]:
+def parts(report: summary.Report, target: str, node: nodes.Node, directory: Path) -> tuple[Parts, Parts]:
     """Those of the gate, and those that full size adds."""
     def mirror_plainly() -> None:
         with nodes.Kafka() as other:
@@ -200,12 +203,23 @@ def parts(report: summary.Report, node: nodes.Node, directory: Path) -> tuple[Pa
     def on_node(framework: str, libraries: str) -> None:
         exactly_once(report, directory, framework, libraries, node, node)
 
+    # The applications are those of the classic protocol, with the same topics. So they have a node of their own.
+    def streams_group() -> None:
+        with nodes.node(target, settings=SETTINGS | STREAMS_GROUPS) as own:
+            java(report, "streams group: ", "streams-group", own.bootstrap, directory / "group-state", directory=directory)
+
+    def streams_group_exactly_once() -> None:
+        with nodes.node(target, settings=SETTINGS | STREAMS_GROUPS) as own:
+            exactly_once(report, directory, "streams-group", f"{jars()}/*", own, own)
+
     return {
         "streams": lambda: java(report, "", "streams", node.bootstrap, directory / "state", directory=directory),
+        "streams-group": streams_group,
         "connect": lambda: connect(report, node, directory),
         "mirror": mirror_plainly,
         "streams-exactly-once": lambda: on_node("streams", f"{jars()}/*"),
     }, {
+        "streams-group-exactly-once": streams_group_exactly_once,
         "connect-exactly-once": lambda: on_node("connect", f"{connect_jars()}/*"),
         "mirror-exactly-once": mirror_exactly_once,
         "spring-exactly-once": lambda: on_node("spring", application("spring")),
@@ -217,7 +231,7 @@ def main(target: str, only: str = "") -> int:
     report = summary.Report("frameworks")
     with (tempfile.TemporaryDirectory(prefix="ottla-frameworks-", ignore_cleanup_errors=True) as directory,
           nodes.node(target, settings=SETTINGS) as node):
-        gate, full = parts(report, node, Path(directory))
+        gate, full = parts(report, target, node, Path(directory))
         for name, part in (gate | full if FULL or only else gate).items():
             if re.search(only, name):
                 begin = time.monotonic()

@@ -266,6 +266,7 @@ def main(target):
         hand_over(report, target, "57-consumer-restart", how, None)
         hand_over(report, target, "59-share-restart", how, None)
         hand_over(report, target, "97-share-state-restart", how, None)
+        hand_over(report, target, "63-streams-restart", how, None)
     with tools.ToolJvm() as jvm:
         for quorum, ends in variants:
             for former in (None, cache.FORMER_KAFKA):

@@ -73,6 +73,7 @@ def parse(path: Path) -> list[Step]:
     let NAME "regex"                keeps group 1 of the last output as $NAME
     files DIRECTORY                 lists what is in it
     quiet transact …                writes a transaction (compat-tests/tools/Transact.java)
+    quiet streams-member …          a heartbeat in a streams group (compat-tests/tools/StreamsMember.java)
     node KEY=VALUE …                first line of a file: settings of its node; `static`: its voters are in the configuration
     node release:4.3                formatted with the levels of that release
     node kafka-only                 needs what Ottla does not serve: only the suite `native` runs it, on Apache Kafka

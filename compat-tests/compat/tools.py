@@ -44,6 +44,7 @@ CLASSES = {
     "kafka-share-groups": "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
     "kafka-storage": "kafka.tools.StorageTool",
     "kafka-streams-application-reset": "org.apache.kafka.tools.StreamsResetter",
+    "kafka-streams-groups": "org.apache.kafka.tools.streams.StreamsGroupCommand",
     "kafka-topics": "org.apache.kafka.tools.TopicCommand",
     "kafka-transactions": "org.apache.kafka.tools.TransactionsCommand",
     "kafka-verifiable-consumer": "org.apache.kafka.tools.VerifiableConsumer",
@@ -51,7 +52,7 @@ CLASSES = {
     "kafka-verifiable-share-consumer": "org.apache.kafka.tools.VerifiableShareConsumer",
 }
 # No scripts of Kafka's: they bring about what its scripts can only look at.
-FIXTURES = {"transact": "Transact"}
+FIXTURES = {"transact": "Transact", "streams-member": "StreamsMember"}
 LATEST_LEVEL, FORMER_LEVEL = "4.4-IV2", "4.3-IV0"
 # What `ottla` does itself, with the same arguments.
 OWN = {"kafka-storage": {"format", "info", "version-mapping", "feature-dependencies", "random-uuid"}}

@@ -39,6 +39,7 @@ import java.util.concurrent.Callable;
  * What the suite `frameworks` needs of Java. Prints a line per check: `NAME ok`, or `NAME fail WHY`.
  * <pre>
  * Frameworks streams BOOTSTRAP STATE_DIRECTORY    counts words, twice, the second time without its local state
+ * Frameworks streams-group BOOTSTRAP STATE_DIRECTORY    the same in a streams group (KIP-1071) of two instances, of which one stops
  * Frameworks fill BOOTSTRAP                       makes what is to be mirrored: a topic with its own configuration, records, a group
  * Frameworks mirrored BOOTSTRAP ALIAS             whether a mirror of that is there
  * </pre>
@@ -102,6 +103,10 @@ public final class Frameworks {
     }
 
     static KafkaStreams counting(String bootstrap, String state) {
+        return counting(bootstrap, state, Map.of());
+    }
+
+    static KafkaStreams counting(String bootstrap, String state, Map<String, String> more) {
         var builder = new StreamsBuilder();
         builder.stream("streams-in", Consumed.with(Serdes.String(), Serdes.String()))
             .flatMapValues(line -> Arrays.asList(line.split(" ")))
@@ -112,6 +117,7 @@ public final class Frameworks {
         config.putAll(Map.of(StreamsConfig.APPLICATION_ID_CONFIG, "words", StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap,
             StreamsConfig.STATE_DIR_CONFIG, state, StreamsConfig.NUM_STREAM_THREADS_CONFIG, 2, StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 200,
             "repartition.purge.interval.ms", 200, StreamsConfig.consumerPrefix("auto.offset.reset"), "earliest"));
+        config.putAll(more);
         var streams = new KafkaStreams(builder.build(), config);
         streams.start();
         return streams;
@@ -222,6 +228,7 @@ public final class Frameworks {
     public static void main(String[] args) throws Exception {
         switch (args[0]) {
             case "streams" -> streams(args[1], args[2]);
+            case "streams-group" -> StreamsGroup.run(args[1], args[2]);
             case "fill" -> fill(args[1]);
             case "mirrored" -> mirrored(args[1], args[2]);
             default -> throw new IllegalArgumentException(args[0]);

@@ -4,10 +4,10 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.compress.Compression;
 import org.apache.kafka.common.message.ProduceRequestData;
-import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 import org.apache.kafka.common.record.internal.SimpleRecord;
+import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.ProduceRequest;
 import org.apache.kafka.common.requests.RequestHeader;
@@ -91,8 +91,8 @@ public final class Transact {
         return new ProduceRequest(data, PRODUCE_VERSION);
     }
 
-    private static void send(String address, ProduceRequest request) throws IOException {
-        var header = new RequestHeader(ApiKeys.PRODUCE, PRODUCE_VERSION, "transact", 1);
+    static void send(String address, AbstractRequest request) throws IOException {
+        var header = new RequestHeader(request.apiKey(), request.version(), "transact", 1);
         byte[] frame = Utils.toArray(request.serializeWithHeader(header));
         try (Socket socket = new Socket(Utils.getHost(address), Utils.getPort(address))) {
             var out = new DataOutputStream(socket.getOutputStream());

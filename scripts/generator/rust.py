@@ -240,6 +240,8 @@ def struct_code(message, struct, types, docs):
                 arms.append(f"{f.tag}{guard} => m.{ident(f.name)} = {read_value(f, 'true', f.tagged, True)},")
                 me = f"self.{ident(f.name)}"
                 set_ = "true" if f.writes_null else is_set(f, types, me)
+                if f.writes_null and f.array:
+                    set_ = f"!matches!(&{me}, Some(v) if v.is_empty())"
                 set_ = set_ if condition == "true" else f"{condition} && {set_}"
                 body = write_value(f, "true", f.tagged, True, me)
                 puts.append(f"tags.put({f.tag}, {set_}, |out| {{ {body} Ok(()) }})?;")

@@ -114,7 +114,7 @@ def parse(text):
             nullable=intersect(versions(f.get("nullableVersions")), present), tagged=tagged,
             tag=f.get("tag") if tagged else None, ignorable=f.get("ignorable", False),
             default=None if default is None else str(default), flexible_off=f.get("flexibleVersions") == "none")
-        # Kafka's generator takes only the text "null" for a null default. After JSON's null, a missing tag stands for an empty struct.
+        # Kafka's generator takes only the text "null" for a null default. After JSON's null, a missing tag stands for an empty struct or list.
         result.writes_null = bool(tagged) and f.get("default", "") is None
         if kind not in PRIMITIVES:
             result.struct = struct(kind, f["fields"] if "fields" in f else common[kind]["fields"])

@@ -7,7 +7,8 @@ public final class ExactlyOnce {
         String classpath = args[1], listener = "http://127.0.0.1:" + args[4];
         Broker source = new Broker(args[2]), sink = new Broker(args[3]);
         Trial trial = switch (args[0]) {
-            case "streams" -> new StreamsTrial(classpath, sink);
+            case "streams" -> new StreamsTrial(classpath, sink, "classic");
+            case "streams-group" -> new StreamsTrial(classpath, sink, "streams");
             case "connect" -> new ConnectTrial(classpath, sink, listener);
             case "mirror" -> new MirrorTrial(classpath, source, sink, listener);
             case "spring", "flink" -> new CopyTrial(classpath, source, args[0] + "-in", sink, args[0] + "-out") {

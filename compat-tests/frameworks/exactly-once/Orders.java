@@ -14,7 +14,7 @@ import org.apache.kafka.streams.processor.TaskId;
 import java.time.Duration;
 import java.util.Properties;
 
-/** Orders BOOTSTRAP STATE_DIRECTORY: a Streams application with an aggregation, a windowed count and a join, all in RocksDB. */
+/** Orders BOOTSTRAP STATE_DIRECTORY PROTOCOL: a Streams application with an aggregation, a windowed count and a join, all in RocksDB. */
 public final class Orders {
     static final long WINDOW_MS = 150;
     static final String STANDBY_LOADED = "a standby has loaded records";
@@ -27,13 +27,17 @@ public final class Orders {
         config.put("bootstrap.servers", args[0]);
         config.put("state.dir", args[1]);
         config.put("processing.guarantee", "exactly_once_v2");
-        config.put("num.standby.replicas", 1);
+        config.put("group.protocol", args[2]);
         // Without a cache every input has an output.
         config.put("statestore.cache.max.bytes", 0);
         config.put("default.key.serde", Serdes.StringSerde.class);
         config.put("default.value.serde", Serdes.StringSerde.class);
-        config.put("consumer.session.timeout.ms", 6000);
-        config.put("consumer.heartbeat.interval.ms", 500);
+        // With the other protocol these are settings of the group.
+        if (args[2].equals("classic")) {
+            config.put("num.standby.replicas", 1);
+            config.put("consumer.session.timeout.ms", 6000);
+            config.put("consumer.heartbeat.interval.ms", 500);
+        }
         config.put("producer.interceptor.classes", "Crash");
         var streams = new KafkaStreams(topology(), config);
         streams.setStandbyUpdateListener(new Standby());

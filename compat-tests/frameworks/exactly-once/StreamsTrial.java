@@ -15,17 +15,19 @@ import java.util.stream.Stream;
  */
 final class StreamsTrial extends Trial {
     private final Broker broker;
+    private final String protocol;
     private final long beginMs = System.currentTimeMillis();
 
-    StreamsTrial(String classpath, Broker broker) {
+    StreamsTrial(String classpath, Broker broker, String protocol) {
         super(classpath);
         this.broker = broker;
+        this.protocol = protocol;
     }
 
     @Override
     void run() throws Exception {
         broker.create(2, "orders", "payments", "totals", "paid", "counts");
-        for (int i = 0; i < 2; i++) start("Orders", broker.bootstrap(), Files.createTempDirectory("state").toString());
+        for (int i = 0; i < 2; i++) start("Orders", broker.bootstrap(), Files.createTempDirectory("state").toString(), protocol);
         expectExactResults("at first");
         expect("a standby follows a changelog", this::missingStandby);
         crash("totals");

@@ -761,7 +761,7 @@ impl ConsumerGroupCurrentMemberAssignmentValueTopicPartitions {
             Ok(())
         })?;
         let mut tags = Tags::default();
-        tags.put(0, true, |out| {
+        tags.put(0, !matches!(&self.assignment_epochs, Some(v) if v.is_empty()), |out| {
             out.put_nullable_vec(true, self.assignment_epochs.as_deref(), |out, x| {
                 out.put_i32(*x);
                 Ok(())
@@ -1274,7 +1274,7 @@ impl StreamsGroupMetadataValue {
             out.put_i32(self.validated_topology_epoch);
             Ok(())
         })?;
-        tags.put(1, true, |out| {
+        tags.put(1, !matches!(&self.last_assignment_configs, Some(v) if v.is_empty()), |out| {
             out.put_nullable_vec(true, self.last_assignment_configs.as_deref(), |out, x| x.write(version, out))?;
             Ok(())
         })?;
@@ -1657,7 +1657,7 @@ impl StreamsGroupCurrentMemberAssignmentValueTaskIds {
             Ok(())
         })?;
         let mut tags = Tags::default();
-        tags.put(0, true, |out| {
+        tags.put(0, !matches!(&self.assignment_epochs, Some(v) if v.is_empty()), |out| {
             out.put_nullable_vec(true, self.assignment_epochs.as_deref(), |out, x| {
                 out.put_i32(*x);
                 Ok(())

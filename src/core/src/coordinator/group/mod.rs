@@ -1,8 +1,9 @@
-//! The group coordinator of one partition of `__consumer_offsets`: classic groups, consumer groups and committed offsets.
+//! The group coordinator of one partition of `__consumer_offsets`: groups of each type, and committed offsets.
 //!
 //! Modules in reading order: [`api`] (requests and responses), [`config`], [`records`] (what is in the log), `classic` and
-//! `member` (a group), `join`, `membership`, `rebalance` (its life), [`consumer`] and [`modern`] (groups of the new protocol), [`offsets`] and `commit`
-//! (committed offsets), `registry` (the groups of the shard), `versioned`.
+//! `member` (a group), `join`, `membership`, `rebalance` (its life), [`modern`] with [`consumer`], [`share`] and [`streams`]
+//! (groups whose work it assigns itself), [`offsets`] and `commit` (committed offsets),
+//! `registry` (the groups of the shard), `versioned`.
 //! Owned by the shard of its partition and run by [`super::runtime::Shard`].
 //!
 //! Invariants
@@ -10,11 +11,8 @@
 //! - A classic group's members and state are soft between generations, as in Kafka: they change at once, and what a
 //!   finished generation looked like is recorded. State equals the replay of the log for every group that is Stable or
 //!   Empty and has no write under way.
-//! - A share or streams group (written by Apache Kafka) is known by its existence only: its records stay in the log, and
-//!   nothing here changes it.
 //!
-//! Deliberately not here: share and streams groups, authorisation,
-//! existence of topics, wire versions.
+//! Deliberately not here: authorisation, existence of topics, wire versions.
 
 pub mod api;
 mod classic;

@@ -8,7 +8,8 @@
 use super::api::TaskOffset;
 pub use super::configured::Extent;
 use super::tasks::{Role, Task, Tasks};
-use ottla_base::ids::{hash_order, java_hash_bucket, java_string_hash};
+use crate::coordinator::group::modern::java_order;
+use ottla_base::ids::{java_hash_bucket, java_string_hash};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +29,7 @@ pub struct Runner<'a> {
 
 /// The targets of `members`, in their order. `subtopologies` are sorted by id.
 pub fn assign(members: &[Runner<'_>], subtopologies: &[Extent], standbys: usize) -> Vec<Tasks> {
-    let mut order: Vec<usize> = (0..members.len()).collect();
-    hash_order(&mut order, |at| java_string_hash(members[*at].id));
+    let order = java_order(members.len(), 16, &|at| java_string_hash(members[at].id));
     let slots = slots(members, &order, subtopologies);
     let copies: usize = slots.iter().map(|slot| if slot.is_stateful { 1 + standbys } else { 1 }).sum();
     let mut plan = Plan {
@@ -125,7 +125,10 @@ fn processes(members: &[Runner<'_>], order: &[usize]) -> Vec<Process> {
     }
     all.reverse();
     all.sort_by_cached_key(|it| java_hash_bucket(members[it.members[0]].process_id, buckets as u32) as usize);
-    all.iter_mut().for_each(|process| hash_order(&mut process.members, |at| java_string_hash(members[*at].id)));
+    for Process { members: threads, .. } in &mut all {
+        let order = java_order(threads.len(), 16, &|at| java_string_hash(members[threads[at]].id));
+        *threads = order.into_iter().map(|at| threads[at]).collect();
+    }
     all
 }
 

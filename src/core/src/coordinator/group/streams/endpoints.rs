@@ -6,7 +6,6 @@ use super::group::StreamsGroup;
 use super::member::Member;
 use super::tasks::{Role, Task, Tasks};
 use super::topology::{Topology, inputs, sorted};
-use ottla_base::ids::{hash_order, java_string_hash};
 
 /// Of all members that have an endpoint, that of who asks last.
 pub(super) fn all(group: &StreamsGroup, topology: &Topology, asker: &Member, existing: Existing<'_>) -> Vec<Served> {
@@ -23,11 +22,9 @@ pub(super) fn all(group: &StreamsGroup, topology: &Topology, asker: &Member, exi
 
 fn partitions_of(tasks: &Tasks, topology: &Topology, existing: Existing<'_>) -> Vec<(String, Vec<i32>)> {
     let mut all = Vec::new();
-    for (id, tasks) in tasks.hashed_lists().into_iter().flatten() {
+    for (id, tasks) in tasks.lists().into_iter().flatten() {
         let Some(part) = topology.subtopologies.iter().find(|part| part.subtopology_id == id) else { continue };
-        let mut topics = sorted(inputs(part).collect());
-        hash_order(&mut topics, |name| java_string_hash(name));
-        for topic in topics {
+        for topic in sorted(inputs(part).collect()) {
             // The topics of a subtopology need not be of one size.
             let count = existing(topic).unwrap_or(0);
             let partitions = &tasks[..tasks.partition_point(|partition| *partition < count)];

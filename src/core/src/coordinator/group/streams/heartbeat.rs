@@ -142,6 +142,8 @@ impl Draft<'_> {
         if *endpoint != before.profile.user_endpoint || has_other_tasks && endpoint.is_some() {
             live.endpoint_epoch = live.endpoint_epoch.wrapping_add(1);
         }
+        // Kafka says them once, so that a member which has missed that answer never runs its tasks.
+        let is_behind = owned.is_some_and(|owned| !after.current.assigned.are_those_of(&owned));
         let (group, existing) = (&self.group, &|topic: &str| self.existing(topic));
         Ok(Standing {
             member_id: request.member_id,
@@ -150,7 +152,7 @@ impl Draft<'_> {
             task_offset_interval_ms: config.task_offset_interval_ms(image, &group.id),
             acceptable_recovery_lag: config.acceptable_recovery_lag(image, &group.id),
             status: self.status(&after, &configured, is_delayed, sender.api_version),
-            tasks: (joins || has_other_tasks).then(|| after.current.assigned.hashed_lists()),
+            tasks: (joins || has_other_tasks || is_behind).then(|| after.current.assigned.hashed_lists()),
             endpoint_epoch: group.live.endpoint_epoch,
             endpoints: (group.live.endpoint_epoch != request.endpoint_epoch)
                 .then(|| endpoints::all(group, &topology, &after, existing)),

@@ -190,7 +190,8 @@ fn current_value(current: &Current) -> CurrentValue {
         let entries = tasks.by_subtopology(role).map(|all| CurrentTasks {
             subtopology_id: all[0].subtopology.to_string(),
             partitions: all.iter().map(|one| one.partition).collect(),
-            assignment_epochs: (role == Role::Active).then(|| all.iter().map(|one| one.epoch).collect()),
+            // An empty list is left out of the record.
+            assignment_epochs: Some(all.iter().filter(|_| role == Role::Active).map(|one| one.epoch).collect()),
         });
         entries.collect()
     };

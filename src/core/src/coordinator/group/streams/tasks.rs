@@ -90,6 +90,10 @@ impl Tasks {
         })
     }
 
+    pub fn are_those_of(&self, lists: &TaskLists) -> bool {
+        self.has_all_of(lists) && entries(lists).map(|(.., partitions)| partitions.len()).sum::<usize>() == self.0.len()
+    }
+
     /// Those that pass, and the others.
     pub fn split(&self, passes: &dyn Fn(&Task) -> bool) -> (Tasks, Tasks) {
         let (passed, others) = self.0.iter().cloned().partition(passes);

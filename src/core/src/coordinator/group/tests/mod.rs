@@ -10,4 +10,5 @@ mod offsets;
 mod reading;
 mod shares;
 mod simulation;
+mod streams;
 mod writing;

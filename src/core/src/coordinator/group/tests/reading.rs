@@ -9,8 +9,7 @@ use crate::coordinator::loading::replay_encoded;
 use crate::errors::KafkaError;
 use bytes::Bytes;
 use ottla_record::generated::group::{
-    GroupMetadataKey, GroupMetadataValue, MemberMetadata, ShareGroupMetadataKey, ShareGroupMetadataValue,
-    StreamsGroupMetadataKey, StreamsGroupMetadataValue,
+    GroupMetadataKey, GroupMetadataValue, MemberMetadata, StreamsGroupMetadataKey, StreamsGroupMetadataValue,
 };
 
 #[test]
@@ -69,41 +68,20 @@ fn a_missing_group_is_dead_and_from_version_6_on_an_error() {
 }
 
 #[test]
-fn a_group_of_another_type_is_listed_and_left_alone() {
+fn an_empty_streams_group_expires_with_its_offsets() {
     let mut f = Fixture::new();
     let streams = CoordinatorRecord {
         key: StreamsGroupMetadataKey { group_id: G.into() }.into(),
         value: Some((StreamsGroupMetadataValue { epoch: 3, ..Default::default() }.into(), 0)),
     };
-    let share = CoordinatorRecord {
-        key: ShareGroupMetadataKey { group_id: "s".into() }.into(),
-        value: Some((ShareGroupMetadataValue { epoch: 1, ..Default::default() }.into(), 0)),
-    };
-    for record in [&streams, &share] {
-        f.shard.replay(f.log.len() as i64, -1, record.clone(), f.now);
-        f.log.push(record.encode().unwrap());
-    }
-    f.commit();
-    let listed: Vec<_> =
-        f.shard.state().list_groups(&[], &[]).into_iter().map(|g| (g.group_id, g.group_type)).collect();
-    assert_eq!(listed, [("g".to_owned(), "streams"), ("s".to_owned(), "share")]);
-    let written = f.log.len();
-    assert_eq!(f.join(join("")).error, KafkaError::InconsistentGroupProtocol);
-    assert_eq!(f.heartbeat("m", 1), KafkaError::UnknownMemberId);
-    assert_eq!(f.sync(sync("m", 1)).error, KafkaError::UnknownMemberId);
-    assert_eq!(f.shard.state().describe_group(G, 6).error_message.as_deref(), Some("Group g is not a classic group."));
-    let results = f.call(GroupRequest::DeleteGroups(vec![G.into()]));
-    assert_eq!(results, GroupResponse::DeleteGroups(vec![(G.into(), KafkaError::UnsupportedVersion)]));
-    f.advance(30 * 24 * 3_600_000);
-    assert_eq!(f.log.len(), written);
+    f.shard.replay(0, -1, streams.clone(), f.now);
+    f.log.push(streams.encode().unwrap());
     // An administrator may set its offsets.
     assert_eq!(f.commit_offset(commit("t", 4)), KafkaError::None);
-    assert_eq!(f.committed("t"), 4);
-    let end = CoordinatorRecord { value: None, ..streams };
-    f.shard.replay(f.log.len() as i64, -1, end.clone(), f.now);
-    f.log.push(end.encode().unwrap());
-    f.commit();
-    assert_eq!(f.shard.state().list_groups(&[], &[]).len(), 1);
+    f.advance(6 * 24 * 3_600_000);
+    assert_eq!((f.shard.state().list_groups(&[], &[])[0].group_type, f.committed("t")), ("streams", 4));
+    f.advance(2 * 24 * 3_600_000);
+    assert_eq!((f.shard.state().list_groups(&[], &[]).len(), f.committed("t")), (0, -1));
 }
 
 #[test]
