@@ -1,5 +1,5 @@
 """Transactions in a cluster whose brokers are not alike: some are of a release without transactions, or one is Apache Kafka's.
-Such a release has no consumer groups (KIP-848) either.
+Such a release has no consumer groups (KIP-848) and no streams groups either.
 
 The requests are the steps of compat-tests/replies/transactions.steps, so that each goes to the broker that is meant.
 """
@@ -22,7 +22,10 @@ FETCHED = "/responses/0/partitions/0"
 PARTITION = "/topics/0/partitions/0"
 INVALID_PRODUCER_EPOCH, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, UNSTABLE_OFFSET_COMMIT, TRANSACTION_ABORTABLE = 47, 53, 88, 120
 UNSUPPORTED_VERSION = 35
-JOIN = "ConsumerGroupHeartbeat@1 {groupId:'%s',memberId:'m',rebalanceTimeoutMs:60000,subscribedTopicNames:[],topicPartitions:[]}"
+JOINS = {
+    "consumer": "ConsumerGroupHeartbeat@1 {groupId:'%s',memberId:'m',rebalanceTimeoutMs:60000,subscribedTopicNames:[],topicPartitions:[]}",
+    "streams": "StreamsGroupHeartbeat@1 {groupId:'%s',memberId:'m',rebalanceTimeoutMs:60000,activeTasks:[],standbyTasks:[],warmupTasks:[],topology:{}}",
+}
 # Versions of Produce, TxnOffsetCommit and EndTxn, by whether the client adds partitions itself.
 VERSIONS = {True: (11, 4, 4), False: (12, 5, 5)}
 
@@ -67,15 +70,15 @@ def with_release(report: summary.Report, release: str, released: Path) -> None:
         for moves, behind in (({one: today, two: today}, three), ({one: released, three: today}, one)):
             move(moves)
             are_refused(asking, cluster.nodes, report, f"{release}: only node {behind.id} is of the release")
-            for node in (node for node in cluster.nodes if node is not behind):
-                reply = asking.runner.ask(node, f"{JOIN % 'early'} until /errorCode!=15")
-                report.check(f"{release}: node {node.id} refuses consumer groups while node {behind.id} is of the release",
+            for node, (kind, join) in itertools.product((node for node in cluster.nodes if node is not behind), JOINS.items()):
+                reply = asking.runner.ask(node, f"{join % 'early'} until /errorCode!=15")
+                report.check(f"{release}: node {node.id} refuses {kind} groups while node {behind.id} is of the release",
                              replies.at(reply, "/errorCode") == UNSUPPORTED_VERSION, reply)
         move({one: today})
         work(asking, [(one, two), (two, three), (three, one)], report, f"{release}: all have moved")
-        for node in cluster.nodes:
-            reply = asking.runner.ask(node, f"{JOIN % asking.key_at(node, GROUP, 'late')} until /errorCode=0")
-            report.check(f"{release}: all have moved: node {node.id} has consumer groups", replies.at(reply, "/errorCode") == 0, reply)
+        for node, (kind, join) in itertools.product(cluster.nodes, JOINS.items()):
+            reply = asking.runner.ask(node, f"{join % asking.key_at(node, GROUP, f'late-{kind}')} until /errorCode=0")
+            report.check(f"{release}: all have moved: node {node.id} has {kind} groups", replies.at(reply, "/errorCode") == 0, reply)
 
 
 def with_kafka(report: summary.Report) -> None:

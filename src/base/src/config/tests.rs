@@ -347,6 +347,13 @@ fn a_debug_format_shows_no_secret() {
 }
 
 #[test]
+fn a_plugin_for_descriptions_of_topologies_is_refused_with_its_name() {
+    let key = "group.streams.topology.description.plugin.class=com.example.Mine";
+    let text = load(None, &[], &[key]).unwrap().check_supported().unwrap_err().to_string();
+    assert!(text.contains("cannot load its Java class") && text.contains(key), "{text}");
+}
+
+#[test]
 fn a_key_that_is_to_guard_the_cluster_is_refused_unless_its_class_is_built_in() {
     let check = |overrides: &[&str]| load(None, &[], overrides).unwrap().check_supported().map_err(|e| e.to_string());
     let standard = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";

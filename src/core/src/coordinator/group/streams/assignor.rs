@@ -111,17 +111,17 @@ struct Process {
     idlest: Heap,
 }
 
-/// In the order of Kafka's map of them, which is sized for the members, grows one key late, and puts new keys first in a bucket.
+/// In the order of Kafka's map of them, which is sized for the members, grows at the next look-up, and puts new keys first in a bucket.
 fn processes(members: &[Runner<'_>], order: &[usize]) -> Vec<Process> {
     let (mut places, mut all) = (BTreeMap::<&str, i32>::new(), Vec::<Process>::new());
+    let mut buckets = members.len().next_power_of_two();
     for &member in order {
+        if all.len() > buckets * 3 / 4 {
+            buckets *= 2;
+        }
         let at = places.entry(members[member].process_id).or_insert(all.len() as i32).unsigned_abs() as usize;
         all.resize_with(all.len().max(at + 1), Process::default);
         all[at].members.push(member);
-    }
-    let mut buckets = members.len().next_power_of_two();
-    if all.len() > buckets * 3 / 4 + 1 {
-        buckets *= 2;
     }
     all.reverse();
     all.sort_by_cached_key(|it| java_hash_bucket(members[it.members[0]].process_id, buckets as u32) as usize);
