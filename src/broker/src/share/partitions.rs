@@ -110,16 +110,17 @@ fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Result<i
     found.map(|it| it.offset).filter(|offset| *offset < view.log.high_watermark).ok_or(KafkaError::OffsetNotAvailable)
 }
 
-/// What a member is told of the coordinator's error.
+/// What a member is told of the coordinator's error. It hears the text only of a write.
 fn for_member(ApiError { error, message }: ApiError) -> ApiError {
     use KafkaError::*;
+    let text = message.unwrap_or_else(|| ottla_client::Error::of(error.code()).message.to_string());
     let error = match error {
         NotCoordinator | CoordinatorNotAvailable | CoordinatorLoadInProgress => CoordinatorNotAvailable,
         GroupIdNotFound | UnknownTopicOrPartition => error,
         FencedLeaderEpoch | FencedStateEpoch => NotLeaderOrFollower,
         _ => UnknownServerError,
     };
-    ApiError { error, message }
+    ApiError::new(error, format!("Error in write state RPC. {text}"))
 }
 
 fn end(node: &Node, led: &Arc<Led>, phase: Phase) {

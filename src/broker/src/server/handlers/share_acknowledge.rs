@@ -103,16 +103,28 @@ pub(super) fn begin(
     may_renew: bool,
     settings: &Settings,
 ) -> Vec<(PartitionId, Acknowledged)> {
-    let one = |id, all: &[Acknowledgement]| match readable(context, id) {
-        Err(error @ KafkaError::UnknownTopicId) => Err(ApiError::bare(error)),
-        _ if !are_well_formed(all, may_renew) => Err(ApiError::bare(KafkaError::InvalidRequest)),
-        Err(error) => Err(ApiError::bare(error)),
-        Ok(_) if all.is_empty() => Ok(Acknowledged::Decided(Ok(()))),
-        Ok(_) => partitions::acknowledge(context.node(), member, id, all, settings)
-            .ok_or_else(|| with_own_text(KafkaError::UnknownTopicOrPartition)),
-    };
+    let (mut all, mut empty, mut is_any_taken) = (Vec::new(), Vec::new(), false);
     let refused = |error| Acknowledged::Decided(Err(error));
-    said.into_iter().map(|(id, all)| (id, one(id, &all).unwrap_or_else(refused))).collect()
+    for (id, batches) in said {
+        let acknowledged = match readable(context, id) {
+            Err(error @ KafkaError::UnknownTopicId) => refused(ApiError::bare(error)),
+            _ if !are_well_formed(&batches, may_renew) => refused(ApiError::bare(KafkaError::InvalidRequest)),
+            Err(error) => refused(ApiError::bare(error)),
+            Ok(_) if batches.is_empty() => {
+                empty.push((id, Acknowledged::Decided(Ok(()))));
+                continue;
+            }
+            Ok(_) => {
+                is_any_taken = true;
+                partitions::acknowledge(context.node(), member, id, &batches, settings)
+                    .unwrap_or_else(|| refused(with_own_text(KafkaError::UnknownTopicOrPartition)))
+            }
+        };
+        all.push((id, acknowledged));
+    }
+    // Kafka names partitions of which nothing was said only beside others.
+    all.extend(empty.into_iter().filter(|_| is_any_taken));
+    all
 }
 
 /// Who leads, if `error` says that this broker does not. Adds where it is found.
