@@ -313,6 +313,7 @@ SUITES = {
     "librdkafka": (librdkafka, run_librdkafka),
     "librdkafka-acls": (librdkafka, run_librdkafka),
     "librdkafka-consumer-groups": (librdkafka, run_librdkafka),
+    "librdkafka-shares": (librdkafka, run_librdkafka),
     "librdkafka-cluster": (librdkafka, run_librdkafka),
     "rust-rdkafka": (rust_rdkafka, run_rust_rdkafka),
     "sarama": (sarama, run_sarama),

@@ -250,6 +250,16 @@ const EFFECTIVE_BROKER: &[&str] = &[
     "group.share.min.heartbeat.interval.ms",
     "group.share.min.session.timeout.ms",
     "group.share.session.timeout.ms",
+    "group.share.delivery.count.limit",
+    "group.share.max.delivery.count.limit",
+    "group.share.min.delivery.count.limit",
+    "group.share.partition.max.record.locks",
+    "group.share.max.partition.max.record.locks",
+    "group.share.min.partition.max.record.locks",
+    "group.share.record.lock.duration.ms",
+    "group.share.max.record.lock.duration.ms",
+    "group.share.min.record.lock.duration.ms",
+    "group.share.max.share.sessions",
     "group.consumer.assignment.interval.ms",
     "group.consumer.assignors",
     "group.consumer.heartbeat.interval.ms",
@@ -345,6 +355,12 @@ const EFFECTIVE_GROUP: &[&str] = &[
     "share.assignment.interval.ms",
     "share.heartbeat.interval.ms",
     "share.session.timeout.ms",
+    "share.auto.offset.reset",
+    "share.delivery.count.limit",
+    "share.isolation.level",
+    "share.partition.max.record.locks",
+    "share.record.lock.duration.ms",
+    "share.renew.acknowledge.enable",
     "consumer.assignment.interval.ms",
     "consumer.heartbeat.interval.ms",
     "consumer.session.timeout.ms",
@@ -362,7 +378,6 @@ const EFFECTIVE_GROUP: &[&str] = &[
 ];
 
 const OWN_PACE: Effect = Effect::NoMeaning("connections between nodes have limits of their own");
-const SHARE: Effect = Effect::NoEffectYet("share groups are not served yet");
 const WARMUPS: Effect = Effect::NoMeaning("no warm-up tasks are given, as in Kafka 4.4.0");
 const OFFLOAD: Effect = Effect::NoMeaning("assignments are computed in the heartbeat that needs them");
 const METRICS: Effect = Effect::NoMeaning("there are no JMX metrics");
@@ -385,7 +400,6 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Topic, "local.*", TIERED),
     (Scope::Group, "consumer.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "share.assignor.offload.enable", OFFLOAD),
-    (Scope::Group, "share.*", SHARE),
     (Scope::Group, "streams.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "streams.num.warmup.replicas", WARMUPS),
     (Scope::ClientMetrics, "*", TELEMETRY),
@@ -444,7 +458,6 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Broker, "share.fetch.purgatory.purge.interval.requests", PURGATORY),
     (Scope::Broker, "group.consumer.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.share.assignor.offload.enable", OFFLOAD),
-    (Scope::Broker, "group.share.*", SHARE),
     (Scope::Broker, "group.streams.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.streams.max.warmup.replicas", WARMUPS),
     (Scope::Broker, "group.streams.num.warmup.replicas", WARMUPS),
@@ -453,7 +466,6 @@ const REASONS: &[(Scope, &str, Effect)] = &[
         "group.streams.topology.description.plugin.class",
         Effect::Refused("keep descriptions of topologies"),
     ),
-    (Scope::Broker, "share.*", SHARE),
     (
         Scope::Broker,
         "transaction.two.phase.commit.enable",
