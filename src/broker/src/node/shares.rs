@@ -12,7 +12,10 @@ use ottla_core::share_partition::{SharePartition, SharePartitionConfig, WriteId}
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
+
+/// Share partitions that wait for their state at once. Any group id makes one, for as long as its coordinator does not answer.
+const LOADS_MAX: usize = 20_000;
 
 /// See the module.
 #[derive(Debug)]
@@ -21,6 +24,7 @@ pub struct Shares {
     pub sessions: Mutex<ShareSessions>,
     /// Only those that their coordinator knows stay here, and only while their group has a session.
     pub partitions: Mutex<BTreeMap<SharePartitionKey, Arc<Led>>>,
+    pub loads: Arc<Semaphore>,
 }
 
 impl Shares {
@@ -31,6 +35,7 @@ impl Shares {
             config: SharePartitionConfig::of(config),
             sessions: Mutex::new(ShareSessions::new(sessions_max, partitions_max)),
             partitions: Mutex::default(),
+            loads: Arc::new(Semaphore::new(LOADS_MAX)),
         }
     }
 }

@@ -21,7 +21,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// What holds for a group now.
 pub fn settings(node: &Node, group_id: &str) -> Settings {
@@ -62,15 +62,16 @@ pub fn open(node: &Arc<Node>, group_id: &Arc<str>, replica: &Arc<Replica>) -> Re
     let PartitionView { is_leader: true, leader_epoch, .. } = *replica.view() else {
         return Err(KafkaError::NotLeaderOrFollower);
     };
+    let turn = Arc::clone(&node.shares.loads).try_acquire_owned().map_err(|_| KafkaError::CoordinatorNotAvailable)?;
     let new = Arc::new(Led { key: key.clone(), state: Mutex::new(LedState { leader_epoch, ..LedState::default() }) });
     let led = Arc::clone(node.shares.partitions.lock().entry(key).or_insert_with(|| Arc::clone(&new)));
     if Arc::ptr_eq(&led, &new) {
-        run(Box::pin(load(Arc::clone(node), new, Arc::clone(replica), leader_epoch)));
+        run(Box::pin(load(Arc::clone(node), new, Arc::clone(replica), leader_epoch, turn)));
     }
     Ok(led)
 }
 
-async fn load(node: Arc<Node>, led: Arc<Led>, replica: Arc<Replica>, leader_epoch: i32) {
+async fn load(node: Arc<Node>, led: Arc<Led>, replica: Arc<Replica>, leader_epoch: i32, _turn: OwnedSemaphorePermit) {
     let read = persister::read(&node, &led.key, leader_epoch).await.map_err(|error| for_member(error).error);
     let loaded = read.and_then(|state| {
         let start_offset = match state.start_offset {
