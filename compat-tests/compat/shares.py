@@ -15,8 +15,10 @@ SETTINGS = {
     "group.share.heartbeat.interval.ms": "100",
     "group.share.min.heartbeat.interval.ms": "100",
     "group.share.min.record.lock.duration.ms": "1000",
-    # Restarts find snapshots and updates.
+    # Who takes over finds snapshots and updates, in a log that is pruned.
     "share.coordinator.snapshot.update.records.per.snapshot": "4",
+    "share.coordinator.cold.partition.snapshot.interval.ms": "100",
+    "share.coordinator.state.topic.prune.interval.ms": "50",
     # Leaders stay where a case has seen them.
     "auto.leader.rebalance.enable": "false",
 }

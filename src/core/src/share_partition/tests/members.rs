@@ -82,12 +82,13 @@ impl World {
         let Some(Holding { member, leader_epoch, acquired }) = self.holdings.get(which) else { return };
         let (member, offsets) = (*member, acquired.offsets);
         let Some(index) = self.leaders.iter().position(|leader| leader.epoch == *leader_epoch) else {
-            return drop(self.holdings.swap_remove(which));
+            self.holdings.swap_remove(which);
+            return;
         };
         let kinds: &[i8] = if self.has_faults { &[ACCEPT, ACCEPT, RELEASE, RELEASE, REJECT, RENEW] } else { &[ACCEPT] };
         let count = if self.rng.one_in(2) { 1 } else { offsets.count() };
         let types: Vec<i8> = (0..count).map(|_| kinds[self.below(kinds.len())]).collect();
-        if !types.contains(&RENEW) && !(self.has_faults && self.rng.one_in(8)) {
+        if !(types.contains(&RENEW) || self.has_faults && self.rng.one_in(8)) {
             self.holdings.swap_remove(which);
         }
         let (settings, pretends) = (self.planted_settings(), self.has(Bug::AnybodyAcknowledges));
@@ -95,7 +96,8 @@ impl World {
         let name = leader.locks.get(&offsets.first).filter(|_| pretends).map_or(member, |(holder, _)| *holder);
         let (start, all) = (leader.core.start_offset(), [said(offsets.first, offsets.last, &types)]);
         let Ok(write) = leader.core.acknowledge(&name.to_string(), &all, &settings, at(self.now_ms)) else {
-            return drop(self.seen.insert("a late word is refused"));
+            self.seen.insert("a late word is refused");
+            return;
         };
         for (offset, kind) in (offsets.first..=offsets.last).zip(types.iter().cycle()).filter(|it| it.0 >= start) {
             let lock = leader.locks.get_mut(&offset).filter(|(holder, _)| *holder == member);
