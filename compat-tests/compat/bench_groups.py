@@ -8,10 +8,12 @@ import contextlib
 import heapq
 import socket
 import struct
+import subprocess
 import time
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from . import bench, cache, nodes, process
 from .bench import Figure, bound_figure, of_kafka
@@ -190,6 +192,25 @@ def idle_round(node: nodes.Node, scale: float, took: Took) -> None:
         took("idle memory", node.resident_bytes() / 2**20)
 
 
+def echo_percent(seconds: float) -> float:
+    """The CPU of a program that only sends back as many requests as the idle groups make."""
+    source, rate = cache.COMPAT / "bench" / "echo.c", GROUPS / IDLE_INTERVAL_SECONDS
+    folder = cache.ensure("bench-echo", [source], lambda path: cache.command(["cc", "-O2", "-Wall", "-Wextra", "-Werror", "-o", path / "echo", source]))
+    with contextlib.ExitStack() as held:
+        listener = held.enter_context(socket.create_server(("127.0.0.1", 0), backlog=IDLE_CONNECTIONS))
+        echo = held.enter_context(subprocess.Popen([folder / "echo"], stdin=listener.fileno()))
+        held.callback(echo.kill)
+        socks = [held.enter_context(socket.create_connection(listener.getsockname(), PATIENCE_SECONDS)) for _ in range(IDLE_CONNECTIONS)]
+        begin = time.monotonic()
+        for number in range(int(rate * seconds)):
+            time.sleep(max(0, begin + number / rate - time.monotonic()))
+            sock = socks[number % len(socks)]
+            sock.sendall(bytes(70))
+            assert sock.recv(70), "the echo is gone"
+        nanoseconds = int(Path(f"/proc/{echo.pid}/schedstat").read_text().split()[0])
+        return nanoseconds / 1e7 / (time.monotonic() - begin)
+
+
 def broker(name: str, settings: dict[str, int]) -> nodes.Node:
     return nodes.Kafka(settings=settings, flags=nodes.START_SCRIPT_FLAGS) if name == "kafka" else nodes.Ottla(settings=settings)
 
@@ -214,4 +235,5 @@ def measure(pairs: int, scale: float, begin: float) -> dict[str, Figure]:
 
 
 def main(pairs: int, scale: float, document: bool) -> int:
-    return bench.page_of_figures(PAGE if document else None, INTRODUCTION, measure, pairs, scale)
+    least = f"- A program that does nothing but send as many requests back (`echo.c`) took {echo_percent(max(IDLE_SECONDS * scale, 1)):.1f} % in this run.\n"
+    return bench.page_of_figures(PAGE if document else None, INTRODUCTION + least, measure, pairs, scale)
