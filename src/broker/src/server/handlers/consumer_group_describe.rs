@@ -17,7 +17,8 @@ use ottla_core::errors::KafkaError;
 typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
-    let (mut denied, mut others, mut room) = (Vec::new(), Vec::new(), Room::new(&context));
+    let (mut denied, mut others, mut room) =
+        (Vec::new(), Vec::with_capacity(request.group_ids.len()), Room::new(&context));
     for id in &request.group_ids {
         let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
         match describe(&context, id, &mut room).await {
@@ -37,8 +38,8 @@ async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) 
         if group.error_code == KafkaError::GroupAuthorizationFailed.code() { &mut denied } else { &mut others }
             .push(group);
     }
-    denied.append(&mut others);
-    ConsumerGroupDescribeResponse::default().with_groups(denied)
+    others.splice(..0, denied);
+    ConsumerGroupDescribeResponse::default().with_groups(others)
 }
 
 async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result<Described, ApiError> {

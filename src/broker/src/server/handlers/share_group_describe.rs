@@ -16,12 +16,12 @@ use ottla_core::errors::KafkaError;
 typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
-    let (mut response, mut admitted, mut room) =
-        (ShareGroupDescribeResponse::default(), Vec::new(), Room::new(&context));
+    let (mut denied, mut admitted, mut room) =
+        (Vec::new(), Vec::with_capacity(request.group_ids.len()), Room::new(&context));
     for id in &request.group_ids {
         let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
         if let Err(error) = share_groups::admit(&context, Operation::Describe, id) {
-            response.groups.push(group.with_error_code(error.code()));
+            denied.push(group.with_error_code(error.code()));
             continue;
         }
         match describe(&context, id, &mut room).await {
@@ -37,8 +37,8 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
         }
         admitted.push(group);
     }
-    response.groups.append(&mut admitted);
-    response
+    admitted.splice(..0, denied);
+    ShareGroupDescribeResponse::default().with_groups(admitted)
 }
 
 async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result<Described, ApiError> {

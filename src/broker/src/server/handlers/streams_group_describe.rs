@@ -26,7 +26,8 @@ typed_api!("StreamsGroupDescribe", 89, 0..=1, StreamsGroupDescribeRequest, handl
 const NOT_STORED: i8 = 1;
 
 async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
-    let (mut groups, mut room, mut denied) = (Vec::new(), Room::new(&context), Vec::new());
+    let (mut groups, mut room, mut denied) =
+        (Vec::with_capacity(request.group_ids.len()), Room::new(&context), Vec::new());
     for id in &request.group_ids {
         let mut group = match Box::pin(find(&context, id, &mut room)).await {
             Ok(group) => described(&group),
@@ -44,8 +45,8 @@ async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -
         if group.error_code == KafkaError::GroupAuthorizationFailed.code() { &mut denied } else { &mut groups }
             .push(group);
     }
-    denied.append(&mut groups);
-    StreamsGroupDescribeResponse { groups: denied, ..Default::default() }
+    groups.splice(..0, denied);
+    StreamsGroupDescribeResponse { groups, ..Default::default() }
 }
 
 async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<StreamsGroup, ApiError> {
