@@ -5,6 +5,7 @@
 //! Versions
 //! - 1: which protocol each member speaks.
 
+use super::described_groups::DescribedGroups;
 use super::{NO_ROOM, Room, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
@@ -16,9 +17,8 @@ use ottla_core::errors::KafkaError;
 
 typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
-async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
-    let (mut denied, mut others, mut room) =
-        (Vec::new(), Vec::with_capacity(request.group_ids.len()), Room::new(&context));
+async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> DescribedGroups {
+    let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
     for id in &request.group_ids {
         let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
         match describe(&context, id, &mut room).await {
@@ -35,11 +35,10 @@ async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) 
                 }
             }
         }
-        if group.error_code == KafkaError::GroupAuthorizationFailed.code() { &mut denied } else { &mut others }
-            .push(group);
+        let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
+        groups.add(&ConsumerGroupDescribeResponse::default().with_groups(vec![group]), context.version(), is_denied);
     }
-    others.splice(..0, denied);
-    ConsumerGroupDescribeResponse::default().with_groups(others)
+    groups
 }
 
 async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result<Described, ApiError> {

@@ -43,6 +43,7 @@ pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
+mod described_groups;
 pub mod elect_leaders;
 pub mod end_txn;
 pub mod envelope;

@@ -4,6 +4,7 @@
 //! - A group with an assigned topic that the caller may not describe is refused as a whole.
 
 use super::consumer_group_describe::check_members;
+use super::described_groups::DescribedGroups;
 use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
@@ -15,13 +16,13 @@ use ottla_core::errors::KafkaError;
 
 typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
-async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
-    let (mut denied, mut admitted, mut room) =
-        (Vec::new(), Vec::with_capacity(request.group_ids.len()), Room::new(&context));
+async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> DescribedGroups {
+    let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
     for id in &request.group_ids {
         let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
         if let Err(error) = share_groups::admit(&context, Operation::Describe, id) {
-            denied.push(group.with_error_code(error.code()));
+            group.error_code = error.code();
+            groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), true);
             continue;
         }
         match describe(&context, id, &mut room).await {
@@ -35,10 +36,9 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
                 }
             }
         }
-        admitted.push(group);
+        groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), false);
     }
-    admitted.splice(..0, denied);
-    ShareGroupDescribeResponse::default().with_groups(admitted)
+    groups
 }
 
 async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result<Described, ApiError> {

@@ -6,6 +6,7 @@
 //! Versions
 //! - 1: the assignor; the description of the topology, of which none is ever stored (KIP-1331).
 
+use super::described_groups::DescribedGroups;
 use super::{NO_ROOM, Room, text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
@@ -25,9 +26,8 @@ typed_api!("StreamsGroupDescribe", 89, 0..=1, StreamsGroupDescribeRequest, handl
 /// `TopologyDescriptionStatus`.
 const NOT_STORED: i8 = 1;
 
-async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
-    let (mut groups, mut room, mut denied) =
-        (Vec::with_capacity(request.group_ids.len()), Room::new(&context), Vec::new());
+async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> DescribedGroups {
+    let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
     for id in &request.group_ids {
         let mut group = match Box::pin(find(&context, id, &mut room)).await {
             Ok(group) => described(&group),
@@ -42,11 +42,14 @@ async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -
         if group.error_code == 0 && request.include_topology_description {
             group.topology_description_status = NOT_STORED;
         }
-        if group.error_code == KafkaError::GroupAuthorizationFailed.code() { &mut denied } else { &mut groups }
-            .push(group);
+        let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
+        groups.add(
+            &StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() },
+            context.version(),
+            is_denied,
+        );
     }
-    groups.splice(..0, denied);
-    StreamsGroupDescribeResponse { groups, ..Default::default() }
+    groups
 }
 
 async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<StreamsGroup, ApiError> {
