@@ -1,7 +1,8 @@
 //! A node: what handlers share.
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`life`] (the broker at its
-//! controller), [`shares`] (of share consumers), `topics` (those that come into being by being used).
+//! controller), [`shares`] (of share consumers), `topics` (those that come into being by being used), `streams_topics`
+//! (those that streams groups ask for).
 
 pub mod config;
 pub mod configs;

@@ -16,6 +16,7 @@ use ottla_base::config::keys;
 use ottla_base::ids::uuid_to_text;
 use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
+use ottla_core::coordinator::group::modern::group_setting;
 use ottla_core::coordinator::share_state::SharePartitionKey;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
@@ -195,7 +196,7 @@ fn error_of(code: i16) -> KafkaError {
 
 /// Empty if it is not set.
 fn of_group<'a>(image: &'a MetadataImage, group_id: &str, key: &str) -> &'a str {
-    image.config(&ConfigResource::new(ConfigResource::GROUP, group_id), key).unwrap_or_default().trim()
+    group_setting(image, group_id, key).unwrap_or_default()
 }
 
 /// What was set for this broker while it runs, or for all.

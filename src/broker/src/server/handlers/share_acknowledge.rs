@@ -26,9 +26,6 @@ use std::sync::Arc;
 
 typed_api!("ShareAcknowledge", 79, 1..=2, ShareAcknowledgeRequest, handle; Read Group, Read Topic);
 
-/// A UUID with its dashes.
-const MEMBER_ID_CHARS_MAX: usize = 36;
-
 /// What a request says of each partition. Of one that is named twice, the last counts.
 pub(super) type Said = IndexMap<PartitionId, Vec<Acknowledgement>>;
 
@@ -82,7 +79,7 @@ pub(super) fn sender(
     }
     let group_id = group_id.ok_or(KafkaError::InvalidRequest)?;
     context.authorize(Operation::Read, Resource::Group(group_id))?;
-    let member_id = member_id.filter(|id| (1..=MEMBER_ID_CHARS_MAX).contains(&id.encode_utf16().count()));
+    let member_id = member_id.filter(|id| super::share_groups::is_member_id(id));
     let member_id = member_id.ok_or(KafkaError::InvalidRequest)?;
     Ok(MemberKey { group_id: group_id.as_str().into(), member_id: member_id.as_str().into() })
 }

@@ -19,9 +19,6 @@ use std::sync::Arc;
 
 typed_api!("ShareGroupHeartbeat", 76, 1..=1, ShareGroupHeartbeatRequest, handle; Read Group, Describe Topic);
 
-/// In UTF-16 units: a UUID with its dashes.
-const MEMBER_ID_LENGTH_MAX: usize = 36;
-
 async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
     let mut response = ShareGroupHeartbeatResponse::default();
     match ask(&context, &request).await {
@@ -47,7 +44,7 @@ async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) ->
 
 async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> Result<Standing, ApiError> {
     share_groups::admit(context, Right::Read, &request.group_id).map_err(ApiError::bare)?;
-    if !(1..=MEMBER_ID_LENGTH_MAX).contains(&request.member_id.encode_utf16().count()) {
+    if !share_groups::is_member_id(&request.member_id) {
         return Err(ApiError::bare(KafkaError::InvalidRequest));
     }
     let names = request.subscribed_topic_names.as_ref();

@@ -19,6 +19,11 @@ use tokio::task::JoinSet;
 /// Partitions of one request for which the share coordinators are asked at the same time.
 const CONCURRENT_MAX: usize = 32;
 
+/// At most a UUID with its dashes, in UTF-16 units.
+pub(super) fn is_member_id(id: &str) -> bool {
+    (1..=36).contains(&id.encode_utf16().count())
+}
+
 /// Whether `share.version` allows share groups, and the caller has a right on this one.
 pub(super) fn admit(context: &RequestContext, right: Right, group_id: &str) -> Result<(), KafkaError> {
     if context.node().metadata.latest().feature_level(SHARE_VERSION) < 1 {
