@@ -1,5 +1,5 @@
 """Transactions in a cluster whose brokers are not alike: some are of a release without transactions, or one is Apache Kafka's.
-Such a release has no consumer groups (KIP-848) and no streams groups either.
+Such a release has no consumer (KIP-848), share or streams groups either.
 
 The requests are the steps of compat-tests/replies/transactions.steps, so that each goes to the broker that is meant.
 """
@@ -24,6 +24,7 @@ INVALID_PRODUCER_EPOCH, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, UNSTABLE_OFFSET_C
 UNSUPPORTED_VERSION = 35
 JOINS = {
     "consumer": "ConsumerGroupHeartbeat@1 {groupId:'%s',memberId:'m',rebalanceTimeoutMs:60000,subscribedTopicNames:[],topicPartitions:[]}",
+    "share": "ShareGroupHeartbeat@1 {groupId:'%s',memberId:'m',subscribedTopicNames:['absent']}",
     "streams": "StreamsGroupHeartbeat@1 {groupId:'%s',memberId:'m',rebalanceTimeoutMs:60000,activeTasks:[],standbyTasks:[],warmupTasks:[],topology:{}}",
 }
 # Versions of Produce, TxnOffsetCommit and EndTxn, by whether the client adds partitions itself.
