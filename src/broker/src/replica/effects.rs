@@ -55,6 +55,14 @@ pub struct EffectRunner {
     some_replicated: Notify,
 }
 
+/// What follows a sync of a log.
+enum NextSync {
+    None,
+    Now(FlushRequest),
+    /// The same again, unless more has been asked for by then.
+    Later(FlushRequest),
+}
+
 #[derive(Debug, Default)]
 struct Removals {
     next: u64,
@@ -123,49 +131,62 @@ impl EffectRunner {
     async fn flush(self: Arc<Self>, key: (Uuid, i32), mut request: FlushRequest) {
         loop {
             let Ok(permit) = Arc::clone(&self.syncs).acquire_owned().await else { return };
-            let flushed = tokio::task::spawn_blocking(move || {
-                let result = request.run();
-                drop(permit);
-                (request, result)
-            });
-            let Ok((done, result)) = flushed.await else { return };
-            let manager = self.manager.get().and_then(Weak::upgrade);
-            let replica = manager.as_ref().and_then(|m| m.get(key.0, key.1));
-            if let (Some(manager), Some(replica)) = (manager, replica) {
-                match result {
-                    Ok(()) => replica.on_flushed(done.token()),
-                    // Another log has taken its place, elsewhere.
-                    Err(error) if !replica.is_current(done.token()) => {
-                        tracing::warn!(topic = %replica.topic, partition = replica.index, %error, "a replaced log cannot be flushed");
-                    }
-                    Err(source) => {
-                        let path = manager.path_of(&replica);
-                        let error = StorageError::Io { path, source };
-                        if error.damage() == Damage::None {
-                            // A file could not be opened, so no sync has failed.
-                            tracing::warn!("{error}; the log is flushed once the process has what it lacks");
-                            time::sleep(RETRY).await;
-                            let next = self.flushes.lock().get_mut(&key).and_then(Option::take);
-                            request = next.unwrap_or(done);
-                            continue;
-                        }
-                        // Never retried on the same file: the kernel may have dropped what it could not write. That holds
-                        // for a lack of room, too, which is told here when space is allocated late.
-                        self.flushes.lock().remove(&key);
-                        manager.fail(&replica, &error);
-                        return manager.report(&replica, &error);
+            let this = Arc::clone(&self);
+            let syncing = tokio::task::spawn_blocking(move || {
+                let _permit = permit;
+                // The next sync begins at once, on this thread, unless other logs may be waiting for their turn.
+                loop {
+                    match this.sync(key, request) {
+                        NextSync::Now(next) if this.syncs.available_permits() > 0 => request = next,
+                        next => return next,
                     }
                 }
-            }
-            let mut flushes = self.flushes.lock();
-            match flushes.get_mut(&key).and_then(Option::take) {
-                Some(next) => request = next,
-                None => {
-                    flushes.remove(&key);
-                    return;
+            });
+            request = match syncing.await {
+                Ok(NextSync::Now(next)) => next,
+                Ok(NextSync::Later(again)) => {
+                    time::sleep(RETRY).await;
+                    self.flushes.lock().get_mut(&key).and_then(Option::take).unwrap_or(again)
+                }
+                Ok(NextSync::None) | Err(_) => return,
+            };
+        }
+    }
+
+    /// Waits for the medium, and tells the replica.
+    fn sync(&self, key: (Uuid, i32), request: FlushRequest) -> NextSync {
+        let result = request.run();
+        let manager = self.manager.get().and_then(Weak::upgrade);
+        let replica = manager.as_ref().and_then(|m| m.get(key.0, key.1));
+        if let (Some(manager), Some(replica)) = (manager, replica) {
+            match result {
+                Ok(()) => replica.on_flushed(request.token()),
+                // Another log has taken its place, elsewhere.
+                Err(error) if !replica.is_current(request.token()) => {
+                    tracing::warn!(topic = %replica.topic, partition = replica.index, %error, "a replaced log cannot be flushed");
+                }
+                Err(source) => {
+                    let path = manager.path_of(&replica);
+                    let error = StorageError::Io { path, source };
+                    if error.damage() == Damage::None {
+                        // A file could not be opened, so no sync has failed.
+                        tracing::warn!("{error}; the log is flushed once the process has what it lacks");
+                        return NextSync::Later(request);
+                    }
+                    // Never retried on the same file: the kernel may have dropped what it could not write. That holds
+                    // for a lack of room, too, which is told here when space is allocated late.
+                    self.flushes.lock().remove(&key);
+                    manager.fail(&replica, &error);
+                    manager.report(&replica, &error);
+                    return NextSync::None;
                 }
             }
         }
+        let mut flushes = self.flushes.lock();
+        flushes.get_mut(&key).and_then(Option::take).map(NextSync::Now).unwrap_or_else(|| {
+            flushes.remove(&key);
+            NextSync::None
+        })
     }
 
     /// A disk said no to the log of `key`. Called by the partition's owner, so what follows happens elsewhere.

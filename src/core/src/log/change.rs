@@ -28,6 +28,15 @@ pub enum LogEffect {
     },
 }
 
+/// What a flush puts on the medium.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flushed {
+    Everything,
+    /// For producers that wait: not the offset and time indexes of the active segment. A start after a crash makes those anew, and a roll or a
+    /// clean stop syncs them.
+    Records,
+}
+
 /// What a flush covers; handed back when it has succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FlushToken {
@@ -180,6 +189,14 @@ impl Log {
     /// What has to be synced so that everything below `up_to` survives a power cut; `None` if it does already. The recovery point stays
     /// where it is as long as the disk has no room for the leader epochs.
     pub fn flush_request(&mut self, up_to: i64) -> Result<Option<FlushRequest>, StorageError> {
+        self.flush_request_for(up_to, Flushed::Everything)
+    }
+
+    pub(super) fn flush_request_for(
+        &mut self,
+        up_to: i64,
+        what: Flushed,
+    ) -> Result<Option<FlushRequest>, StorageError> {
         let up_to = up_to.min(self.log_end_offset.max(self.active_segment_base_offset()));
         if self.epochs_unwritten && up_to > self.recovery_point {
             self.write_epochs_if_room()?;
@@ -193,7 +210,7 @@ impl Log {
         {
             return Ok(None);
         }
-        let files = self.files_to_sync(up_to)?;
+        let files = self.files_to_sync(up_to, what)?;
         let paths = self.unsynced.iter().map(|(name, _)| self.files.path(name)).collect();
         let mut dirs = Vec::new();
         if !dir_synced {
@@ -211,12 +228,15 @@ impl Log {
     }
 
     /// Files of segments that have something between the recovery point and `up_to`. They stay open.
-    pub(super) fn files_to_sync(&self, up_to: i64) -> Result<Vec<Arc<dyn File>>, StorageError> {
+    pub(super) fn files_to_sync(&self, up_to: i64, what: Flushed) -> Result<Vec<Arc<dyn File>>, StorageError> {
         let first = self.segments.partition_point(|s| s.base_offset <= self.recovery_point).saturating_sub(1);
         let mut files = Vec::new();
         for segment in self.segments.iter().skip(first).filter(|s| s.base_offset < up_to) {
             files.push(segment.log_file().map_err(|e| segment.error(e))?);
             let of_indexes = segment.with_indexes(|ix, files| {
+                if what == Flushed::Records && segment.base_offset == self.active_segment_base_offset() {
+                    return Ok([None, None, ix.txn.file_to_sync(files)?]);
+                }
                 Ok([ix.offset.file_to_sync(files)?, ix.time.file_to_sync(files)?, ix.txn.file_to_sync(files)?])
             })?;
             files.extend(of_indexes.into_iter().flatten());

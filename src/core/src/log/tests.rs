@@ -4,7 +4,7 @@ use super::*;
 use bytes::Bytes;
 use ottla_base::ids::random_uuid;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_base::storage::{DiskStorage, SimStorage, SyncMode};
 use ottla_record::batch::{BatchBuilder, BatchHeader, batches};
 
 pub(super) const EPOCH: i32 = 3;
@@ -473,6 +473,34 @@ fn the_tail_is_served_from_memory_within_the_budget() {
     assert_eq!(in_memory(0), (false, 30));
     log.release_idle();
     assert_eq!(offsets(&log.snapshot().read(29, 1, 30, true).unwrap().read_all().unwrap()), [(29, 29)]);
+}
+
+#[test]
+fn a_producer_waits_for_the_sync_of_one_file_and_the_indexes_are_right_after_any_stop() {
+    const RECORDS: i64 = 1500;
+    let config = LogConfig { flush_messages: 1, index_interval_bytes: 1, ..LogConfig::default() };
+    for (seed, clean_shutdown) in (0..6).zip([true, false].into_iter().cycle()) {
+        let disk = SimStorage::new();
+        let open = |params| Log::open(Arc::new(disk.clone()), "/topic-0".as_ref(), config.clone(), params, now(0));
+        let mut log = open(OpenParams::default()).unwrap();
+        for offset in 0..RECORDS {
+            append(&mut log, batch(1, 10, 1000 + offset));
+            let syncs = disk.syncs();
+            let [LogEffect::Flush(request)] = &log.take_effects()[..] else { panic!("no flush") };
+            request.run().unwrap();
+            log.on_flushed(request.token(), now(1));
+            assert!(offset == 0 || disk.syncs() == syncs + 1, "at {offset}");
+        }
+        if clean_shutdown {
+            log.close_clean(now(2)).unwrap();
+        }
+        drop(log);
+        disk.crash(&mut Rng::from_seed(seed));
+        let mut log = open(OpenParams { clean_shutdown, recovery_point: RECORDS, ..OpenParams::default() }).unwrap();
+        let entries = log.active_segment().unwrap().with_indexes(|indexes, _| Ok(indexes.offset.entries()));
+        assert_eq!(i64::from(entries.unwrap()), RECORDS - 1);
+        (0..RECORDS).for_each(|offset| assert_eq!(read(&mut log, offset, 1), [(offset, offset)]));
+    }
 }
 
 #[test]
