@@ -477,3 +477,32 @@ fn a_batch_that_takes_long_to_validate_keeps_its_place() {
         assert_eq!(produce(&mut client, &topic, broken.into()).error_code, 2);
     }
 }
+
+/// Requests of a stream gather in the kernel until there are several. Whatever ends the stream is not left there.
+#[test]
+fn the_end_of_a_stream_is_answered_in_order() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = topic(&mut client, &[]);
+    let (large, small) = (batch(&[&"v".repeat(5000)]), batch(&["v"]));
+    let mut next_offset = 0;
+    let mut acknowledged = |client: &mut Client, version| {
+        let response = client.receive::<ProduceRequest>(version);
+        let partition = &response.responses[0].partition_responses[0];
+        assert_eq!((partition.error_code, partition.base_offset), (0, next_offset));
+        next_offset += 1;
+    };
+    for version in 3..=12 {
+        let mut client = broker.connect();
+        for _ in 0..40 {
+            (0..5).for_each(|_| client.send(&produce_request(&topic, 0, large.clone(), -1), version));
+            (0..5).for_each(|_| acknowledged(&mut client, version));
+        }
+        client.send(&produce_request(&topic, 0, small.clone(), 1), version);
+        if version % 2 == 0 {
+            client.stream().shutdown(std::net::Shutdown::Write).unwrap();
+        }
+        acknowledged(&mut client, version);
+    }
+    assert_eq!(end_offset(&mut client, &topic), 10 * 201);
+}

@@ -3,8 +3,10 @@
 Sends single frames of its own (ApiVersions, Metadata, Produce) over a socket, so that no client's start-up is measured.
 """
 
+import contextlib
 import os
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -189,6 +191,33 @@ def idle_mib() -> float:
             return float(resident_mib(process.process.pid))
 
 
+def crowds(report: summary.Report) -> None:
+    """Clients that come at once while the node gets no processor, and go again."""
+    most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    count = min(3000, int(Path("/proc/sys/net/core/somaxconn").read_text()), most_files // 2)
+    with Process(*any_port()) as process:
+        address, pid = process.address(), process.process.pid
+        socks: list[socket.socket] = []
+        with connect(address, 60) as sock:
+            call(sock, 18, 0, b"")
+        idle = resident_mib(pid)
+        with contextlib.ExitStack() as held:
+            os.kill(pid, signal.SIGSTOP)
+            with contextlib.suppress(TimeoutError):
+                while len(socks) < count:
+                    socks.append(held.enter_context(connect(address, 20)))
+            os.kill(pid, signal.SIGCONT)
+            answered = sum(call(sock, 18, 0, b"")[:2] == b"\0\0" for sock in socks)
+            report.check("the listen queue is as long as the system allows", answered == count, f"{answered} of {count}")
+            peak = resident_mib(pid)
+        # Programs grow by the code that they run, too.
+        bound, deadline = idle + 1 + (peak - idle) / 3, time.monotonic() + 60
+        while resident_mib(pid) > bound and time.monotonic() < deadline:
+            time.sleep(0.1)
+        report.check("the memory of closed connections is given back", resident_mib(pid) <= bound, f"{idle:.1f}, {peak:.1f}, {resident_mib(pid):.1f} MiB")
+
+
 def main():
     report = summary.Report("process")
 
@@ -219,6 +248,8 @@ def main():
         code, _ = process.end()
         report.check("SIGTERM: exit code 0", code == 0, f"{code}: {process.log()[-300:]}")
         report.check("SIGTERM: .kafka_cleanshutdown", (process.scratch / "ottla-logs" / ".kafka_cleanshutdown").exists(), "missing")
+
+    crowds(report)
 
     resident = idle_mib()
     report.check("idle memory is at most 12 MiB", resident <= 12, f"{resident:.1f} MiB")

@@ -402,6 +402,8 @@ fn bombs_are_refused_in_little_memory_and_time() {
     let mut node = Node::start(&["message.max.bytes=8000000"]);
     let mut client = Client::connect(node.address);
     create(&mut client, "t", 1, &[]);
+    // A debug build has 30 MiB by now, and glibc keeps zstd's window of 8 MiB for each thread that had one.
+    node.peak_max_kib = node.peak_kib() + 48 * 1024;
     // A record whose value is as large as `max.decompressed.message.bytes` allows by default.
     let mut start = Vec::new();
     varint(i64::from(i32::MAX) - 8, &mut start);

@@ -5,6 +5,7 @@
 //! of `kafka-storage`. `ottla cluster` runs several nodes for development. Exit code 1, with one sentence on standard error, when a node cannot start or its configuration is not
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
 
+mod allocator;
 mod cluster;
 mod logging;
 mod scripts;
@@ -18,11 +19,6 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-
-/// musl's allocator has one lock for all threads, and asks the kernel for each large buffer.
-#[cfg(target_env = "musl")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const READY_FILE_VARIABLE: &str = "OTTLA_READY_FILE";
 
@@ -182,6 +178,7 @@ fn mistaken(properties: Option<&Path>) -> Option<String> {
 fn run(mut options: Options) -> ExitCode {
     let named = std::env::var_os(READY_FILE_VARIABLE).filter(|path| !path.is_empty());
     options.ready_file = options.ready_file.or(named.map(PathBuf::from));
+    options.release_memory = Some(allocator::release);
     if let Err(error) = logging::init() {
         eprintln!("ottla: the log cannot be written: {error}");
         return ExitCode::FAILURE;

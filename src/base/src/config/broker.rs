@@ -3,7 +3,7 @@
 //! Pure and immutable after the start; what changes while the node runs (dynamic configuration, port 0) is resolved by its
 //! users from the values here.
 //!
-//! Two values differ from Kafka when nobody sets them (docs/configuration.md): the timing of elections
+//! Three values differ from Kafka when nobody sets them (docs/configuration.md): the listen queue, the timing of elections
 //! ([`QuorumConfig`]'s `None`s) and the budget of bytes ([`SocketConfig::memory_budget_bytes`]).
 
 use super::def::{ConfigDef, Scope};

@@ -45,10 +45,12 @@ warning. If you set a key that has no effect yet, the node logs a warning at the
 Keys that name a Java class to guard a cluster stop the start: policies, a quota callback, an authorizer other than Kafka's
 `StandardAuthorizer`. An empty value starts the node without: `--override authorizer.class.name=`. [security.md](security.md) has the rest.
 
-Two values differ from Kafka's as long as nobody sets them:
+Three values differ from Kafka's as long as nobody sets them:
 
 - **The timing of elections.** Without `controller.quorum.election.timeout.ms` or `controller.quorum.fetch.timeout.ms` the
   quorum's heartbeat is 50 ms and an election starts after 500 to 1000 ms of silence, or at once when the leader's process has ended.
+- **The listen queue.** Without `socket.listen.backlog.size` it is as long as the system allows (`net.core.somaxconn`). With Kafka's 50, clients
+  that connect at the same moment wait a second or more.
 - **The budget of bytes.** Requests and responses of a node together hold 256 MiB at most unless `queued.max.request.bytes`
   says otherwise; −1, Kafka's \"no bound\", counts as not set, since everything is bounded here. There is a second budget, a quarter as large,
   for Fetch requests and for requests between nodes. It is separate because a Produce keeps its memory until the followers have fetched.

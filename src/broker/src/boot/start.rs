@@ -91,6 +91,8 @@ pub struct Options {
     pub ephemeral: bool,
     /// In place of the machine's, for tests.
     pub clock: Option<Arc<MovableClock>>,
+    /// Has the program's allocator give to the system what the calling thread has freed.
+    pub release_memory: Option<fn()>,
 }
 
 impl Options {
@@ -385,7 +387,6 @@ fn start_with(
     let data = Builder::new_multi_thread()
         .thread_name("data")
         .on_thread_start(time::thread_start(options.clock.clone()))
-        .on_thread_park(crate::server::pacing::before_wait)
         .enable_all()
         .build()
         .map_err(failed)?;
@@ -394,7 +395,7 @@ fn start_with(
     let admin = admin.map(admin::bind).transpose().map_err(failed)?;
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
     let options_of_sockets =
-        SocketOptions { backlog: config.sockets.listen_backlog, receive_buffer_bytes: config.receive_buffer_bytes };
+        SocketOptions { backlog: config.listen_backlog, receive_buffer_bytes: config.receive_buffer_bytes };
     let listeners = Listeners::new(options_of_sockets, control.handle().clone(), data.handle().clone());
     let bound = bind(&mut config, options_of_sockets, options.port == Some(0))?;
     let port_of = |listener: &str| bound.iter().find(|b| b.endpoint.listener == listener).map(Bound::port);
@@ -584,6 +585,9 @@ fn start_with(
 
     addresses.extend(listeners.open(&node, bound).map_err(failed)?);
     control.spawn(housekeeping::run(Arc::clone(&node)));
+    if let Some(release) = options.release_memory {
+        control.spawn(housekeeping::memory(Arc::clone(&node.connections), data.handle().clone(), release));
+    }
     control.spawn(crate::replica::cleaner::run(Arc::clone(&node.replicas)));
     control.spawn(crate::replica::moves::run(Arc::clone(&node.replicas)));
     control.spawn(housekeeping::probes(Arc::clone(&node), notices));
@@ -869,7 +873,7 @@ mod tests {
             Options { overrides: overrides.iter().map(|text| (*text).to_owned()).collect(), ..Options::default() };
         let config = load_config(&options, None).unwrap();
         assert_eq!((config.send_buffer_bytes, config.receive_buffer_bytes), (Some(1000), None));
-        assert_eq!(config.sockets.listen_backlog, 7);
+        assert_eq!(config.listen_backlog, 7);
         let groups = crate::coordination::groups::group_config(&config);
         assert_eq!((groups.offsets_retention_ms, groups.offsets_retention_check_interval_ms), (180_000, 4));
         assert_eq!(groups.offset_metadata_max_bytes, 5);

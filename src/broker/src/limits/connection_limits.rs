@@ -22,6 +22,8 @@ use tokio::sync::Notify;
 const IP_RATES_MAX: usize = 20_000;
 /// Connections above their address' quota that are held at once.
 const HELD_MAX: usize = 1_000;
+/// Fewer connections that close are no ebb.
+const EBB_MIN: usize = 200;
 /// A rate that limits nothing.
 const UNLIMITED: i32 = i32::MAX;
 
@@ -108,6 +110,7 @@ impl ConnectionLimits {
 pub struct ConnectionCounts {
     state: Mutex<State>,
     freed: Notify,
+    ebbed: Notify,
 }
 
 #[derive(Debug)]
@@ -118,6 +121,8 @@ struct State {
     /// By order of arrival.
     open: BTreeMap<u64, Open>,
     next: u64,
+    /// The most that were open since the last ebb.
+    peak: usize,
     rate: Rate,
     rate_by_listener: HashMap<Arc<str>, Rate>,
     /// Quotas of addresses: the default, and their own.
@@ -241,6 +246,7 @@ impl ConnectionCounts {
             by_listener: HashMap::new(),
             open: BTreeMap::new(),
             next: 0,
+            peak: 0,
             rate: Rate::default(),
             rate_by_listener: HashMap::new(),
             ip_quota: None,
@@ -249,7 +255,7 @@ impl ConnectionCounts {
             rate_by_ip: HashMap::new(),
             held: 0,
         };
-        Arc::new(ConnectionCounts { state: Mutex::new(state), freed: Notify::new() })
+        Arc::new(ConnectionCounts { state: Mutex::new(state), freed: Notify::new(), ebbed: Notify::new() })
     }
 
     /// Takes over new limits: waiting acceptors look again, and what is too much is closed.
@@ -322,6 +328,11 @@ impl ConnectionCounts {
         self.state.lock().open.len()
     }
 
+    /// Returns when half of many connections have closed.
+    pub async fn ebbed(&self) {
+        self.ebbed.notified().await;
+    }
+
     /// Those of one listener.
     pub fn open_at(&self, listener: &str) -> usize {
         self.state.lock().by_listener.get(listener).copied().unwrap_or(0)
@@ -368,6 +379,7 @@ impl ConnectionCounts {
                         is_leaving: false,
                     };
                     state.open.insert(number, open);
+                    state.peak = state.peak.max(state.open.len());
                     state.make_room();
                     let listener = Arc::clone(listener);
                     return Some(Slot { activity, counts: Arc::clone(self), ip, listener, number, evicted });
@@ -396,6 +408,11 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut state = self.counts.state.lock();
         state.open.remove(&self.number);
+        let left = state.open.len();
+        if state.peak - left >= left.max(EBB_MIN) {
+            state.peak = left;
+            self.counts.ebbed.notify_one();
+        }
         if let Some(n) = state.by_listener.get_mut(&self.listener) {
             *n -= 1;
         }
@@ -483,6 +500,23 @@ mod tests {
             _ = counts.open_slot(listener, ANY) => false,
             () = std::future::ready(()) => true,
         }
+    }
+
+    #[tokio::test]
+    async fn an_ebb_is_half_of_many_connections() {
+        let (counts, mut slots) = (ConnectionCounts::new(limits(1000, 1000)), Vec::new());
+        for _ in 0..1000 {
+            slots.push(counts.open_slot(&name("PLAINTEXT"), ANY).await);
+        }
+        let mut ebbs = Vec::new();
+        while slots.pop().is_some() {
+            tokio::select! {
+                biased;
+                () = counts.ebbed() => ebbs.push(slots.len()),
+                () = std::future::ready(()) => {}
+            }
+        }
+        assert_eq!(ebbs, [500, 250, 50]);
     }
 
     #[tokio::test]

@@ -17,6 +17,8 @@ pub struct NodeConfig {
     pub send_buffer_bytes: Option<usize>,
     /// `socket.receive.buffer.bytes`; `None` leaves it to the system.
     pub receive_buffer_bytes: Option<usize>,
+    /// `socket.listen.backlog.size` if it is set, and else as much as the system allows.
+    pub listen_backlog: i32,
     /// `auto.create.topics.enable`.
     pub auto_create_topics_enable: bool,
     /// `max.request.partition.size.limit`.
@@ -39,6 +41,11 @@ impl NodeConfig {
                 .map_or(NEVER, |ms| Duration::from_millis(ms).min(NEVER)),
             send_buffer_bytes: usize::try_from(broker.sockets.send_buffer_bytes).ok(),
             receive_buffer_bytes: usize::try_from(broker.sockets.receive_buffer_bytes).ok(),
+            listen_backlog: match broker.settings.get(keys::SOCKET_LISTEN_BACKLOG_SIZE.name) {
+                Some(_) => broker.sockets.listen_backlog,
+                // With Kafka's 50, clients that come back together wait a second or more for the kernel to try again.
+                None => i32::MAX,
+            },
             auto_create_topics_enable: broker.topics.auto_create,
             max_request_partition_size_limit: broker.fetch.request_partitions_max,
             fetch_max_bytes: broker.fetch.bytes_max,

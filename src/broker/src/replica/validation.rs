@@ -34,6 +34,29 @@ pub async fn validate(
     version: i16,
     wall_ms: i64,
 ) -> Option<Result<ValidatedBatch, ProduceError>> {
+    if let Some(validated) = validate_at_once(replica, settings, records, version, wall_ms) {
+        return Some(validated);
+    }
+    let (replica, settings, records) = (Arc::clone(replica), Arc::clone(settings), records.clone());
+    // On its own: this future is not polled while an earlier Produce of the connection waits for replicas, and would keep its slot.
+    let validating = tokio::spawn(async move {
+        let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
+        let validating = tokio::task::spawn_blocking(move || {
+            validate_for_produce(&records, &rules(&replica, &settings, version), wall_ms)
+        });
+        validating.await.ok()
+    });
+    validating.await.ok()?
+}
+
+/// `None` for a batch that takes long.
+pub fn validate_at_once(
+    replica: &Replica,
+    settings: &TopicSettings,
+    records: &Bytes,
+    version: i16,
+    wall_ms: i64,
+) -> Option<Result<ValidatedBatch, ProduceError>> {
     let is_compressed = records.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0);
     let compresses = settings.compression != TopicCompression::Producer;
     let inline_max = if compresses { INLINE_COMPRESSED_BYTES } else { INLINE_BYTES };
@@ -48,16 +71,7 @@ pub async fn validate(
             validated => return Some(validated),
         }
     }
-    let (replica, settings, records) = (Arc::clone(replica), Arc::clone(settings), records.clone());
-    // On its own: this future is not polled while an earlier Produce of the connection waits for replicas, and would keep its slot.
-    let validating = tokio::spawn(async move {
-        let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
-        let validating = tokio::task::spawn_blocking(move || {
-            validate_for_produce(&records, &rules(&replica, &settings, version), wall_ms)
-        });
-        validating.await.ok()
-    });
-    validating.await.ok()?
+    None
 }
 
 fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16) -> ProduceRules<'a> {

@@ -18,21 +18,24 @@
 //! - On a listener with SASL every frame goes through [`Login`] first.
 //! - Malformed bytes close the connection, as Kafka does; nothing from the network panics here.
 //!
-//! Deliberately absent: any knowledge of what an API does, but for Produce's right to overtake and for which APIs wait.
+//! Deliberately absent: any knowledge of what an API does, but for Produce's right to overtake and its short way, and for which APIs wait.
 
 use crate::limits::budget::{Budget, Reservation};
 use crate::server::context::{ConnectionInfo, RequestContext};
+use crate::server::handlers::produce::usual::{self, Entered};
 use crate::server::input::{FREE_BYTES, FrameSize, Input};
 use crate::server::login::{Login, Taken};
 use crate::server::output::{Output, Part};
-use crate::server::pacing;
+use crate::server::pacing::{PACED_BYTES, Pacing, Started};
 use crate::server::registry::{self, Api, HandlerFuture, Reply};
 use crate::server::request_time::{Counted, Timed};
 use crate::time::{self, Instant, Sleep};
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 use ottla_client::transport::Transport;
+use ottla_protocol::audit::audit_request;
 use ottla_protocol::header::{RequestHeader, parse_header};
+use ottla_protocol::usual_produce::{self, UsualProduce};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -45,8 +48,6 @@ use tracing::debug;
 
 /// Produces of one connection that may wait for durability at once. Kafka's clients send at most five.
 const MAX_IN_FLIGHT: usize = 32;
-/// Smaller Produces are never waited for.
-const PACED_BYTES: usize = 4 * 1024;
 /// With as much to write, nothing more is started.
 const WRITE_GATHER: usize = 64 * 1024;
 /// What a handler makes of a decoded request (its own form of it, the controller's, the response, its encoding) is at most so
@@ -138,7 +139,8 @@ pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed
         stream,
         input: Input::new(frame_bytes_max(info, login.as_deref())),
         login,
-        produces: 0,
+        started: Started::default(),
+        pacing: None,
         next: None,
         queue: VecDeque::new(),
         pipelining: true,
@@ -160,6 +162,7 @@ struct Next {
     api: &'static Api,
     header: RequestHeader,
     body: Bytes,
+    usual: Option<UsualProduce>,
     /// What it takes: the frame.
     frame_bytes: usize,
     /// What it takes beside the frame when decoded, at most.
@@ -175,7 +178,26 @@ struct InFlight {
 
 enum Handling {
     Awaited(HandlerFuture),
+    Entered(Entered),
     Ready(Reply),
+}
+
+impl Handling {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Reply> {
+        let mut future = match std::mem::replace(self, Handling::Ready(Reply::Nothing)) {
+            Handling::Ready(reply) => return Poll::Ready(reply),
+            Handling::Awaited(future) => future,
+            Handling::Entered(entered) => match entered.answer() {
+                Ok(reply) => return Poll::Ready(reply),
+                Err(future) => future,
+            },
+        };
+        let polled = future.as_mut().poll(cx);
+        if polled.is_pending() {
+            *self = Handling::Awaited(future);
+        }
+        polled
+    }
 }
 
 impl InFlight {
@@ -196,7 +218,8 @@ struct Connection<'a> {
     input: Input,
     login: Option<Box<Login>>,
     /// Produces started in this poll, but for small ones.
-    produces: u32,
+    started: Started,
+    pacing: Option<Box<Pacing>>,
     next: Option<Next>,
     queue: VecDeque<InFlight>,
     /// Everything in the queue is a Produce, so another Produce may start.
@@ -220,8 +243,12 @@ impl Connection<'_> {
     /// Does what can be done until the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         let polled = self.poll_steps(cx);
-        if self.produces > 0 {
-            pacing::started(std::mem::take(&mut self.produces));
+        let started = std::mem::take(&mut self.started);
+        if started.overlaps {
+            self.pacing.get_or_insert_with(|| Box::new(Pacing::new(self.active)));
+        }
+        if let Some(pacing) = &mut self.pacing {
+            pacing.poll(started, self.active, self.input.untaken(), self.stream, cx);
         }
         polled
     }
@@ -354,14 +381,18 @@ impl Connection<'_> {
         };
         let refused =
             |e: &dyn std::fmt::Display| Closed::BadRequest(format!("{} v{}: {e}", api.name, header.api_version));
-        let decoded_bytes =
-            ottla_protocol::audit::audit_request(header.api_key, header.api_version, &body).map_err(|e| refused(&e))?;
+        let is_produce = header.api_key == registry::PRODUCE_KEY;
+        let usual = if is_produce { UsualProduce::read(header.api_version, &body) } else { None };
+        let decoded_bytes = match usual {
+            Some(_) => usual_produce::DECODED_BYTES,
+            None => audit_request(header.api_key, header.api_version, &body).map_err(|e| refused(&e))?,
+        };
         if memory_to_handle(&self.info, decoded_bytes).is_none()
             || self.info.unknown().is_some() && decoded_bytes > FREE_BYTES
         {
             return Err(refused(&format_args!("{decoded_bytes} bytes when decoded are above the node's budget")));
         }
-        self.next = Some(Next { api, header, body, frame_bytes, decoded_bytes });
+        self.next = Some(Next { api, header, body, usual, frame_bytes, decoded_bytes });
         Ok(())
     }
 
@@ -402,12 +433,16 @@ impl Connection<'_> {
     }
 
     fn start(&mut self, next: Next, reservation: Option<Reservation>, cx: &mut Context<'_>) {
-        let Next { api, mut header, body, frame_bytes, decoded_bytes } = next;
+        let Next { api, mut header, body, usual, frame_bytes, decoded_bytes } = next;
         let is_produce = header.api_key == registry::PRODUCE_KEY;
         if !is_produce && frame_bytes > PIN_MAX {
             header.client_id = header.client_id.map(|id| StrBytes::from_string(id.as_str().to_owned()));
         }
-        self.produces += u32::from(is_produce && frame_bytes >= PACED_BYTES);
+        if is_produce && frame_bytes >= PACED_BYTES {
+            self.started.requests += 1;
+            self.started.bytes += frame_bytes;
+            self.started.overlaps |= !self.queue.is_empty() || self.is_produce_next();
+        }
         if is_produce && self.is_produce_next() && matches!(self.input.complete_frame(), Ok(Some(_))) {
             // Should it not be able to start after all, the cork comes off all the same.
             self.info.cork.set();
@@ -416,17 +451,24 @@ impl Connection<'_> {
         let mut timed = Timed::of(&context);
         let counted = Counted::of(&context, api);
         let was_empty = self.queue.is_empty();
-        let (future, polled) = Timed::measure(&mut timed, || {
-            let mut future = api.start(context, body);
-            let polled = future.as_mut().poll(cx);
-            (future, polled)
+        let (answer, polled) = Timed::measure(&mut timed, || {
+            let entered = match usual {
+                Some(request) => usual::enter(context, request),
+                None => Err(context),
+            };
+            let mut answer =
+                entered.map_or_else(|context| Handling::Awaited(api.start(context, body)), Handling::Entered);
+            // What is held back is written before answers are looked for.
+            let is_held = matches!(answer, Handling::Entered(_)) && self.info.cork.is_on();
+            let polled = if is_held { Poll::Pending } else { answer.poll(cx) };
+            (answer, polled)
         });
         let mut request = match polled {
             Poll::Ready(reply) if was_empty => return self.finish(reply, timed, counted),
             Poll::Ready(reply) => InFlight { answer: Handling::Ready(reply), reservation, timed, counted },
-            Poll::Pending => InFlight { answer: Handling::Awaited(future), reservation, timed, counted },
+            Poll::Pending => InFlight { answer, reservation, timed, counted },
         };
-        if matches!(request.answer, Handling::Awaited(_)) {
+        if !matches!(request.answer, Handling::Ready(_)) {
             self.pipelining = is_produce && (self.pipelining || was_empty);
             if registry::WAITING_KEYS.contains(&api.key) {
                 request.waits(decoded_bytes);
@@ -439,13 +481,7 @@ impl Connection<'_> {
     fn poll_answers(&mut self, cx: &mut Context<'_>) -> bool {
         let mut progress = false;
         while let Some(head) = self.queue.front_mut() {
-            let reply = match &mut head.answer {
-                Handling::Ready(reply) => std::mem::replace(reply, Reply::Nothing),
-                Handling::Awaited(future) => match Timed::measure(&mut head.timed, || future.as_mut().poll(cx)) {
-                    Poll::Ready(reply) => reply,
-                    Poll::Pending => break,
-                },
-            };
+            let Poll::Ready(reply) = Timed::measure(&mut head.timed, || head.answer.poll(cx)) else { break };
             let (timed, counted) = (head.timed.take(), head.counted.take());
             self.queue.pop_front();
             if self.queue.is_empty() {
@@ -503,7 +539,7 @@ impl Connection<'_> {
         }
         let may_start = self.queue.is_empty() || self.pipelining && self.queue.len() < MAX_IN_FLIGHT;
         let budgets = (budget_of(&self.info, self.input.next_key()), budget_of(&self.info, None));
-        match self.input.poll_read(&mut self.stream, may_start, budgets, cx) {
+        match self.input.poll_read(self.stream, may_start, budgets, cx) {
             Poll::Pending => false,
             Poll::Ready(Ok(0)) => {
                 // Half-closed perhaps: what is complete or in flight is still answered.

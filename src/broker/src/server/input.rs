@@ -9,12 +9,13 @@
 
 use crate::limits::budget::{Budget, Reservation};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use ottla_client::transport::Transport;
 use std::cell::Cell;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::AsyncReadExt;
 
 use super::registry::PRODUCE_KEY;
 
@@ -81,6 +82,11 @@ impl Input {
         self.frame_bytes_max = bytes;
     }
 
+    /// Bytes that were read and are not taken.
+    pub fn untaken(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Length of the frame at the head, when all of it is there.
     pub fn complete_frame(&self) -> Result<Option<usize>, FrameSize> {
         match self.announced()? {
@@ -128,9 +134,9 @@ impl Input {
     /// Reads once from `stream`; pending also where that needs memory that is not there. With `may_start` the frame that comes next can
     /// start at once: else only a little is read ahead, which is how the end of a connection is noticed. `budget`: whose memory that frame
     /// takes; `produces` is that of Produces.
-    pub fn poll_read<S: AsyncRead + Unpin>(
+    pub fn poll_read(
         &mut self,
-        stream: &mut S,
+        stream: &mut Transport,
         may_start: bool,
         (budget, produces): (&Arc<Budget>, &Arc<Budget>),
         cx: &mut Context<'_>,
@@ -160,9 +166,11 @@ impl Input {
             polled
         } else if is_large {
             self.give_back_large_buffer();
-            // By doubling, from the bytes that are here already: a frame that never comes costs little. Never beyond the end of
+            // What has arrived, or as much again as is here already: a frame that never comes costs little. Never beyond the end of
             // the frame, so that nothing else lies in its allocation.
-            let want = missing.min(self.bytes.len().clamp(READ_CHUNK, READ_CHUNK_MAX));
+            let doubled = self.bytes.len().max(READ_CHUNK);
+            let want = if missing > doubled { stream.arrived().max(doubled) } else { missing };
+            let want = want.min(missing).min(READ_CHUNK_MAX);
             if !self.poll_memory(self.bytes.len() + want, budget, cx) {
                 return Poll::Pending;
             }

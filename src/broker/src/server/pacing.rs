@@ -1,159 +1,262 @@
-//! How long a data worker lets Produces gather before it looks for them again.
+//! How many Produces of a connection gather in the kernel before it is woken for them.
 //!
-//! A producer that keeps several requests in flight sends the next one a moment after the last. A worker that is woken for each
-//! pays a wake-up, a read, a write to the log and an answer for each, which is most of what a batch of 16 KiB costs. Where requests
-//! of one connection are seen to gather, the worker sleeps for up to a millisecond before it waits for events, as network
-//! cards moderate their interrupts. A producer that waits for its answer before it sends more never gathers anything, and is
-//! left alone but for one try in a thousand.
+//! A producer that keeps several requests in flight sends the next one a moment after the last. A connection that is woken for each pays a
+//! wake-up, a read, a write to the log and an answer for each, which is most of what a batch of 16 KiB costs. So its socket gets a low-water mark
+//! (`SO_RCVLOWAT`) of up to five requests, for about two milliseconds at a time. No thread sleeps, and other connections wait for nothing.
 //!
-//! Owner: each worker has its own [`Pace`]. Nothing is decided by it but when the worker looks.
+//! - A producer that waits for each answer is never seen with two requests at once, and gets no [`Pacing`].
+//! - One that gathering slows down, because it runs out of requests that it may have in flight, gets a lower mark or none. To tell that, each stream
+//!   runs without a mark now and then.
+//!
+//! Owner: the connection's task. Nothing is decided here but when it looks.
 
-use std::cell::Cell;
+use crate::time::{self, Instant, Sleep};
+use ottla_client::transport::Transport;
+use std::pin::Pin;
+use std::task::Context;
 use std::time::Duration;
 
-/// The longest sleep, in microseconds: what others on the worker may have to wait longer for.
-const LONGEST_US: u32 = 1000;
-/// The shortest; below it requests gather by themselves.
-const SHORTEST_US: u32 = 25;
-/// With as many at once the producer may be out of requests that it is allowed to have in flight, and the sleep is too long.
-const PLENTY: u32 = 5;
-/// Waits between two tries, at most.
-const LONGEST_REST: u32 = 1024;
+/// Smaller Produces are never waited for.
+pub const PACED_BYTES: usize = 4 * 1024;
+/// For how long a mark stands. Timers round up to the next millisecond, and the wait for events does so again.
+const PATIENCE: Duration = Duration::from_millis(1);
+const LONGEST_SECONDS: f64 = 0.002;
+/// As many as Kafka's producers have in flight.
+const DEPTH_MAX: u32 = 5;
+/// More would take most of the socket's buffer.
+const MARK_MAX: f64 = 96.0 * 1024.0;
+/// Requests over which a rate is taken.
+const STRETCH_REQUESTS: u32 = 128;
+/// Stretches with a mark for each one without.
+const MARKED_STRETCHES: u32 = 15;
+/// By chance the one without is the fastest of them now and then, but seldom by as much.
+const NOISE: f64 = 1.02;
+/// A stream that is this far behind half its rate is not watched to the end.
+const BEHIND_SECONDS: f64 = 0.02;
+/// How often the time until a higher mark is tried again doubles.
+const CAUTION_MAX: u32 = 7;
 
-thread_local! {
-    static PACE: Cell<Pace> = const { Cell::new(Pace::new()) };
+/// The Produces that a connection has started at once.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Started {
+    pub requests: u32,
+    pub bytes: usize,
+    /// One of them came before an earlier one was answered.
+    pub overlaps: bool,
 }
 
-/// A connection of this worker has started `produces` at once.
-pub fn started(produces: u32) {
-    PACE.with(|pace| pace.set(pace.get().after(produces)));
+/// A connection's mark, and the time for which it stands.
+#[derive(Debug)]
+pub struct Pacing {
+    pace: Pace,
+    since: Instant,
+    /// What the socket has; 0 for none.
+    mark: usize,
+    timer: Pin<Box<Sleep>>,
 }
 
-/// To be called by a worker before it waits for events.
-pub fn before_wait() {
-    let mut pace = PACE.get();
-    let sleep = pace.before_wait();
-    PACE.set(pace);
-    if let Some(sleep) = sleep {
-        std::thread::sleep(sleep);
+impl Pacing {
+    pub fn new(now: Instant) -> Pacing {
+        Pacing { pace: Pace::new(), since: now, mark: 0, timer: Box::pin(time::sleep_until(now)) }
+    }
+
+    /// To be called whenever the connection is about to wait, holding `unfinished` bytes of its next frame.
+    pub fn poll(
+        &mut self,
+        started: Started,
+        now: Instant,
+        unfinished: usize,
+        stream: &Transport,
+        cx: &mut Context<'_>,
+    ) {
+        let mut mark = self.mark;
+        if started.requests > 0 {
+            mark = self.pace.after(started, now.duration_since(self.since).as_secs_f64()).saturating_sub(unfinished);
+            if mark > 0 {
+                // A timer that is only put off still wakes its thread at the old time.
+                self.timer.set(time::sleep(PATIENCE));
+            }
+        }
+        if mark > 0 && self.timer.as_mut().poll(cx).is_ready() {
+            mark = 0;
+        }
+        if mark != self.mark && stream.set_low_water_mark(mark).is_ok() {
+            self.mark = mark;
+        }
     }
 }
 
-/// A worker's experience.
+/// Some requests in a row.
+#[derive(Clone, Copy, Debug, Default)]
+struct Stretch {
+    begin_seconds: f64,
+    requests: u32,
+    bytes: f64,
+}
+
+/// The stretches with a mark that follow one without.
+#[derive(Clone, Copy, Debug)]
+struct Trial {
+    depth: u32,
+    mark: usize,
+    /// Seconds for a byte: without a mark, and in the fastest stretch with it.
+    unmarked: f64,
+    best: f64,
+    /// When the stream would be where it is now at half its rate.
+    due_seconds: f64,
+    stretches_left: u32,
+}
+
+/// What is known of a stream.
 #[derive(Clone, Copy, Debug)]
 struct Pace {
-    /// The most Produces that one connection started at once since the last wait.
-    gathered: u32,
-    /// Whether it slept before that wait.
-    has_slept: bool,
-    sleep_us: u32,
-    /// Waits left until the next try.
-    rest: u32,
-    /// Waits between the last try and that one.
-    rests: u32,
+    stretch: Stretch,
+    trial: Option<Trial>,
+    /// How many requests may gather.
+    depth: u32,
+    /// It was raised, and no trial has ended since.
+    is_raised: bool,
+    /// Trials that failed since one with a raised depth did not.
+    caution: u32,
+    /// Stretches until the depth is raised.
+    wait: u32,
 }
 
 impl Pace {
-    const fn new() -> Pace {
-        Pace { gathered: 0, has_slept: false, sleep_us: LONGEST_US, rest: 0, rests: 0 }
+    fn new() -> Pace {
+        let stretch = Stretch::default();
+        Pace { stretch, trial: None, depth: DEPTH_MAX, is_raised: false, caution: 0, wait: 0 }
     }
 
-    fn after(mut self, produces: u32) -> Pace {
-        self.gathered = self.gathered.max(produces);
-        self
+    /// The mark for what comes next; 0 for none.
+    fn after(&mut self, started: Started, seconds: f64) -> usize {
+        self.stretch.requests += started.requests;
+        self.stretch.bytes += started.bytes as f64;
+        let is_behind = self.trial.as_mut().is_some_and(|trial| {
+            trial.due_seconds += 2.0 * trial.unmarked * started.bytes as f64;
+            seconds > trial.due_seconds + BEHIND_SECONDS
+        });
+        if is_behind || self.stretch.requests >= STRETCH_REQUESTS {
+            let ended = std::mem::replace(&mut self.stretch, Stretch { begin_seconds: seconds, ..Stretch::default() });
+            let per_byte = (seconds - ended.begin_seconds) / ended.bytes;
+            self.wait = self.wait.saturating_sub(1);
+            self.trial = match self.trial {
+                None => self.begin_trial(ended.bytes / f64::from(ended.requests), per_byte, seconds),
+                Some(trial) => self.go_on(Trial { best: trial.best.min(per_byte), ..trial }, is_behind),
+            };
+        }
+        self.trial.map_or(0, |trial| trial.mark)
     }
 
-    fn before_wait(&mut self) -> Option<Duration> {
-        let gathered = std::mem::take(&mut self.gathered);
-        if gathered == 0 {
-            return None; // woken for something else
+    fn begin_trial(&mut self, request_bytes: f64, unmarked: f64, seconds: f64) -> Option<Trial> {
+        if self.wait == 0 && self.depth < DEPTH_MAX && !self.is_raised {
+            (self.depth, self.is_raised) = (self.depth + 1, true);
         }
-        let has_slept = std::mem::take(&mut self.has_slept);
-        match gathered {
-            1 if has_slept && self.sleep_us < LONGEST_US => self.sleep_us = (self.sleep_us * 2).min(LONGEST_US),
-            1 if has_slept => {
-                self.rests = (self.rests * 2).clamp(4, LONGEST_REST);
-                self.rest = self.rests;
-            }
-            1 => {}
-            _ => {
-                (self.rest, self.rests) = (0, 0);
-                if gathered >= PLENTY {
-                    self.sleep_us = (self.sleep_us * 3 / 4).max(SHORTEST_US);
-                } else if has_slept && gathered < PLENTY - 1 {
-                    self.sleep_us = (self.sleep_us * 9 / 8).min(LONGEST_US);
-                }
-            }
+        let in_time = MARK_MAX.min(LONGEST_SECONDS / unmarked) / request_bytes;
+        let depth = self.depth.min(in_time as u32);
+        // Half a request less, for they differ in size.
+        let mark = ((f64::from(depth) - 0.5) * request_bytes) as usize;
+        let trial =
+            Trial { depth, mark, unmarked, best: f64::MAX, due_seconds: seconds, stretches_left: MARKED_STRETCHES };
+        (depth > 1).then_some(trial)
+    }
+
+    fn go_on(&mut self, trial: Trial, is_behind: bool) -> Option<Trial> {
+        if trial.stretches_left > 1 && !is_behind {
+            return Some(Trial { stretches_left: trial.stretches_left - 1, ..trial });
         }
-        if self.rest > 0 {
-            self.rest -= 1;
-            return None;
+        let was_raised = std::mem::take(&mut self.is_raised);
+        if is_behind || trial.best > NOISE * trial.unmarked {
+            (self.depth, self.caution) = (trial.depth - 1, CAUTION_MAX.min(self.caution + 1));
+            self.wait = MARKED_STRETCHES << self.caution;
+        } else if was_raised {
+            self.caution = 0;
         }
-        if gathered >= PLENTY && self.sleep_us == SHORTEST_US {
-            return None;
-        }
-        self.has_slept = true;
-        Some(Duration::from_micros(u64::from(self.sleep_us)))
+        None
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_base::rng::Rng;
+    use std::collections::VecDeque;
 
-    /// How long is slept before each of `waits`, after a connection has started `gather(slept)` at once.
-    fn sleeps(waits: usize, gather: impl Fn(u128) -> u32) -> Vec<u128> {
-        let mut pace = Pace::new();
-        let mut slept = 0;
-        let one = |_| {
-            pace = pace.after(gather(slept));
-            slept = pace.before_wait().unwrap_or_default().as_micros();
-            slept
-        };
-        (0..waits).map(one).collect()
+    const BYTES: usize = 16_000;
+    const REQUESTS: u32 = 400_000;
+
+    /// Times are in microseconds.
+    #[derive(Clone, Copy)]
+    struct Producer {
+        in_flight: usize,
+        /// Between two requests, on average, where it need not wait for an answer.
+        interval: u64,
+        /// From an answer to the arrival of the request that waited for it.
+        round_trip: u64,
+        /// After so many requests it waits for all answers.
+        burst: u32,
     }
 
-    #[test]
-    fn who_waits_for_each_answer_is_hardly_ever_kept_waiting() {
-        let slept = sleeps(100_000, |_| 1);
-        let tries = slept.iter().filter(|us| **us > 0).count();
-        assert!((90..120).contains(&tries), "{tries}");
-        assert!(slept.iter().all(|us| *us <= u128::from(LONGEST_US)));
+    const STEADY: Producer = Producer { in_flight: 5, interval: 200, round_trip: 50, burst: u32::MAX };
+
+    #[derive(Debug, Default)]
+    struct Run {
+        micros: u64,
+        wakes: u32,
+        marks: u32,
     }
 
-    #[test]
-    fn a_stream_is_looked_at_for_some_requests_at_a_time() {
-        // One each 80 µs.
-        let slept = sleeps(1000, |slept| 1 + u32::try_from(slept).unwrap() / 80);
-        assert!(slept[10..].iter().all(|us| (160..=320).contains(us)), "{:?}", &slept[..20]);
-    }
-
-    #[test]
-    fn what_gathers_by_itself_is_not_waited_for() {
-        let slept = sleeps(1000, |_| 5);
-        assert!(slept[20..].iter().all(|us| *us == 0), "{slept:?}");
-    }
-
-    #[test]
-    fn waits_without_a_produce_are_left_alone() {
-        assert!(sleeps(1000, |_| 0).iter().all(|us| *us == 0));
-    }
-
-    #[test]
-    fn a_stream_that_begins_is_found() {
-        let mut pace = Pace::new();
-        for _ in 0..5000 {
-            pace = pace.after(1);
-            pace.before_wait();
+    /// A wake-up takes 30 µs, and a request 10.
+    fn run(producer: Producer, is_paced: bool) -> Run {
+        let (mut pace, mut rng, mut run) = (Pace::new(), Rng::from_seed(1), Run::default());
+        let (mut under_way, mut sent, mut last, mut mark) = (VecDeque::<u64>::new(), 0, 0, 0usize);
+        while sent < REQUESTS {
+            let is_held = |sent: u32, under_way: usize| sent.is_multiple_of(producer.burst) && under_way > 0;
+            while under_way.len() < producer.in_flight && !is_held(sent, under_way.len()) {
+                let interval = producer.interval * 3 / 4 + rng.below(producer.interval / 2);
+                last = (last + interval).max(run.micros + producer.round_trip);
+                under_way.push_back(last);
+                sent += 1;
+            }
+            let reached = under_way.get(mark.div_ceil(BYTES).max(1) - 1).copied().unwrap_or(u64::MAX);
+            let woken = reached.min(run.micros + 2000).max(under_way[0]).max(run.micros) + 30;
+            let requests = under_way.iter().take_while(|arrival| **arrival <= woken).count();
+            under_way.drain(..requests);
+            run.micros = woken + 10 * requests as u64;
+            run.wakes += 1;
+            if is_paced {
+                let started = Started { requests: requests as u32, bytes: requests * BYTES, overlaps: true };
+                mark = pace.after(started, run.micros as f64 / 1e6);
+                run.marks += u32::from(mark > 0);
+            }
         }
-        let found = (0..=LONGEST_REST).find(|_| {
-            let slept = pace.has_slept;
-            pace = pace.after(if slept { 2 } else { 1 });
-            pace.before_wait();
-            slept
-        });
-        assert!(found.is_some());
-        pace = pace.after(2);
-        assert!(pace.before_wait().is_some(), "and kept");
+        run
+    }
+
+    #[test]
+    fn a_stream_with_time_to_spare_wakes_its_connection_for_several_requests() {
+        for (interval, least) in [(200, 3.5), (400, 3.5), (900, 1.8)] {
+            let run = run(Producer { interval, ..STEADY }, true);
+            assert!(f64::from(REQUESTS) / f64::from(run.wakes) > least, "each {interval} µs: {run:?}");
+        }
+    }
+
+    #[test]
+    fn what_does_not_gather_in_time_is_not_waited_for() {
+        assert_eq!(run(Producer { interval: 1500, ..STEADY }, true).marks, 0);
+    }
+
+    #[test]
+    fn no_stream_loses_more_than_a_twentieth_of_its_rate() {
+        for in_flight in [2, 3, 5, 20] {
+            for (interval, round_trip) in [(10, 20), (14, 500), (130, 200), (200, 50), (400, 1000)] {
+                for burst in [3, 21, u32::MAX] {
+                    let producer = Producer { in_flight, interval, round_trip, burst };
+                    let (paced, plain) = (run(producer, true), run(producer, false));
+                    let case = (in_flight, interval, round_trip, burst);
+                    assert!(paced.micros <= plain.micros * 21 / 20, "{case:?}: {paced:?} against {plain:?}");
+                }
+            }
+        }
     }
 }

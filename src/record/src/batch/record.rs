@@ -211,7 +211,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// `ByteUtils.readVarlong`: ten bytes at most; what the tenth holds beyond 64 bits is ignored.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn varlong(&mut self) -> Option<i64> {
         let mut raw = 0u64;
         let mut shift = 0;

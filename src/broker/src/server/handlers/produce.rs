@@ -6,6 +6,7 @@
 //!   partitions one by one fails all of them (`transactional_error`, `unexpected_error`).
 //! - The batches are in their partitions' inboxes when the first poll returns, so the next Produce of the connection may
 //!   start; the answer waits for durability.
+//! - One partition without a transaction has a shorter way ([`usual`]).
 //! - acks=0: no response; after an error the connection is closed.
 //! - Record bytes are not copied: what is written is the received frame behind a patched header.
 //! Versions
@@ -13,11 +14,12 @@
 //! - For transactions 11: TRANSACTION_ABORTABLE. 12: the leader adds the partition (KIP-890).
 
 mod transactional;
+pub mod usual;
 
 use self::transactional::Verdict;
 use super::{rights, take_denied, text, wait_for_latest_metadata};
 use crate::errors;
-use crate::replica::replica::Replica;
+use crate::replica::replica::{ProduceToken, Replica};
 use crate::replica::validation::validate;
 use crate::server::context::RequestContext;
 use crate::server::registry::{Api, HandlerFuture, Reply};
@@ -28,7 +30,7 @@ use kafka_protocol::messages::produce_request::TopicProduceData;
 use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
-use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
+use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::Decodable;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
 use ottla_core::acl::{Operation, Resource};
@@ -37,7 +39,7 @@ use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::metadata::image::{MetadataImage, TopicImage};
 use ottla_core::partition::{Acks, AppendResult, Work};
 use ottla_record::batch::validate::{
-    MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, check_request, peek_transactional,
+    MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, ValidatedBatch, check_request, peek_transactional,
 };
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -100,7 +102,6 @@ impl Drop for Unordered {
 
 async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: usize) -> Reply {
     let acks = request.acks;
-    let version = context.version();
     let mut request = without_repetitions(request);
     let mut whole = transactional_error(&context, &request);
     // Nothing below sees them.
@@ -154,8 +155,18 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
         // What is held back is written before this is polled again, which is soon: no need to set a timer.
         yield_once().await;
     }
+    respond(context, acks, request.timeout_ms, topics).await
+}
 
-    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+/// Waits for what becomes of each partition.
+async fn respond(
+    context: RequestContext,
+    acks: i16,
+    timeout_ms: i32,
+    topics: Vec<(TopicName, Uuid, Vec<Outcome>)>,
+) -> Reply {
+    let version = context.version();
+    let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let mut deadline = None;
     let mut response = ProduceResponse::default();
     let mut failed = false;
@@ -171,11 +182,7 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
                 Outcome::Done(response) => response,
                 Outcome::Appending { index, replica, size, result } => {
                     let appended = appended(acks, result, timeout, &mut deadline).await;
-                    match &appended {
-                        Some(Err(failure)) => count_failure(&replica, errors::append(failure).code(), 0),
-                        _ => replica.meters.appended(size),
-                    }
-                    partition_response(&context, index, &replica, appended)
+                    concluded(&context, index, &replica, size, appended)
                 }
             };
             failed |= partition.error_code != 0;
@@ -188,14 +195,19 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
             response.responses.push(topic);
         }
     }
-    let throttle_ms = context.node().quotas.produce.record(context.client(), context.frame_bytes as f64);
-    response.throttle_time_ms = throttle_ms;
-    context.throttle(throttle_ms);
+    response.throttle_time_ms = record_quota(&context);
     match (acks, failed) {
         (0, true) => Reply::Close("an error in a Produce with acks=0"),
         (0, false) => Reply::Nothing,
         _ => context.reply(&response),
     }
+}
+
+/// Counts the request's bytes; for how many milliseconds its client has to wait.
+fn record_quota(context: &RequestContext) -> i32 {
+    let throttle_ms = context.node().quotas.produce.record(context.client(), context.frame_bytes as f64);
+    context.throttle(throttle_ms);
+    throttle_ms
 }
 
 /// Pending once, without a wake-up: the connection polls whatever it has started once more.
@@ -383,16 +395,26 @@ async fn append(
         }
         None => return refuse(KafkaError::UnknownServerError),
     };
+    let (work, size, result) = entering(validated, txn, acks, frame_bytes);
+    if let Some(work) = context.connection.cork.hold(&replica, work) {
+        replica.append(work).await;
+    }
+    Outcome::Appending { index, replica, size, result }
+}
+
+/// What enters the partition's inbox, its size, and where its result will be.
+fn entering(
+    validated: ValidatedBatch,
+    txn: TxnCheck,
+    acks: i16,
+    frame_bytes: usize,
+) -> (Work<ProduceToken>, BatchSize, oneshot::Receiver<AppendResult>) {
     let (token, result) = oneshot::channel();
     let pinned = if validated.recompressed { validated.payload.len() } else { frame_bytes };
     let batch = AppendBatch { header: validated.header, records: validated.payload, pinned };
     let size = BatchSize::of(&batch);
     let acks = if acks == -1 { Acks::All } else { Acks::Leader };
-    let work = Work { batches: vec![batch], origin: AppendOrigin::Client, txn, acks, token };
-    if let Some(work) = context.connection.cork.hold(&replica, work) {
-        replica.append(work).await;
-    }
-    Outcome::Appending { index, replica, size, result }
+    (Work { batches: vec![batch], origin: AppendOrigin::Client, txn, acks, token }, size, result)
 }
 
 /// Counts as Kafka does: the errors that it expects are no failures.
@@ -443,12 +465,18 @@ fn refused_response(index: i32, replica: &Replica, error: ProduceError) -> Parti
     response
 }
 
-fn partition_response(
+/// Counts what became of an append, and tells it.
+fn concluded(
     context: &RequestContext,
     index: i32,
     replica: &Replica,
+    size: BatchSize,
     appended: Option<AppendResult>,
 ) -> PartitionProduceResponse {
+    match &appended {
+        Some(Err(failure)) => count_failure(replica, errors::append(failure).code(), 0),
+        _ => replica.meters.appended(size),
+    }
     match appended {
         Some(Ok(info)) => {
             let mut response = error_response(index, KafkaError::None);
