@@ -89,6 +89,7 @@ def main():
     bench.add_argument("--against", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
     bench.add_argument("--only", choices=["gaps", "first_ack", "many", "warm"], help="with --cluster: this step alone, without the document")
     bench.add_argument("--cluster", action="store_true", help="three nodes each, into docs/benchmarks-cluster.md")
+    bench.add_argument("--costs", action="store_true", help="only what records cost, beside the limit: a section of docs/benchmarks.md")
     bench.add_argument("--start", action="store_true", help="process start to first record, into docs/benchmarks-start.md")
     bench.add_argument("--transactions", action="store_true", help="transactions, into their section of docs/benchmarks.md")
     bench.add_argument("--shares", action="store_true", help="share consumers, into docs/benchmarks-shares.md")
@@ -210,10 +211,11 @@ def main():
         from . import bench_security
         return bench_security.main(args.pairs, args.scale, not args.no_document)
     if args.suite == "bench":
-        from . import bench, bench_cluster
+        from . import bench, bench_cluster, bench_costs
         if args.cluster:
             return bench_cluster.main(args.pairs, args.scale, not args.no_document, args.only)
-        return bench.main(args.pairs, args.scale, not args.no_document, args.against)
+        parts = [bench_costs.main] if args.costs else [bench.main, bench_costs.main]
+        return max(part(args.pairs, args.scale, not args.no_document, args.against) for part in parts)
     if args.suite == "restart":
         from . import restart
         return restart.main(args.target, args.partitions, args.gigabytes, args.cold)

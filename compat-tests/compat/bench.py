@@ -23,13 +23,11 @@ SETTINGS = {"log.segment.delete.delay.ms": "1000", "log.retention.check.interval
 KIB = 1024
 # More page cache than the brokers use before what they wrote is deleted.
 TOUCHED_BYTES = 8 * KIB**3
-# Connections that wait for acknowledgements at once where each has to be on the medium.
-FLUSHERS = 16
 # How often each of two brokers is asked for the time that a client waits.
-WAIT_TURNS = 6
+WAIT_TURNS = 2
 PAGE = cache.ROOT / "docs" / "benchmarks.md"
-# From here on the page is written by `--transactions`.
-TRANSACTIONS_HEADING = "\n## Transactions\n"
+# Sections of the page that runs of their own write.
+COSTS_HEADING, TRANSACTIONS_HEADING = "## Costs", "## Transactions"
 
 
 @dataclass
@@ -70,14 +68,7 @@ def figures():
         ("idle CPU", "CPU when idle", "%", "≤ 0.2", "0", at_most(0.2), at_most(0)),
         ("group java", "subscribe → first record, fresh group, Java", "ms", "≤ 150", "50", at_most(150), at_most(50)),
         ("group librdkafka", "subscribe → first record, fresh group, librdkafka", "ms", "≤ 150", "50", at_most(150), at_most(50)),
-        ("produce 1 KiB", "broker CPU per GB produced, records of 1 KiB", "s/GB", "≤ 1/3 of Kafka's", "1/6", of_kafka(1 / 3), of_kafka(1 / 6)),
-        ("produce 100 B", "broker CPU per GB produced, records of 100 B", "s/GB", "≤ 1/3 of Kafka's", "1/6", of_kafka(1 / 3), of_kafka(1 / 6)),
-        ("consume", "broker CPU per GB consumed from page cache", "s/GB", "≤ Kafka's", "1/2", of_kafka(1), of_kafka(1 / 2)),
         ("compaction", "broker CPU per GB compacted, a tenth of the records stays", "s/GB", "", "", any_value, any_value),
-        ("sync p50", "single synchronous produce, p50", "ms", "≤ Kafka's", "1/3", of_kafka(1), of_kafka(1 / 3)),
-        ("sync p99", "single synchronous produce, p99", "ms", "≤ Kafka's", "1/3", of_kafka(1), of_kafka(1 / 3)),
-        ("flush rate", f"acknowledgements per second, `flush.messages=1`, {FLUSHERS} connections", "/s", "", "", any_value, any_value),
-        ("flush p99", f"acknowledgement, p99, `flush.messages=1`, {FLUSHERS} connections", "ms", "", "", any_value, any_value),
     ]
     return {key: Figure(*rest) for key, *rest in rows}
 
@@ -105,6 +96,13 @@ def java(*args, heap="512m", seconds=600):
     if done.returncode:
         raise RuntimeError(f"{args}: {done.stdout[-500:]}{done.stderr[-2000:]}")
     return done.stdout
+
+
+def program(name: str) -> Path:
+    """One of the benchmarks' C programs."""
+    source = cache.COMPAT / "bench" / f"{name}.c"
+    crc = "-msse4.2" if platform.machine() == "x86_64" else "-march=armv8-a+crc"
+    return cache.ensure(f"bench-{name}", [source], lambda path: cache.command(["cc", "-O2", crc, "-Wall", "-Wextra", "-Werror", "-o", path / name, source])) / name
 
 
 def topic(node, name, *options, create=True):
@@ -182,57 +180,34 @@ def fresh_round(node, scale, took):
         took("loaded memory", node.resident_bytes() / KIB**2)
 
 
-def warm_round(node, number, scale, took):
-    name = f"round-{number}"
-    topic(node, name)
-    records = int(1_000_000 * scale)
-    took("produce 1 KiB", cpu_per_gb(node, lambda: produce(node, name, records, KIB), records * KIB))
-    took("consume", cpu_per_gb(node, lambda: consume(node, name, records), records * KIB))
-    topic(node, name, create=False)
-    name = f"small-{number}"
-    topic(node, name)
-    records = int(10_000_000 * scale)
-    took("produce 100 B", cpu_per_gb(node, lambda: produce(node, name, records, 100), records * 100))
-    topic(node, name, create=False)
-
-
-def waits(node, name, scale):
+def waits(node, name):
     """What a client of `node` waits for: figures by key, in ms."""
-    host, port = node.bootstrap.rsplit(":", 1)
-    micros = sorted(float(line) for line in java("Latency", "sync", host, port, name, int(10_000 * max(scale, 0.1))).split())
     joins = java("Latency", "group", node.bootstrap, name, 5)
     script = [*clients.python("librdkafka")[:1], cache.COMPAT / "bench" / "group_latency.py", node.bootstrap, name, "5"]
     others = subprocess.check_output(list(map(str, script)), text=True)
-    return {"sync p50": micros[len(micros) // 2] / 1000, "sync p99": micros[len(micros) * 99 // 100] / 1000,
-            "group java": statistics.median(map(float, joins.split())), "group librdkafka": statistics.median(map(float, others.split()))}
+    return {"group java": statistics.median(map(float, joins.split())), "group librdkafka": statistics.median(map(float, others.split()))}
 
 
-def waits_in_turns(pair, number, scale, begin, table):
+def waits_in_turns(pair, number, begin, table):
     """Waits are so short that what else the machine does shows: the two are asked in short turns, and medians taken."""
     name = f"waits-{number}"
     for node in pair:
         topic(node, name)
-    turns = [(node, waits(node, name, scale)) for turn in range(WAIT_TURNS) for node in (pair if turn % 2 == 0 else pair[::-1])]
+        produce(node, name, 1000, 100)
+    turns = [(node, waits(node, name)) for turn in range(WAIT_TURNS) for node in (pair if turn % 2 == 0 else pair[::-1])]
     for node in pair:
         took = into(table, node.name, begin)
         for figure in turns[0][1]:
             took(figure, statistics.median(figures[figure] for asked, figures in turns if asked is node))
 
 
-def disk_round(node, number, scale, took):
+def compaction_round(node, number, scale, took):
     name = f"compacted-{number}"
     topic(node, name, "--config", f"segment.bytes={64 * KIB**2}")
     records = int(1_000_000 * max(scale, 0.2))
     java("Latency", "keyed", node.bootstrap, name, records, records // 10)
     segments = sorted((node.data / f"{name}-0").glob("*.log"))
     took("compaction", cpu_per_gb(node, lambda: compact(node, name), sum(file.stat().st_size for file in segments[:-1])))
-    topic(node, name, create=False)
-    name = f"flush-{number}"
-    topic(node, name, "--config", "flush.messages=1")
-    host, port = node.bootstrap.rsplit(":", 1)
-    rate, *micros = map(float, java("Latency", "together", host, port, name, FLUSHERS, int(2_000 * max(scale, 0.05))).split())
-    took("flush rate", rate)
-    took("flush p99", sorted(micros)[len(micros) * 99 // 100] / 1000)
     topic(node, name, create=False)
 
 
@@ -260,11 +235,24 @@ def check(report, table, unmet, pairs, scale):
             report.check(f"{figure.name}: {figure.must}", figure.name not in unmet, f"{figure.ottla} against Kafka's {figure.kafka}")
 
 
+def allow_all_files() -> None:
+    most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+
+
+def write_section(heading: str, text: str) -> None:
+    """Replaces what stands between a heading of the page and the next."""
+    sections = re.split(r"\n(?=## )", PAGE.read_text())
+    at = next(at for at, section in enumerate(sections) if section.startswith(f"{heading}\n"))
+    sections[at] = f"{heading}\n\n{text.strip()}\n"
+    PAGE.write_text("\n".join(sections))
+    print(f"wrote {heading!r} of {PAGE.relative_to(cache.ROOT)}")
+
+
 def page_of_figures(file: Path | None, introduction: str, measure: Callable[[int, float, float], dict[str, Figure]], pairs: int, scale: float) -> int:
     """Measures, prints the page and writes it. The exit code."""
     report, load, begin = summary.Report("bench"), os.getloadavg()[0], time.monotonic()
-    most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    allow_all_files()
     table = measure(pairs, scale, begin)
     lines, unmet = tables(table)
     page = "\n".join([introduction, circumstances(pairs, scale, (time.monotonic() - begin) / 60, load), "", *lines, ""])
@@ -277,12 +265,12 @@ def page_of_figures(file: Path | None, introduction: str, measure: Callable[[int
 
 
 def main(pairs, scale, document, against=None):
-    """`against` is another build to compare with instead of Kafka. It may be one that neither compacts nor flushes each message yet."""
+    """`against` is another build to compare with instead of Kafka. It may be one that does not compact yet."""
     report = summary.Report("bench")
     table, load = figures(), os.getloadavg()[0]
     other = (lambda: build(against)) if against else kafka
     if against:
-        table = {key: figure for key, figure in table.items() if key not in ("compaction", "flush rate", "flush p99")}
+        del table["compaction"]
     begin = time.monotonic()
     touch_memory(int(TOUCHED_BYTES * scale))
 
@@ -302,10 +290,9 @@ def main(pairs, scale, document, against=None):
             print(f"warm brokers, pair {number + 1} of {pairs}", flush=True)
             pair = (reference, tried) if number % 2 == 0 else (tried, reference)
             for node in pair:
-                warm_round(node, number, scale, into(table, node.name, begin))
                 if not against:
-                    disk_round(node, number, scale, into(table, node.name, begin))
-            waits_in_turns(pair, number, scale, begin, table)
+                    compaction_round(node, number, scale, into(table, node.name, begin))
+            waits_in_turns(pair, number, begin, table)
 
     if against:
         print(compared(table, against))
@@ -314,9 +301,7 @@ def main(pairs, scale, document, against=None):
     binary = nodes.ottla_binary().stat().st_size / 1e6
     lines, unmet = render(table, binary, pairs, scale, (time.monotonic() - begin) / 60, load)
     if document:
-        _, heading, section = PAGE.read_text().partition(TRANSACTIONS_HEADING)
-        PAGE.write_text(lines + heading + section)
-        print("wrote docs/benchmarks.md")
+        write_section("# Benchmarks", lines)
     print(lines)
     check(report, table, unmet, pairs, scale)
     if document:
@@ -339,10 +324,8 @@ def compared(table, against):
 
 
 def render(table, binary, pairs, scale, minutes, load):
-    out = ["# Benchmarks", "",
-           "Written by `scripts/bench`: Ottla and Apache Kafka 4.4.0 in the same run on the same machine, in alternating pairs. Kafka has the",
-           "heap and flags of its start script (`-Xms1G -Xmx1G`, G1) and 5 M records to warm up; load is Kafka's own perf tools, defaults",
-           "but for the sizes named here (acks=all, idempotent, one partition, no compression). CPU is the broker process's alone. Page cache of 8 GiB was used once before.",
+    out = ["Written by `scripts/bench`: Ottla and Apache Kafka 4.4.0 in the same run on the same machine, in alternating pairs. Kafka has the",
+           "heap and flags of its start script (`-Xms1G -Xmx1G`, G1). CPU is the broker process's alone. What records cost is under [Costs](#costs).",
            "", circumstances(pairs, scale, minutes, load), ""]
     size = (f"| release binary, stripped | {binary:.1f} MB | | | ≤ 15 MB | 8 MB | "
             f"{'aim' if binary <= 8 else 'must' if binary <= 15 else '**missed**'} |")
@@ -356,9 +339,22 @@ def machine() -> str:
     return f"{os.cpu_count()} × {model}, Linux {platform.release()}, {java_version}"
 
 
-def circumstances(pairs, scale, minutes, load):
-    return (f"{machine()}; {pairs} pairs, {minutes:.0f} minutes; "
-            f"load of the machine before the run {load:.1f}"
+def ticks() -> list[int]:
+    """Of all processors, by what they did. The last ones are those in which the host of a virtual machine ran others."""
+    return [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+
+
+TICKS_BEFORE = ticks()
+
+
+def stolen_percent() -> float:
+    spent = [now - before for now, before in zip(ticks(), TICKS_BEFORE)]
+    return 100 * spent[-1] / max(1, sum(spent))
+
+
+def circumstances(pairs, scale, minutes, load, called="pairs"):
+    return (f"{machine()}; {pairs} {called}, {minutes:.0f} minutes; "
+            f"load of the machine before the run {load:.1f}, {stolen_percent():.0f} % of its time taken by its host"
             + (f"; **sizes × {scale}: not a valid run**" if scale != 1 else "") + ".")
 
 

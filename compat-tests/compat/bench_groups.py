@@ -13,7 +13,6 @@ import time
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from . import bench, cache, nodes, process
 from .bench import Figure, bound_figure, of_kafka
@@ -43,6 +42,8 @@ Written by `scripts/bench --groups`: one node each, Kafka 4.4.0 with the heap an
   Memory is that of the whole process.
 """
 Took = Callable[[str, float], None]
+# When heartbeats were sent, and how many in a row.
+Beats = list[tuple[float, int]]
 
 
 def figures() -> dict[str, Figure]:
@@ -116,6 +117,7 @@ class Crowd:
         now = time.monotonic()
         self.members, self.interval = members, interval
         self.due = [(now + spread * number / len(members), number) for number in range(len(members))]
+        self.beats: Beats = []
 
     def run(self, is_over: Callable[[], bool]) -> None:
         """That is asked every 20 ms."""
@@ -131,10 +133,12 @@ class Crowd:
             if at > now:
                 time.sleep(min(at, look) - now)
                 continue
-            member = self.members[number]
+            member, count = self.members[number], 1
             member.beat()
             while member.told:
                 member.beat()
+                count += 1
+            self.beats.append((now, count))
             heapq.heapreplace(self.due, (time.monotonic() + self.interval, number))
 
     def silence_last(self) -> Member:
@@ -157,7 +161,8 @@ def prepare(node: nodes.Node, partitions: int) -> None:
             time.sleep(0.05)
 
 
-def large_round(node: nodes.Node, group: str, size: int, took: Took) -> None:
+def large_round(node: nodes.Node, group: str, size: int, took: Took) -> tuple[Beats, Beats]:
+    """Returns the heartbeats until it was steady, and those after the death."""
     with contextlib.ExitStack() as held:
         members = [Member(held.enter_context(process.connect(node.bootstrap, PATIENCE_SECONDS)), group, "t") for _ in range(size)]
         # Connecting is not counted.
@@ -167,12 +172,14 @@ def large_round(node: nodes.Node, group: str, size: int, took: Took) -> None:
         crowd.run(lambda: crowd.is_steady(size))
         took("start", time.monotonic() - begin)
         took("start CPU", node.cpu_seconds() - cpu)
+        at_start, crowd.beats = crowd.beats, []
         dead, cpu = crowd.silence_last(), node.cpu_seconds()
         crowd.run(lambda: crowd.is_steady(size))
         took("death", time.monotonic() - dead.heard_at - SESSION_SECONDS)
         took("death CPU", node.cpu_seconds() - cpu)
         for member in crowd.members:
             member.leave()
+        return at_start, crowd.beats
 
 
 def idle_round(node: nodes.Node, scale: float, took: Took) -> None:
@@ -192,23 +199,37 @@ def idle_round(node: nodes.Node, scale: float, took: Took) -> None:
         took("idle memory", node.resident_bytes() / 2**20)
 
 
-def echo_percent(seconds: float) -> float:
-    """The CPU of a program that only sends back as many requests as the idle groups make."""
-    source, rate = cache.COMPAT / "bench" / "echo.c", GROUPS / IDLE_INTERVAL_SECONDS
-    folder = cache.ensure("bench-echo", [source], lambda path: cache.command(["cc", "-O2", "-Wall", "-Wextra", "-Werror", "-o", path / "echo", source]))
+def echo_seconds(beats: Beats, connections: int) -> float:
+    """The CPU of a program that only sends back as many requests, at the same times."""
     with contextlib.ExitStack() as held:
-        listener = held.enter_context(socket.create_server(("127.0.0.1", 0), backlog=IDLE_CONNECTIONS))
-        echo = held.enter_context(subprocess.Popen([folder / "echo"], stdin=listener.fileno()))
+        listener = held.enter_context(socket.create_server(("127.0.0.1", 0), backlog=connections))
+        echo = held.enter_context(subprocess.Popen([bench.program("echo")], stdin=listener.fileno()))
         held.callback(echo.kill)
-        socks = [held.enter_context(socket.create_connection(listener.getsockname(), PATIENCE_SECONDS)) for _ in range(IDLE_CONNECTIONS)]
-        begin = time.monotonic()
-        for number in range(int(rate * seconds)):
-            time.sleep(max(0, begin + number / rate - time.monotonic()))
-            sock = socks[number % len(socks)]
+        socks = [held.enter_context(socket.create_connection(listener.getsockname(), PATIENCE_SECONDS)) for _ in range(connections)]
+
+        def ask(sock: socket.socket) -> None:
             sock.sendall(bytes(70))
             assert sock.recv(70), "the echo is gone"
-        nanoseconds = int(Path(f"/proc/{echo.pid}/schedstat").read_text().split()[0])
-        return nanoseconds / 1e7 / (time.monotonic() - begin)
+
+        ask(socks[-1])
+        cpu, later = nodes.cpu_seconds(echo.pid), time.monotonic() - beats[0][0]
+        for number, (at, count) in enumerate(beats):
+            if (pause := at + later - time.monotonic()) > 0:
+                time.sleep(pause)
+            for _ in range(count):
+                ask(socks[number % connections])
+        return nodes.cpu_seconds(echo.pid) - cpu
+
+
+def least(scale: float) -> str:
+    size, rate, seconds = max(2, int(MEMBERS * scale)), GROUPS // IDLE_INTERVAL_SECONDS, max(IDLE_SECONDS * scale, 1)
+    bench.allow_all_files()
+    with broker("ottla", BUSY) as node:
+        prepare(node, size)
+        start, death = (echo_seconds(beats, size) for beats in large_round(node, "echoed", size, lambda *_: None))
+    idle = echo_seconds([(number / rate, 1) for number in range(int(rate * seconds))], IDLE_CONNECTIONS)
+    return (f"- A program that does nothing but send the same requests back (`echo.c`) took {start:.3f} s for the start in this run, {death:.3f} s for the death, and\n"
+            f"  {100 * idle / seconds:.1f} % for the idle groups.\n")
 
 
 def broker(name: str, settings: dict[str, int]) -> nodes.Node:
@@ -235,5 +256,4 @@ def measure(pairs: int, scale: float, begin: float) -> dict[str, Figure]:
 
 
 def main(pairs: int, scale: float, document: bool) -> int:
-    least = f"- A program that does nothing but send as many requests back (`echo.c`) took {echo_percent(max(IDLE_SECONDS * scale, 1)):.1f} % in this run.\n"
-    return bench.page_of_figures(PAGE if document else None, INTRODUCTION + least, measure, pairs, scale)
+    return bench.page_of_figures(PAGE if document else None, INTRODUCTION + least(scale), measure, pairs, scale)

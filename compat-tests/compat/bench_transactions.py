@@ -143,8 +143,6 @@ def main(pairs: int, scale: float, document: bool, against: str | None) -> int:
     section = "\n".join([INTRODUCTION, bench.circumstances(pairs, scale, (time.monotonic() - begin) / 60, load), "", *lines, ""])
     print(bench.compared(table, against) if against else section)
     if document and not against:
-        others = bench.PAGE.read_text().partition(bench.TRANSACTIONS_HEADING)[0]
-        bench.PAGE.write_text(others + bench.TRANSACTIONS_HEADING + section)
-        print("wrote docs/benchmarks.md")
+        bench.write_section(bench.TRANSACTIONS_HEADING, section)
     bench.check(report, table, set() if against else unmet, pairs, scale)
     return report.close()
