@@ -247,7 +247,8 @@ public final class CrashLoad {
                 back = "key " + key + " is " + value + ", acknowledged was " + newest[key] + (deleted ? " (deleted)" : "");
         }
         print("the newest value of every key is there, and deleted keys are not", back == null, back);
-        print("the compacted topic was compacted", read < written / 2, read + " of " + written + " records are left");
+        // Half of what can go: on a busy machine there are not many more records than keys.
+        print("the compacted topic was compacted", read - KEYS < (written - KEYS) / 2, read + " of " + written + " records are left");
 
         Set<String> names = admin.listTopics().names().get();
         List<String> gone = made.stream().filter(t -> !names.contains(t)).toList();
