@@ -55,7 +55,7 @@ class Bound:
 
     def text(self, unit: str) -> str:
         amount = {"": f"{self.value:g} {unit}", "kafka": f"1/{1 / self.value:g} of Kafka's", "limit": f"{self.value:g} × the limit"}[self.of]
-        return f"{self.sign} {amount}"
+        return f"{self.sign} {amount.removeprefix('1/1 of ')}"
 
 
 @dataclass
