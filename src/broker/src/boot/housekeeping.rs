@@ -1,4 +1,5 @@
 //! Periodic work of a node: retention, flushes by time, checkpoints. Each interval is a configuration key of Kafka's.
+//! Also what follows an event: another look at a full disk, memory that closed connections have left.
 //!
 //! Runs on the control runtime; what touches disks goes to the blocking pool. What can only find something to do after
 //! something was written sleeps until then, so that an idle node does not wake up for it.

@@ -1,6 +1,7 @@
 //! The short way of a [`UsualProduce`] whose batch is taken: no decoded request, no future.
 //!
 //! Invariant: it gives up before it has changed or counted anything, and the request then goes the long way. So it decides no error.
+//! A batch that is refused, or takes long to validate, is looked at once more there.
 
 use super::{Outcome, concluded, entering, find_topic, record_quota, respond};
 use crate::replica::replica::Replica;
