@@ -29,8 +29,12 @@ const DEPTH_MAX: u32 = 5;
 const MARK_MAX: f64 = 96.0 * 1024.0;
 /// Requests over which a rate is taken.
 const STRETCH_REQUESTS: u32 = 128;
-/// Stretches with a mark for each one without.
+/// One of so many stretches with a mark has to be as fast as the one without.
 const MARKED_STRETCHES: u32 = 15;
+/// The same after the mark has risen with the rate. That rate may have been rising still, so that more is lost than shows.
+const RAISED_STRETCHES: u32 = 5;
+/// Trials that pass grow to so many: a stretch without a mark has as many wake-ups as five with it.
+const MARKED_STRETCHES_MAX: u32 = 120;
 /// By chance the one without is the fastest of them now and then, but seldom by as much.
 const NOISE: f64 = 1.02;
 /// A stream that is this far behind half its rate is not watched to the end.
@@ -97,16 +101,34 @@ struct Stretch {
     bytes: f64,
 }
 
+impl Stretch {
+    fn seconds_per_byte(&self) -> f64 {
+        self.seconds / self.bytes
+    }
+
+    /// How many requests like these gather in time.
+    fn depth(&self) -> u32 {
+        (MARK_MAX.min(LONGEST_SECONDS / self.seconds_per_byte()) * f64::from(self.requests) / self.bytes) as u32
+    }
+
+    /// Half a request less, for they differ in size.
+    fn mark(&self, depth: u32) -> usize {
+        MARK_MAX.min((f64::from(depth) - 0.5) * self.bytes / f64::from(self.requests)) as usize
+    }
+}
+
 /// The stretches with a mark that follow one without.
 #[derive(Clone, Copy, Debug)]
 struct Trial {
     depth: u32,
     mark: usize,
-    /// Seconds for a byte: without a mark, and in the fastest stretch with it.
-    unmarked: f64,
-    best: f64,
+    /// Seconds for a byte without a mark, or with a lower one if that was faster.
+    to_match: f64,
+    is_matched: bool,
     /// How far the stream is behind half its rate.
     behind_seconds: f64,
+    stretches: u32,
+    /// Until it has to be matched, or matched again.
     stretches_left: u32,
 }
 
@@ -123,12 +145,14 @@ struct Pace {
     caution: u32,
     /// Stretches until the depth is raised.
     wait: u32,
+    /// Stretches of a trial.
+    length: u32,
 }
 
 impl Pace {
     fn new() -> Pace {
         let stretch = Stretch::default();
-        Pace { stretch, trial: None, depth: DEPTH_MAX, is_raised: false, caution: 0, wait: 0 }
+        Pace { stretch, trial: None, depth: DEPTH_MAX, is_raised: false, caution: 0, wait: 0, length: MARKED_STRETCHES }
     }
 
     /// The mark for what comes next; 0 for none. `waited`: seconds since the last call.
@@ -138,44 +162,59 @@ impl Pace {
         self.stretch.seconds += waited.min(PAUSE_SECONDS);
         let is_behind = self.trial.as_mut().is_some_and(|trial| {
             // What took longer is not the mark's doing.
-            trial.behind_seconds += waited.min(LONGEST_SECONDS) - 2.0 * trial.unmarked * started.bytes as f64;
+            trial.behind_seconds += waited.min(LONGEST_SECONDS) - 2.0 * trial.to_match * started.bytes as f64;
             trial.behind_seconds > BEHIND_SECONDS
         });
         if is_behind || self.stretch.requests >= STRETCH_REQUESTS {
             let ended = std::mem::take(&mut self.stretch);
-            let per_byte = ended.seconds / ended.bytes;
             self.wait = self.wait.saturating_sub(1);
             self.trial = match self.trial {
-                None => self.begin_trial(ended.bytes / f64::from(ended.requests), per_byte),
-                Some(trial) => self.go_on(Trial { best: trial.best.min(per_byte), ..trial }, is_behind),
+                None => self.begin_trial(ended),
+                Some(trial) => self.go_on(trial, ended, is_behind),
             };
         }
         self.trial.map_or(0, |trial| trial.mark)
     }
 
-    fn begin_trial(&mut self, request_bytes: f64, unmarked: f64) -> Option<Trial> {
+    fn begin_trial(&mut self, unmarked: Stretch) -> Option<Trial> {
         if self.wait == 0 && self.depth < DEPTH_MAX && !self.is_raised {
             (self.depth, self.is_raised) = (self.depth + 1, true);
         }
-        let in_time = MARK_MAX.min(LONGEST_SECONDS / unmarked) / request_bytes;
-        let depth = self.depth.min(in_time as u32);
-        // Half a request less, for they differ in size.
-        let mark = ((f64::from(depth) - 0.5) * request_bytes) as usize;
-        let trial =
-            Trial { depth, mark, unmarked, best: f64::MAX, behind_seconds: 0.0, stretches_left: MARKED_STRETCHES };
-        (depth > 1).then_some(trial)
+        let depth = self.depth.min(unmarked.depth());
+        (depth > 1).then(|| Trial {
+            depth,
+            mark: unmarked.mark(depth),
+            to_match: unmarked.seconds_per_byte(),
+            is_matched: false,
+            behind_seconds: 0.0,
+            stretches: 0,
+            stretches_left: MARKED_STRETCHES,
+        })
     }
 
-    fn go_on(&mut self, trial: Trial, is_behind: bool) -> Option<Trial> {
-        if trial.stretches_left > 1 && !is_behind {
-            return Some(Trial { stretches_left: trial.stretches_left - 1, ..trial });
+    /// The mark follows the size of the requests, and rises with their rate.
+    fn go_on(&mut self, mut trial: Trial, ended: Stretch, is_behind: bool) -> Option<Trial> {
+        (trial.stretches, trial.stretches_left) = (trial.stretches + 1, trial.stretches_left - 1);
+        if ended.seconds_per_byte() <= NOISE * trial.to_match {
+            (trial.is_matched, trial.stretches_left) = (true, MARKED_STRETCHES);
+        }
+        let depth = self.depth.min(ended.depth());
+        let has_passed = trial.is_matched && (depth < 2 || trial.stretches >= self.length);
+        if !is_behind && !has_passed && trial.stretches_left > 0 {
+            if depth > trial.depth {
+                let to_match = trial.to_match.min(ended.seconds_per_byte());
+                trial = Trial { depth, to_match, is_matched: false, stretches_left: RAISED_STRETCHES, ..trial };
+            }
+            return Some(Trial { mark: ended.mark(trial.depth), ..trial });
         }
         let was_raised = std::mem::take(&mut self.is_raised);
-        if is_behind || trial.best > NOISE * trial.unmarked {
+        if is_behind || !trial.is_matched {
             (self.depth, self.caution) = (trial.depth - 1, CAUTION_MAX.min(self.caution + u32::from(was_raised)));
-            self.wait = MARKED_STRETCHES << self.caution;
+            (self.wait, self.length) = (MARKED_STRETCHES << self.caution, MARKED_STRETCHES);
         } else if was_raised {
             self.caution = 0;
+        } else if self.depth == DEPTH_MAX {
+            self.length = MARKED_STRETCHES_MAX.min(2 * self.length);
         }
         None
     }
@@ -185,7 +224,11 @@ impl Pace {
 mod tests {
     use super::*;
     use ottla_base::rng::Rng;
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
     use std::collections::VecDeque;
+    use std::io::Write;
+    use std::os::fd::AsFd;
+    use std::task::Waker;
 
     const BYTES: usize = 16_000;
     const REQUESTS: u32 = 400_000;
@@ -202,10 +245,12 @@ mod tests {
         burst: u32,
         /// It shares its processor: its speed drifts, and now and then it stands still.
         is_uneven: bool,
+        /// So many requests at its start take four times as long.
+        cold: u32,
     }
 
     const STEADY: Producer =
-        Producer { in_flight: 5, interval: 200, round_trip: 50, burst: u32::MAX, is_uneven: false };
+        Producer { in_flight: 5, interval: 200, round_trip: 50, burst: u32::MAX, is_uneven: false, cold: 0 };
 
     #[derive(Debug, Default)]
     struct Run {
@@ -223,6 +268,7 @@ mod tests {
             let is_held = |sent: u32, under_way: usize| sent.is_multiple_of(producer.burst) && under_way > 0;
             while under_way.len() < producer.in_flight && !is_held(sent, under_way.len()) {
                 let mut interval = usual * 3 / 4 + rng.below(usual / 2);
+                interval *= if sent < producer.cold { 4 } else { 1 };
                 if producer.is_uneven {
                     usual = (usual + rng.below(5) - 2).clamp(producer.interval / 2, producer.interval * 2);
                     interval += if rng.below(500) == 0 { 50_000 } else { 0 };
@@ -248,7 +294,7 @@ mod tests {
 
     #[test]
     fn a_stream_with_time_to_spare_wakes_its_connection_for_several_requests() {
-        for (interval, least) in [(200, 3.5), (400, 3.5), (900, 1.8)] {
+        for (interval, least) in [(200, 4.5), (400, 4.0), (900, 1.9)] {
             let run = run(Producer { interval, ..STEADY }, true);
             assert!(f64::from(REQUESTS) / f64::from(run.wakes) > least, "each {interval} µs: {run:?}");
         }
@@ -266,16 +312,54 @@ mod tests {
     }
 
     #[test]
-    fn no_stream_loses_more_than_a_twentieth_of_its_rate() {
+    fn no_stream_loses_more_than_a_few_per_cent_of_its_rate() {
         for in_flight in [2, 3, 5, 20] {
             for (interval, round_trip) in [(10, 20), (14, 500), (130, 200), (200, 50), (400, 1000)] {
-                for burst in [3, 21, u32::MAX] {
-                    let producer = Producer { in_flight, interval, round_trip, burst, is_uneven: false };
+                for (burst, cold) in [(3, 0), (21, 0), (u32::MAX, 0), (u32::MAX, 500)] {
+                    let producer = Producer { in_flight, interval, round_trip, burst, is_uneven: false, cold };
                     let (paced, plain) = (run(producer, true), run(producer, false));
-                    let case = (in_flight, interval, round_trip, burst);
-                    assert!(paced.micros <= plain.micros * 21 / 20, "{case:?}: {paced:?} against {plain:?}");
+                    let case = (in_flight, interval, round_trip, burst, cold);
+                    // Once, the mark is measured against the slow start.
+                    let percent = if cold > 0 { 107 } else { 105 };
+                    assert!(paced.micros <= plain.micros * percent / 100, "{case:?}: {paced:?} against {plain:?}");
                 }
             }
         }
+    }
+
+    #[test]
+    fn the_mark_rises_with_the_rate_and_the_size_of_requests() {
+        let mut pace = Pace::new();
+        let mut stretch = |bytes: usize, seconds: f64| {
+            let started = Started { requests: 1, bytes, overlaps: true };
+            (0..STRETCH_REQUESTS).map(|_| pace.after(started, seconds)).last()
+        };
+        assert_eq!(stretch(8000, 0.0009), Some(12_000));
+        assert_eq!(stretch(BYTES, 0.0009), Some(24_000));
+        assert_eq!(stretch(BYTES, 0.0002), Some(72_000));
+        assert_eq!(stretch(BYTES, 0.0002), Some(72_000));
+        assert_eq!(stretch(BYTES, 0.005), Some(0));
+    }
+
+    #[tokio::test]
+    async fn a_socket_wakes_nobody_below_its_mark_until_the_time_is_over() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (socket, _) = listener.accept().await.unwrap();
+        let watched = socket.as_fd().try_clone_to_owned().unwrap();
+        let wakes = || poll(&mut [PollFd::new(&watched, PollFlags::IN)], Some(&Timespec::default())).unwrap() == 1;
+        let (stream, mut cx, mut now) = (Transport::Plain(socket), Context::from_waker(Waker::noop()), Instant::now());
+        // No timer fires while this runtime's one thread is here.
+        let mut pacing = Pacing::new(now);
+        for _ in 0..STRETCH_REQUESTS {
+            now = now + Duration::from_micros(200);
+            pacing.poll(Started { requests: 1, bytes: PACED_BYTES, overlaps: true }, now, 0, &stream, &mut cx);
+        }
+        client.write_all(&[0; PACED_BYTES]).unwrap();
+        assert!((0..10_000_000).any(|_| stream.arrived() == PACED_BYTES));
+        assert!(!wakes());
+        time::sleep(2 * PATIENCE).await;
+        pacing.poll(Started::default(), now, 0, &stream, &mut cx);
+        assert!(wakes());
     }
 }
