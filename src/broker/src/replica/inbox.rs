@@ -3,39 +3,59 @@
 //! Whoever finds the state idle drains the inbox on the thread that it is on, so an idle actor answers without a thread
 //! hop; under contention the owner takes what others left behind, several at a time.
 //!
+//! Reading requests is faster than writing them. Whoever gets far ahead of the owner waits for it a moment: else all that a thousand producers
+//! have sent lies in memory, and has left the processor's cache when it is written.
+//!
 //! Invariants: messages are handled in the order in which they entered the inbox; a message that was accepted is
 //! handled; no lock is held across an await; the inbox holds at most its capacity.
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
+use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How many messages are handled before others may take over.
 const MAX_GROUP: usize = 64;
+/// With so many bytes a group is full too, and whoever enters more waits until the owner takes one.
+const GROUP_BYTES: usize = 2 << 20;
+/// An owner that takes none for so long is held up by its disk. Nobody waits for it until it does.
+const PATIENCE: Duration = Duration::from_millis(5);
 
 /// State that handles messages, several at a time.
 pub trait Handle {
     /// What it handles.
     type Message;
 
+    /// What a message brings along.
+    fn bytes(message: &Self::Message) -> usize;
+
     /// Handles `messages` in order.
     fn handle(&mut self, messages: &mut dyn Iterator<Item = Self::Message>);
+}
+
+#[derive(Debug)]
+struct Inbox<M> {
+    messages: VecDeque<M>,
+    bytes: usize,
+    is_held_up: bool,
 }
 
 /// State `S` with its inbox.
 #[derive(Debug)]
 pub struct Actor<S: Handle> {
     state: Mutex<S>,
-    inbox: Mutex<VecDeque<S::Message>>,
+    inbox: Mutex<Inbox<S::Message>>,
     capacity: usize,
     room: Notify,
+    taken: Condvar,
 }
 
 impl<S: Handle> Actor<S> {
     /// An idle actor.
     pub fn new(state: S, capacity: usize) -> Actor<S> {
-        Actor { state: Mutex::new(state), inbox: Mutex::new(VecDeque::new()), capacity, room: Notify::new() }
+        let inbox = Mutex::new(Inbox { messages: VecDeque::new(), bytes: 0, is_held_up: false });
+        Actor { state: Mutex::new(state), inbox, capacity, room: Notify::new(), taken: Condvar::new() }
     }
 
     /// Enters `message` and, if nobody else is at it, handles everything in the inbox. Gives the message back when the
@@ -50,10 +70,11 @@ impl<S: Handle> Actor<S> {
     /// the inbox is full.
     pub fn enter(&self, message: S::Message) -> Result<(), S::Message> {
         let mut inbox = self.inbox.lock();
-        if inbox.len() >= self.capacity {
+        if inbox.messages.len() >= self.capacity {
             return Err(message);
         }
-        inbox.push_back(message);
+        inbox.bytes += S::bytes(&message);
+        inbox.messages.push_back(message);
         Ok(())
     }
 
@@ -71,7 +92,7 @@ impl<S: Handle> Actor<S> {
 
     /// Messages in the inbox now.
     pub fn len(&self) -> usize {
-        self.inbox.lock().len()
+        self.inbox.lock().messages.len()
     }
 
     /// Whether nothing is in the inbox now.
@@ -84,11 +105,7 @@ impl<S: Handle> Actor<S> {
         // An owner that is about to leave may have looked at the inbox before our message came: look again after it
         // has left, until the inbox is empty or somebody else owns the state.
         while let Some(mut state) = self.state.try_lock() {
-            let group: SmallVec<[S::Message; 1]> = {
-                let mut inbox = self.inbox.lock();
-                let n = inbox.len().min(MAX_GROUP);
-                inbox.drain(..n).collect()
-            };
+            let group = self.take_group();
             let was_empty = group.is_empty();
             if !was_empty {
                 state.handle(&mut group.into_iter());
@@ -97,17 +114,33 @@ impl<S: Handle> Actor<S> {
             if !was_empty {
                 self.room.notify_waiters();
             }
-            if self.inbox.lock().is_empty() {
+            if self.is_empty() {
                 return;
             }
         }
+        let mut inbox = self.inbox.lock();
+        if inbox.bytes >= GROUP_BYTES && !inbox.is_held_up && self.taken.wait_for(&mut inbox, PATIENCE).timed_out() {
+            inbox.is_held_up = true;
+        }
+    }
+
+    fn take_group(&self) -> SmallVec<[S::Message; 1]> {
+        let mut inbox = self.inbox.lock();
+        let (mut count, mut bytes) = (0, 0);
+        while let Some(next) = inbox.messages.get(count).filter(|_| count < MAX_GROUP && bytes < GROUP_BYTES) {
+            (count, bytes) = (count + 1, bytes + S::bytes(next));
+        }
+        inbox.bytes -= bytes;
+        inbox.is_held_up = false;
+        self.taken.notify_all();
+        inbox.messages.drain(..count).collect()
     }
 
     /// Takes the state for a synchronous look or change, waiting for its owner. Messages that came meanwhile are handled
     /// afterwards. For rare operations (deletion, truncation, shutdown).
     pub fn with<R>(&self, f: impl FnOnce(&mut S) -> R) -> R {
         let result = f(&mut self.state.lock());
-        if !self.inbox.lock().is_empty() {
+        if !self.is_empty() {
             self.drain();
         }
         result
@@ -124,6 +157,10 @@ mod tests {
 
     impl Handle for Collect {
         type Message = (usize, usize);
+
+        fn bytes((_, number): &(usize, usize)) -> usize {
+            100 * number
+        }
 
         fn handle(&mut self, messages: &mut dyn Iterator<Item = (usize, usize)>) {
             self.0.extend(messages);
@@ -165,6 +202,36 @@ mod tests {
         assert_eq!(actor.enter((1, 4)), Ok(()));
         actor.drain();
         assert_eq!(actor.with(|state| state.0.len()), 4);
+    }
+
+    /// Its messages are their own sizes.
+    #[derive(Default)]
+    struct Groups(Vec<Vec<usize>>);
+
+    impl Handle for Groups {
+        type Message = usize;
+
+        fn bytes(message: &usize) -> usize {
+            *message
+        }
+
+        fn handle(&mut self, messages: &mut dyn Iterator<Item = usize>) {
+            self.0.push(messages.collect());
+        }
+    }
+
+    #[test]
+    fn an_owner_is_waited_for_only_when_much_waits_for_it_and_not_for_ever() {
+        let (actor, half) = (Actor::new(Groups::default(), 10), GROUP_BYTES / 2);
+        actor.with(|_| {
+            for (bytes, was_waited_for) in [(half, false), (half, true), (3 * half, true), (1, true)] {
+                assert_eq!(actor.try_send(bytes), Ok(()));
+                assert_eq!(actor.inbox.lock().is_held_up, was_waited_for);
+            }
+        });
+        assert_eq!(actor.with(|state| state.0.clone()), [vec![half, half], vec![3 * half], vec![1]]);
+        let inbox = actor.inbox.lock();
+        assert_eq!((inbox.bytes, inbox.is_held_up), (0, false));
     }
 
     #[test]

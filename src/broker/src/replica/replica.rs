@@ -256,6 +256,13 @@ impl State {
 impl Handle for State {
     type Message = Message;
 
+    fn bytes(message: &Message) -> usize {
+        match message {
+            Message::Append(work) => work.batches.iter().map(|batch| batch.records.len()).sum(),
+            Message::Park { .. } => 0,
+        }
+    }
+
     fn handle(&mut self, messages: &mut dyn Iterator<Item = Message>) {
         let mut works = Vec::new();
         for message in messages {

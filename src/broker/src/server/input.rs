@@ -166,17 +166,21 @@ impl Input {
             polled
         } else if is_large {
             self.give_back_large_buffer();
-            // What has arrived, or as much again as is here already: a frame that never comes costs little. Never beyond the end of
-            // the frame, so that nothing else lies in its allocation.
+            // The next frame is as large, most likely: what was read ahead of it would have to be copied.
+            self.streaming = false;
+            // Room for as much again as has come: a frame that never comes costs little, and one that does is seldom moved. Never beyond
+            // the end of the frame, so that nothing else lies in its allocation.
             let doubled = self.bytes.len().max(READ_CHUNK);
-            let want = if missing > doubled { stream.arrived().max(doubled) } else { missing };
-            let want = want.min(missing).min(READ_CHUNK_MAX);
+            let arrived = if missing > doubled { stream.arrived() } else { missing };
+            let want = doubled.saturating_add(arrived.saturating_mul(2)).min(missing).min(READ_CHUNK_MAX);
             if !self.poll_memory(self.bytes.len() + want, budget, cx) {
                 return Poll::Pending;
             }
             self.own_allocation();
             self.bytes.reserve(want);
-            let mut room = (&mut self.bytes).limit(want);
+            // A read that gets less than it asks for ends the connection's turn. But it opens the window for the rest, and by its next turn
+            // the frame would have left the processor's cache.
+            let mut room = (&mut self.bytes).limit(want.min(arrived.max(READ_CHUNK)));
             let reading = pin!(stream.read_buf(&mut room));
             reading.poll(cx)
         } else {

@@ -7,8 +7,10 @@ use super::{Outcome, concluded, entering, find_topic, record_quota, respond};
 use crate::replica::replica::Replica;
 use crate::replica::validation::validate_at_once;
 use crate::server::context::RequestContext;
+use crate::server::handlers::text;
 use crate::server::registry::{HandlerFuture, Reply};
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
+use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::is_internal_topic;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::log::TxnCheck;
@@ -67,7 +69,7 @@ fn append(
 impl Entered {
     /// The acknowledgement, if that is there by now. Whatever else becomes of the batch is awaited and answered the long way.
     pub fn answer(self) -> Result<Reply, HandlerFuture> {
-        let Entered { context, request, replica, size, mut result } = self;
+        let Entered { mut context, request, replica, size, mut result } = self;
         let outcome = match result.try_recv() {
             Ok(Ok(info)) => {
                 replica.meters.appended(size);
@@ -86,7 +88,10 @@ impl Entered {
             Ok(failed) => Outcome::Done(concluded(&context, request.index, &replica, size, Some(failed))),
             Err(_) => Outcome::Appending { index: request.index, replica, size, result },
         };
-        let topics = vec![(request.topic_name.into(), request.topic_id, vec![outcome])];
+        // As slices they would keep the frame, whose memory is best used again as soon as it is written.
+        let copy = |slice: &StrBytes| text(slice.as_str().to_owned());
+        context.header.client_id = context.header.client_id.as_ref().map(copy);
+        let topics = vec![(copy(&request.topic_name).into(), request.topic_id, vec![outcome])];
         Err(Box::pin(respond(context, request.acks, request.timeout_ms, topics)))
     }
 }
