@@ -25,9 +25,12 @@ ROUND_BYTES = 400_000_000
 WARM_RECORDS = 5_000_000
 CONSUMERS, FLUSHERS, FEW_PRODUCERS, MANY_PRODUCERS = 10, 16, 10, 1000
 LARGE_RECORDS, LARGE_RECORD_BYTES = 15, 10 * KIB
+# With what the many send before, it fits into one segment: else only they would pay for a roll and its sync.
+LARGE_ROUND_BYTES = 620_000_000
 CROWD, RUSH, RETURN_SECONDS = 10_000, 2000, 10
 # Waits are so short that what else the machine does shows: they are measured in short turns, of which a round has the median.
 WAIT_TURNS = 3
+HUGE_PAGE = 2 * KIB**2
 INTRODUCTION = f"""\
 Written by `scripts/bench --costs`. The limit is `compat-tests/bench/limit.c`: for a Produce it calls `recv`, checks the CRC, and calls `pwritev` and `send`;
 for a Fetch it calls `recv`, `send` and `sendfile`. It has one thread and one log, and hands other requests to a broker whose CPU is not counted. The three take
@@ -105,26 +108,39 @@ def cached_bytes() -> int:
     return int(Path("/proc/meminfo").read_text().partition("\nCached:")[2].split()[0]) * KIB
 
 
+def touch(memory: mmap.mmap, advice: int) -> None:
+    with contextlib.suppress(OSError):  # The kernel has no huge pages.
+        memory.madvise(advice)
+    memory[::mmap.PAGESIZE] = bytes(-(-len(memory) // mmap.PAGESIZE))
+
+
+def touch_small_pieces() -> None:
+    """Free memory in pieces below a huge page is used first."""
+    zones = [line.split()[4:] for line in Path("/proc/buddyinfo").read_text().splitlines()]
+    size = sum(int(count) * (mmap.PAGESIZE << order) for zone in zones for order, count in enumerate(zone) if mmap.PAGESIZE << order < HUGE_PAGE)
+    with mmap.mmap(-1, min(size + HUGE_PAGE, bench.TOUCHED_BYTES), mmap.MAP_PRIVATE) as memory:
+        touch(memory, mmap.MADV_NOHUGEPAGE)
+
+
 @contextlib.contextmanager
 def touched_memory(size: int) -> Iterator[None]:
     """While so much is written. A virtual machine may hand free memory to its host within seconds, and its next use then costs more than all that a
     broker does. So memory is touched, and set free only as fast as the page cache grows."""
-    huge_page, is_over = 2 * KIB**2, threading.Event()
+    is_over = threading.Event()
 
     def set_free(memory: mmap.mmap) -> None:
         # From the end: those pages lie side by side, and what they merge with when they are free was touched too.
-        cached, held = cached_bytes(), len(memory) - 16.0 * huge_page
+        cached, held = cached_bytes(), len(memory) - 16.0 * HUGE_PAGE
         while held > 0:
-            memory.madvise(mmap.MADV_DONTNEED, int(held) // huge_page * huge_page)
+            memory.madvise(mmap.MADV_DONTNEED, int(held) // HUGE_PAGE * HUGE_PAGE)
             if is_over.wait(0.02):
                 return
             before, cached = cached, cached_bytes()
-            held -= 1.25 * max(0, cached - before) + huge_page / 8
+            held -= 1.25 * max(0, cached - before) + HUGE_PAGE / 8
 
-    with mmap.mmap(-1, 2 * size + 64 * huge_page, mmap.MAP_PRIVATE) as memory:
-        with contextlib.suppress(OSError):  # The kernel has none.
-            memory.madvise(mmap.MADV_HUGEPAGE)
-        memory[::mmap.PAGESIZE] = bytes(-(-len(memory) // mmap.PAGESIZE))
+    with mmap.mmap(-1, 2 * size + 64 * HUGE_PAGE, mmap.MAP_PRIVATE) as memory:
+        touch(memory, mmap.MADV_HUGEPAGE)
+        touch_small_pieces()
         thread = threading.Thread(target=set_free, args=(memory,))
         thread.start()
         try:
@@ -232,7 +248,7 @@ def large_requests(broker: Broker, scale: float, took: Took) -> None:
     batch = loads.batch(LARGE_RECORDS, LARGE_RECORD_BYTES)
 
     def cost(producers: int) -> float:
-        requests = max(1, int(2 * ROUND_BYTES * scale) // len(batch) // producers)
+        requests = max(1, int(LARGE_ROUND_BYTES * scale) // len(batch) // producers)
         with broker.served() as served, loads.connected(served.bootstrap, producers) as socks:
             # TCP begins slowly.
             loads.produce(socks, served.topic, batch, 2)
