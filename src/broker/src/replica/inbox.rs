@@ -100,7 +100,7 @@ impl<S: Handle> Actor<S> {
         self.len() == 0
     }
 
-    /// Handles what is in the inbox unless somebody else is at it.
+    /// Handles what is in the inbox unless somebody else is at it. If much waits for that one, it blocks for up to 5 ms.
     pub fn drain(&self) {
         // An owner that is about to leave may have looked at the inbox before our message came: look again after it
         // has left, until the inbox is empty or somebody else owns the state.
