@@ -103,6 +103,8 @@ def main():
     restart.add_argument("--cold", action="store_true", help="drop the machine's page cache before the start after kill -9 (needs root)")
     suites.add_parser("fetch", help="fetch and build everything that the suites need")
     args = parser.parse_args()
+    if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security):
+        bench.error("--against goes alone, or with --costs, --cluster or --transactions")
 
     # Brokers and JVMs are ended by their context managers: a SIGTERM must unwind like Ctrl-C.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -213,7 +215,7 @@ def main():
     if args.suite == "bench":
         from . import bench, bench_cluster, bench_costs
         if args.cluster:
-            return bench_cluster.main(args.pairs, args.scale, not args.no_document, args.only)
+            return bench_cluster.main(args.pairs, args.scale, not args.no_document, args.only, args.against)
         parts = [bench_costs.main] if args.costs else [bench.main, bench_costs.main]
         return max(part(args.pairs, args.scale, not args.no_document, args.against) for part in parts)
     if args.suite == "restart":

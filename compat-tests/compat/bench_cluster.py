@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+from dataclasses import dataclass
 from pathlib import Path
 
 from . import bench, cache, crashes, network, nodes, process, restart, summary
@@ -45,14 +46,21 @@ def figures():
     return {key: Figure(name, unit, must, "", meets, no_aim if meets is not any_value else any_value) for key, name, unit, must, meets in rows}
 
 
-def cluster(name, **options):
-    heap = {"flags": nodes.START_SCRIPT_FLAGS} if name == "kafka" else {}
-    return nodes.Cluster(name, settings=bench.SETTINGS, **options, **heap)
+@dataclass(frozen=True)
+class Side:
+    """Who is measured: a build of Ottla, or without one Apache Kafka."""
+    column: str
+    binary: Path | None
+
+    def cluster(self, hosts: network.Network | None = None) -> nodes.Cluster:
+        if self.binary:
+            return nodes.Cluster("ottla", settings=bench.SETTINGS, hosts=hosts, binary=self.binary)
+        return nodes.Cluster("kafka", settings=bench.SETTINGS, hosts=hosts, flags=nodes.START_SCRIPT_FLAGS)
 
 
-def gaps(name, scale, took):
+def gaps(side, scale, took):
     """A node that leads everything goes in three ways; and the active controller, which leads nothing."""
-    with network.Network(3) as hosts, cluster(name, hosts=hosts) as tried:
+    with network.Network(3) as hosts, side.cluster(hosts) as tried:
         load = crashes.Load(GAP, tried.bootstrap, max(int(1000 * scale), 20), host=hosts.command(network.CLIENTS))
 
         def slowest():
@@ -86,10 +94,10 @@ def gaps(name, scale, took):
             load.process.kill()
 
 
-def first_ack(name, _scale, took):
+def first_ack(side, _scale, took):
     """Ottla's nodes are formatted meanwhile, by `ottla cluster`; Kafka's are before."""
-    if name == "kafka":
-        with cluster(name).directory_only() as tried:
+    if not side.binary:
+        with side.cluster().directory_only() as tried:
             tried.prepare()
             begin = time.monotonic()
             tried.launch()
@@ -98,7 +106,7 @@ def first_ack(name, _scale, took):
     directory = Path(tempfile.mkdtemp(prefix="ottla-cluster-"))
     begin = time.monotonic()
     with open(directory / "log", "w") as log:
-        started = subprocess.Popen([nodes.ottla_binary(), "cluster", "--nodes", "3", "--dir", directory / "nodes", "--ready-file", directory / "ready"],
+        started = subprocess.Popen([side.binary, "cluster", "--nodes", "3", "--dir", directory / "nodes", "--ready-file", directory / "ready"],
                                    stdin=subprocess.DEVNULL, stdout=log, stderr=log)
     try:
         while not (directory / "ready").exists():
@@ -124,7 +132,7 @@ def acknowledged(bootstrap, begin):
     raise AssertionError("no acknowledgement")
 
 
-def many(name, scale, took):
+def many(side, scale, took):
     topics = [f"many-{i}" for i in range(max(int(20_000 * scale) // restart.TOPIC_PARTITIONS, 3))]
 
     def serve():
@@ -141,7 +149,7 @@ def many(name, scale, took):
             time.sleep(0.05)
         return time.monotonic() - begin
 
-    with cluster(name) as tried:
+    with side.cluster() as tried:
         begin = time.monotonic()
         with process.connect(tried.nodes[0].bootstrap, 600) as sock:
             restart.create_topics(sock, topics)
@@ -183,27 +191,32 @@ def warm(both, pairs, scale, table, begin):
             warm_round(tried, number, scale, bench.into(table, name, begin))
 
 
-def main(pairs, scale, document, only=None):
-    """`only`: one of the steps, `gaps`, `first_ack`, `many` or `warm`; its figures are printed, and no document is written."""
+def main(pairs: int, scale: float, document: bool, only: str | None, against: str | None) -> int:
+    """`only`: one of the steps, `gaps`, `first_ack`, `many` or `warm`. `against`: another build, in Kafka's place. With either the figures are
+    printed, and no document is written."""
     report = summary.Report("bench")
     if why := network.missing():
         report.skip("figures of clusters", why)
         return report.close()
     table, load, begin = figures(), os.getloadavg()[0], time.monotonic()
     bench.touch_memory(int(bench.TOUCHED_BYTES * scale))
-    names = "kafka", "ottla"
+    sides = Side("kafka", Path(against).resolve() if against else None), Side("ottla", nodes.ottla_binary())
     # After many files were removed, ext4 is slow to make new ones, for minutes.
     for steps in ((gaps, first_ack), (many,)):
         for number in range(pairs):
-            for name in names if number % 2 == 0 else names[::-1]:
+            for side in sides if number % 2 == 0 else sides[::-1]:
                 for step in steps:
                     if only in (None, step.__name__):
-                        step(name, scale, bench.into(table, name, begin))
+                        step(side, scale, bench.into(table, side.column, begin))
     if only in (None, "warm"):
-        with cluster("kafka") as kafka, cluster("ottla") as ottla:
-            warm([("kafka", kafka), ("ottla", ottla)], pairs, scale, table, begin)
+        with sides[0].cluster() as reference, sides[1].cluster() as tried:
+            warm([("kafka", reference), ("ottla", tried)], pairs, scale, table, begin)
     if only:
         table = {key: figure for key, figure in table.items() if figure.ottla}
+    if against:
+        print(bench.compared(table, against))
+        bench.check(report, table, set(), pairs, scale)
+        return report.close()
     lines, unmet = bench.tables(table)
     text = "\n".join([
         "# Benchmarks of a cluster", "",
