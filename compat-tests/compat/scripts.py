@@ -83,12 +83,21 @@ class Home:
 
 def links(home: Home) -> None:
     names = home.run(home.ottla, "tools").stdout.split()
+    # Earlier releases made links of the names with .sh too.
+    (home.path / "bin").mkdir()
+    (home.path / "bin" / "kafka-storage.sh").symlink_to(home.path / "earlier")
+    (home.path / "earlier").write_text("an earlier release")
     for case in ("links are made", "links are made again"):
         home.expect(case, home.run(home.ottla, "tools", "--link", "bin"), 0)
     made = {path.name for path in (home.path / "bin").iterdir()}
     home.report.check("every tool has both names", "kafka-storage" in names and made == {*names, *(f"{n}.sh" for n in names)}, str(made))
     for command in (["kafka-storage"], ["bin/kafka-storage.sh"], [home.ottla, "kafka-storage"], [home.ottla, "kafka-storage.sh"]):
         home.expect(f"called as {' '.join(command)}", home.run(*command, "random-uuid"), 0, r"\A[\w-]{22}\n\Z")
+    home.report.check("what an old link led to is unchanged", (home.path / "earlier").read_text() == "an earlier release")
+    (home.path / "elsewhere").mkdir()
+    (home.path / "elsewhere" / "kafka-storage").symlink_to(home.path / "bin" / "kafka-storage.sh")
+    for words in ("bash bin/kafka-storage.sh", "sh bin/kafka-storage.sh", "cd bin; sh kafka-storage.sh", "elsewhere/kafka-storage"):
+        home.expect(f"called by {words}", home.run("sh", "-c", f"{words} random-uuid"), 0, r"\A[\w-]{22}\n\Z")
     theirs = home.path / "theirs" / "kafka-storage.sh"
     theirs.parent.mkdir()
     theirs.write_text("Kafka's")
@@ -109,7 +118,7 @@ def storage(home: Home) -> None:
 
 def refusals(home: Home) -> None:
     for arguments, pattern in (
-        ([], r"\AUSAGE: kafka-server-start.sh \[-daemon\] server.properties"),
+        ([], r"\AUSAGE: \S*kafka-server-start \[-daemon\] server.properties"),
         (["--help"], "--override <String>"),
         (["-daemon"], "--override <String>"),
         (["missing.properties"], "missing.properties cannot be read"),
@@ -127,7 +136,7 @@ def stopping(home: Home) -> None:
     shell = subprocess.Popen(["sh", "kafka-server-start.sh", "own.properties"], cwd=home.path, stdin=subprocess.PIPE)
     home.expect("neither ottla nor a shell is a server", home.run("kafka-server-stop.sh"), 1, r"\ANo kafka server to stop\n\Z")
 
-    first = home.start("first", "kafka-server-start.sh", home.formatted("first", 1), KAFKA_NODE_ID="9")
+    first = home.start("first", "bash", "bin/kafka-server-start.sh", home.formatted("first", 1), KAFKA_NODE_ID="9")
     home.logs("variables are no configuration", "first.log", f"nodeId=1] {STARTED}")
     home.formatted("second", 2)
     second = home.start("second", home.ottla, "kafka-server-start", home.properties("second", 1), "--override", "node.id=2")

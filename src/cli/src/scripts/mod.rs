@@ -1,6 +1,7 @@
 //! The binary under the names of the scripts in Kafka's `bin/`: as a link (`kafka-topics`, `kafka-topics.sh`), or as
 //! `ottla kafka-topics …`. Those that need a node's code are here, the others in `ottla_tools`.
 
+mod links;
 mod server_start;
 mod server_stop;
 
@@ -17,7 +18,7 @@ const STORAGE: &str = "kafka-storage";
 
 #[derive(Debug, Args)]
 pub struct ToolsArguments {
-    /// Makes links to this program in a directory instead: for each tool its name, and its name with `.sh`.
+    /// Puts the tools into a directory instead: for each a link to this program, and a script of its name with `.sh`.
     #[arg(long, value_name = "DIR")]
     link: Option<PathBuf>,
 }
@@ -69,27 +70,10 @@ pub fn tools(arguments: &ToolsArguments) -> ExitCode {
         let _ = writeln!(io::stdout(), "{}", names.join("\n"));
         return ExitCode::SUCCESS;
     };
-    match link(dir) {
+    match links::make(dir) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => refused(&format!("ottla: links cannot be made in {}: {error}", dir.display())),
     }
-}
-
-/// Links that are there are replaced. Files are not, for they may be Kafka's own scripts.
-fn link(dir: &Path) -> io::Result<()> {
-    let program = std::env::current_exe()?;
-    let paths: Vec<PathBuf> = names().flat_map(|name| [dir.join(name), dir.join(format!("{name}.sh"))]).collect();
-    if let Some(file) = paths.iter().find(|path| path.exists() && !path.is_symlink()) {
-        return Err(io::Error::other(format!("{} is there already, and is no link", file.display())));
-    }
-    std::fs::create_dir_all(dir)?;
-    for path in paths {
-        if path.is_symlink() {
-            std::fs::remove_file(&path)?;
-        }
-        std::os::unix::fs::symlink(&program, path)?;
-    }
-    Ok(())
 }
 
 fn refused(sentence: &str) -> ExitCode {
