@@ -73,7 +73,6 @@ pub struct QuorumConfig {
     pub voters: Vec<Voter>,
     pub bootstrap_servers: Vec<(String, u16)>,
     pub election_timeout_ms: Option<i32>,
-    pub fetch_timeout_ms: Option<i32>,
     pub election_backoff_ms_max: Option<i32>,
     pub request_timeout_ms: i32,
     pub auto_join: bool,
@@ -246,7 +245,6 @@ impl BrokerConfig {
                 bootstrap_servers: parse_bootstrap_servers(values.list("controller.quorum.bootstrap.servers"))
                     .map_err(at(&["controller.quorum.bootstrap.servers"]))?,
                 election_timeout_ms: when_set("controller.quorum.election.timeout.ms"),
-                fetch_timeout_ms: when_set("controller.quorum.fetch.timeout.ms"),
                 election_backoff_ms_max: when_set("controller.quorum.election.backoff.max.ms"),
                 request_timeout_ms: values.int("controller.quorum.request.timeout.ms"),
                 auto_join: values.boolean("controller.quorum.auto.join.enable"),

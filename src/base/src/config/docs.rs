@@ -47,7 +47,7 @@ Keys that name a Java class to guard a cluster stop the start: policies, a quota
 
 Three values differ from Kafka's as long as nobody sets them:
 
-- **The timing of elections.** Without `controller.quorum.election.timeout.ms` or `controller.quorum.fetch.timeout.ms` the
+- **The timing of elections.** Without `controller.quorum.election.timeout.ms` the
   quorum's heartbeat is 50 ms and an election starts after 500 to 1000 ms of silence, or at once when the leader's process has ended.
 - **The listen queue.** Without `socket.listen.backlog.size` it is as long as the system allows (`net.core.somaxconn`). With Kafka's 50, clients
   that connect at the same moment wait a second or more.

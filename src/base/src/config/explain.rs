@@ -77,9 +77,6 @@ fn of_table(config: &BrokerConfig, def: &'static ConfigDef) -> Explained {
         "controller.quorum.election.timeout.ms" if config.quorum.election_timeout_ms.is_none() => {
             (value, Some("until it is set, the quorum's own timing holds: 500 to 1000 ms".to_owned()))
         }
-        "controller.quorum.fetch.timeout.ms" if config.quorum.fetch_timeout_ms.is_none() => {
-            (value, Some("until it is set, the quorum's own timing holds".to_owned()))
-        }
         _ if origin == Origin::Default => (value, None),
         _ => (value, effect_note(def)),
     };
