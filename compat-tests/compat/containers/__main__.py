@@ -7,13 +7,14 @@ import traceback
 from collections.abc import Callable
 
 from .. import summary
-from . import compose, contract, engine, harnesses, startup
+from . import bitnami, compose, contract, engine, harnesses, startup
 
 
 def run_cases(only: str) -> int:
     report = summary.Report("containers")
     cases: dict[str, Callable[[], None] | None] = {
         **{f"contract {case.__name__}": case for case in contract.CASES},
+        **{f"bitnami {case.__name__}": case for case in bitnami.CASES},
         **{use.name: None if use.is_left_out() else use.check for use in harnesses.USES},
         **{f"compose {project.name}": project.check for project in compose.PROJECTS},
     }

@@ -84,7 +84,7 @@ def without_settings_it_serves_on_9092_and_logs_what_others_wait_for() -> None:
 @case
 def every_tool_has_its_four_names_and_every_link_of_busybox_is_a_command() -> None:
     shell = create("sleep", "1000").shell
-    tools = {name + ending for name in shell("ottla tools").split() for ending in ("", ".sh")}
+    tools = {name + ending for name in [*shell("ottla tools").split(), "kafka-run-class"] for ending in ("", ".sh")}
     for folder in ("/opt/kafka/bin", "/usr/bin"):
         found = set(shell(f"cd {folder}; ls -L kafka-*").split())
         assert found == tools, f"TOOLS in scripts/image and `ottla tools` differ in {found ^ tools}"
@@ -114,10 +114,19 @@ def variables_become_keys_and_their_values_stay_text() -> None:
 
 
 @case
-def one_variable_drops_the_defaults_behind_the_run_script_only() -> None:
-    expect_refusal(create(env=["KAFKA_NUM_PARTITIONS=3"]), "Missing required configuration")
-    assert properties(start(env=["KAFKA_HEAP_OPTS=-Xmx1G"]))["log.dirs"] == "/tmp/kraft-combined-logs"
-    assert "num.partitions=3" in start("ottla", env=["KAFKA_NUM_PARTITIONS=3"]).log()
+def variables_without_roles_change_the_single_node() -> None:
+    node = start(env=["KAFKA_NUM_PARTITIONS=3", "KAFKA_NODE_ID=5", "KAFKA_JMX_PORT=9999", "KAFKA_PORT=tcp://10.0.0.1:9092"])
+    assert "PartitionCount: 3" in node.shell(f"{TOPICS} --create --topic t; {TOPICS} --describe --topic t")
+    start(env=["KAFKA_ADVERTISED_LISTENERS=HOST://localhost:9093", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=HOST:PLAINTEXT"],
+          options=["-p", "9093:9093"])
+    usage.write_and_read("localhost:9093")
+    expect_refusal(create(env=["KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=localhost:9"]), "KAFKA_PROCESS_ROLES is missing")
+
+
+@case
+def the_command_ottla_is_reached_through_a_published_port() -> None:
+    assert "num.partitions=3" in start("ottla", env=["KAFKA_NUM_PARTITIONS=3"], options=["-p", "9092:9092"]).log()
+    usage.write_and_read("localhost:9092")
 
 
 @case
@@ -139,8 +148,62 @@ def a_volume_keeps_the_data_and_belongs_to_one_cluster_id() -> None:
 
 
 @case
-def a_mount_at_kafkas_default_directory_gets_the_data() -> None:
-    assert "meta.properties" in start(env=KRAFT, options=["--tmpfs=/tmp/kafka-logs:mode=1777"]).shell("ls /tmp/kafka-logs")
+def the_data_are_in_the_volume_unless_something_is_mounted_at_the_usual_place() -> None:
+    default = (cache.ROOT / "src/packages/image/etc/kafka/docker/server.properties").read_text()
+    file = mounted("/mnt/shared/config", {"server.properties": default.replace("\nlog.dirs", "\n#log.dirs")})
+    found = "find /tmp /var/lib/kafka -name meta.properties"
+    for command, env, options, usual in (([], KRAFT, [], "kafka-logs"), ([], [], [], "kraft-combined-logs"), ([], [], file, "kafka-logs"),
+                                         (["ottla"], [], [], "ottla-logs")):
+        assert start(*command, env=env, options=[*options, "--tmpfs=/tmp"]).shell(found) == "/var/lib/kafka/data/meta.properties", usual
+        kept = start(*command, env=env, options=[*options, f"--tmpfs=/tmp/{usual}:mode=1777"])
+        assert kept.shell(found) == f"/tmp/{usual}/meta.properties"
+    for command, usual in (([], "kraft-combined-logs"), (["ottla"], "ottla-logs")):
+        assert start(*command, options=["--volume=/tmp"]).shell(found) == f"/tmp/{usual}/meta.properties"
+
+
+@case
+def a_node_does_not_leave_the_data_of_its_volume_without_a_word() -> None:
+    volume, elsewhere = ["-v", "left:/var/lib/kafka/data"], "/var/log/kafka"
+    first = start(env=KRAFT, options=volume)
+    first.shell(f"{TOPICS} --create --topic kept")
+    first.stop()
+    log = start(env=[*KRAFT, f"KAFKA_LOG_DIRS={elsewhere}"], options=volume).log()
+    assert f"this one begins empty in {elsewhere}" in log and f"{elsewhere} is in no volume" in log
+    assert start(env=[*KRAFT, f"KAFKA_LOG_DIR={elsewhere}"], options=volume).shell(f"{TOPICS} --list") == "kept"
+
+
+@case
+def a_volume_from_the_time_of_zookeeper_is_refused_whatever_the_cluster_id() -> None:
+    old = f"printf 'version=0\\nbroker.id=1\\ncluster.id={nodes.CLUSTER_ID}\\n' >/var/lib/kafka/data/meta.properties; exec $0"
+    for command, env in ((CONFLUENT, ZOOKEEPER), (APACHE, [*KRAFT, f"CLUSTER_ID={nodes.CLUSTER_ID}"])):
+        expect_refusal(create("sh", "-c", old, command, env=env), "was written by a broker with ZooKeeper")
+
+
+@case
+def the_quick_starts_of_kafka_3_and_4_work_through_a_shell() -> None:
+    for option, file in (("--standalone", "server"), ("", "kraft/server")):
+        node = start("/__cacert_entrypoint.sh", "sh", "-ec", f"""cd /opt/kafka
+            bash bin/kafka-storage.sh format {option} -t "$(sh bin/kafka-storage.sh random-uuid)" -c config/{file}.properties
+            exec bash bin/kafka-server-start.sh config/{file}.properties""")
+        node.shell("kafka-server-stop.sh || true")
+        assert podman("wait", node.name) == "0"
+
+
+@case
+def scripts_find_their_commands_and_files() -> None:
+    node = start("/__cacert_entrypoint.sh", APACHE)
+    count = "kafka-run-class.sh org.apache.kafka.tools.GetOffsetShell --bootstrap-server localhost:9092 --topic t"
+    write = "kafka-console-producer.sh --command-config /opt/kafka/config/producer.properties --bootstrap-server localhost:9092 --topic t"
+    for script, expected in (
+        (f"{TOPICS} --create --topic t >&2; echo one | {write}; {count}", "t:0:1"),
+        ("kafka-run-class kafka.tools.JmxTool 2>&1 | grep -o 'has no JVM'", "has no JVM"),
+        ("for role in broker controller; do ottla config /opt/kafka/config/$role.properties | grep -c ^process.roles=$role; done", "1\n1"),
+        ("pgrep -of 'kafka[.]Kafka'; pgrep -x java; pgrep -c absent || echo none", "1\n1\n0\nnone"),
+        ("trap 'echo heard' USR1; pkill -USR1 -nx sh; true", "heard"),
+        ("nohup sh -c 'kill -HUP $$; echo survived'", "survived"),
+        ("[ $(grep -c BEGIN.CERTIFICATE /etc/ssl/certs/ca-certificates.crt) -gt 100 ] && echo trusts", "trusts"),
+    ):
+        assert (said := node.shell(script)) == expected, f"{script}: {said}"
 
 
 @case
@@ -155,7 +218,6 @@ def what_cannot_work_is_refused_with_a_sentence() -> None:
     secure = [*KRAFT, "KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9092", "KAFKA_LISTENERS=SSL://:9092,CONTROLLER://:9093",
               "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL,CONTROLLER:PLAINTEXT", "KAFKA_INTER_BROKER_LISTENER_NAME=SSL"]
     for arguments, sentence in (
-        (["KAFKA_CFG_NODE_ID=0"], "KAFKA_NODE_ID instead of KAFKA_CFG_NODE_ID"),
         (["--help"], "is not NAME=VALUE"),
         ([*KRAFT, "KAFKA_PROCESS_ROLES=controller"], "KAFKA_ADVERTISED_LISTENERS is not supported on a KRaft controller."),
         ([*KRAFT, "KAFKA_NUM_PARTITIONS=many"], "num.partitions"),
@@ -170,7 +232,7 @@ def what_cannot_work_is_refused_with_a_sentence() -> None:
 @case
 def secrets_become_locations_and_passwords() -> None:
     env = ["KAFKA_ADVERTISED_LISTENERS=SSL://kafka:9092, B://[::1]:9094\n", "KAFKA_SSL_KEYSTORE_FILENAME=store", "KAFKA_SSL_KEY_CREDENTIALS=key"]
-    container = create("sleep", "1000", env=env, options=mounted("/etc/kafka/secrets", {"store": "", "key": "a $word\n"}))
+    container = create("sleep", "1000", env=[*env, "KAFKA_PROCESS_ROLES=broker"], options=mounted("/etc/kafka/secrets", {"store": "", "key": "a $word\n"}))
     assert "$word" not in container.shell("/etc/confluent/docker/configure 2>&1")
     written = properties(container)
     assert (written["ssl.keystore.location"], written["ssl.key.password"]) == ("/etc/kafka/secrets/store", "a $word")
@@ -240,3 +302,13 @@ def a_broker_that_expects_zookeeper_starts_takes_new_listeners_and_stops() -> No
     podman("start", node.name)
     node.wait_for_line("[KafkaServer id=1] started", times=3)
     assert "kept" in node.shell(f"{TOPICS} --list").split()
+
+
+@case
+def a_broker_that_expects_zookeeper_knows_listeners_that_are_named_after_their_protocol() -> None:
+    jaas = 'KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b"; };'
+    env = [*ZOOKEEPER, "KAFKA_ADVERTISED_LISTENERS=SASL_PLAINTEXT://localhost:9092", "KAFKA_SECURITY_INTER_BROKER_PROTOCOL=SASL_PLAINTEXT",
+           "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN", "KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN",
+           "KAFKA_OPTS=-Djava.security.auth.login.config=/etc/kafka/secrets/jaas"]
+    node = start(CONFLUENT, env=env, options=mounted("/etc/kafka/secrets", {"jaas": jaas}))
+    assert "SASL_PLAINTEXT:SASL_PLAINTEXT" in properties(node)["listener.security.protocol.map"]

@@ -2,7 +2,7 @@
 //! What they do is in `ottla_core::storage_tool`.
 
 use ottla_base::clock::{Clock, SystemClock};
-use ottla_base::config::{BrokerConfig, keys};
+use ottla_base::config::{BrokerConfig, VOLUME_VARIABLE, keys};
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::storage::{DiskStorage, SyncMode};
@@ -100,6 +100,13 @@ fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
     all
 }
 
+/// The image's `config/server.properties` names the node as its only voter. Scripts for Kafka 3 format that file as it
+/// is, and the quick start of Kafka 4 with `--standalone`, which names the same quorum.
+fn is_alone_in_image(config: &BrokerConfig) -> bool {
+    std::env::var_os(VOLUME_VARIABLE).is_some_and(|volume| !volume.is_empty())
+        && matches!(&config.quorum.voters[..], [only] if only.node_id == config.node_id)
+}
+
 fn format(given: &Given, config: &BrokerConfig, out: &mut String, log: &mut String) -> Result<(), Refused> {
     const VOTERS: &str = keys::CONTROLLER_QUORUM_VOTERS.name;
     let mut rng = Rng::from_entropy();
@@ -109,7 +116,7 @@ fn format(given: &Given, config: &BrokerConfig, out: &mut String, log: &mut Stri
     let levels =
         given.values("--feature").iter().map(|text| features::name_and_level(text)).collect::<Result<_, _>>()?;
     let (initial, standalone) = (given.value("--initial-controllers"), given.has("--standalone"));
-    let dynamic_quorum = config.quorum.voters.is_empty();
+    let dynamic_quorum = config.quorum.voters.is_empty() || (standalone && is_alone_in_image(config));
     if !dynamic_quorum && (initial.is_some() || standalone) {
         return Err(Refused(format!(
             "You cannot specify {VOTERS} and format the node with --initial-controllers or --standalone. If you want to use \

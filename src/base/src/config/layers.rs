@@ -37,6 +37,9 @@ pub const SAMPLE: &[(&str, &str)] = &[
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
+/// The image sets this variable to its volume. It tells a node without a file that it runs in a container.
+pub const VOLUME_VARIABLE: &str = "OTTLA_VOLUME";
+
 /// Where a value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
@@ -125,6 +128,10 @@ impl Settings {
                     settings.set(key, value, Origin::Sample);
                 }
                 settings.set("log.dirs", &sources.default_log_dir, Origin::Sample);
+                // A published port does not reach a container's loopback.
+                if sources.environment.iter().any(|(name, value)| name == VOLUME_VARIABLE && !value.is_empty()) {
+                    settings.set("listeners", "PLAINTEXT://:9092", Origin::Sample);
+                }
             }
         }
         for (name, value) in sources.environment {

@@ -40,7 +40,7 @@ pub mod values;
 pub use broker::{BrokerConfig, RACK_AWARE_SELECTOR};
 pub use def::{ConfigDef, Scope, Type};
 pub use effect::Effect;
-pub use layers::{Origin, Settings, Sources};
+pub use layers::{Origin, Settings, Sources, VOLUME_VARIABLE};
 pub use listeners::{Endpoint, SecurityProtocol};
 pub use topic::{TopicDefaults, TopicOverrides, TopicSettings};
 pub use value::{ConfigError, Value};

@@ -12,6 +12,7 @@ pub mod publisher;
 pub mod registration;
 mod signals;
 pub mod start;
+mod volume;
 
 pub use signals::Signals;
 pub use start::{

@@ -286,7 +286,7 @@ fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Broker
         overrides.push(format!("log.dirs={}", dir.display()));
         overrides.push(format!("metadata.log.dir={}", dir.display()));
     }
-    let default_log_dir = std::env::temp_dir().join("ottla-logs");
+    let default_log_dir = super::volume::default_log_dir(options.variable(ottla_base::config::VOLUME_VARIABLE));
     let mut settings = Settings::load(Sources {
         file: options.properties.clone().zip(content.as_deref()),
         environment: if options.ignores_variables { Vec::new() } else { options.environment.clone() },

@@ -2,12 +2,17 @@
 # What all scripts of the image share. On the way to a node they use builtins: a process costs a millisecond.
 
 DEFAULT_CLUSTER_ID=5L6g3nShT-eMCtK--X86sw
+MOUNTED_FILE=/mnt/shared/config/server.properties
 # While `zookeeper-mode` runs: its process id and its properties file.
 ZOOKEEPER_MODE_FILE=/dev/shm/ottla.zookeeper-mode
 
 refuse() {
     printf '%s\n' "$*" >&2
     exit 1
+}
+
+warn() {
+    printf 'WARNING: %s\n' "$*" >&2
 }
 
 # The beginning of both `run` scripts.
@@ -25,6 +30,32 @@ begin() {
 # Whether the variables are those of a broker from the time of ZooKeeper.
 is_zookeeper_mode() {
     [[ -n ${KAFKA_ZOOKEEPER_CONNECT-} && -z ${KAFKA_PROCESS_ROLES-} ]]
+}
+
+# Whether the configuration was written for Bitnami's image. That one takes roles, ZooKeeper and listeners without CFG_ too.
+is_bitnami() {
+    local names="${!KAFKA_CFG_*}" guards=()
+    [[ ! -e $MOUNTED_FILE ]] || return 1
+    if [[ -z ${KAFKA_PROCESS_ROLES-}${KAFKA_ZOOKEEPER_CONNECT-} ]]; then
+        find_bitnami_guards
+        [[ -n $names${guards[*]}${ALLOW_PLAINTEXT_LISTENER-}${KAFKA_KRAFT_CLUSTER_ID-}${KAFKA_MOUNTED_CONF_DIR-} ||
+            -e /bitnami/kafka/config/server.properties || -e /opt/bitnami/kafka/config/server.properties ]]
+    elif [[ -z ${KAFKA_LISTENERS-} && -n ${KAFKA_CFG_LISTENERS-} ]]; then
+        return 0
+    elif [[ -z ${KAFKA_PROCESS_ROLES-} ]]; then
+        [[ -n ${KAFKA_CFG_PROCESS_ROLES-} || (-z ${KAFKA_ADVERTISED_LISTENERS-} && -n ${KAFKA_CFG_ADVERTISED_LISTENERS-}) ||
+            (-n ${ALLOW_PLAINTEXT_LISTENER-} && -z ${KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR-}) ]]
+    else
+        return 1
+    fi
+}
+
+# Adds to the caller's `guards` the names of Bitnami's variables for users, passwords and TLS that have a value.
+find_bitnami_guards() {
+    local name
+    for name in "${!KAFKA_TLS_@}" KAFKA_{CLIENT_{USERS,PASSWORDS},{BROKER,INTER_BROKER,CONTROLLER}_{USER,PASSWORD},CERTIFICATE_PASSWORD}{,_FILE}; do
+        if [[ -n ${!name-} ]]; then guards+=("$name"); fi
+    done
 }
 
 # property FILE KEY: its last value in REPLY, without blanks around it. For lines KEY=VALUE, as these scripts write them.

@@ -1,27 +1,30 @@
 # shellcheck shell=bash
 # From a properties file to a running node. Each function takes that file.
 . /usr/lib/ottla/common.sh
+. /usr/lib/ottla/storage.sh
 
 is_formatted() {
-    property "$1" log.dirs
-    [[ -n $REPLY ]] || property "$1" log.dir
-    local directories=${REPLY:-/tmp/kafka-logs}
-    [[ -e ${directories%%,*}/meta.properties ]]
+    first_data_dir "$1"
+    [[ -e $REPLY/meta.properties ]]
 }
 
+# Further arguments are those of kafka-storage.
 format_storage() {
     local id=${CLUSTER_ID:-$DEFAULT_CLUSTER_ID}
+    if is_formatted "$1"; then refuse_data_of_zookeeper "$1"; else warn_of_data_dir "$REPLY"; fi
     echo "===> Using provided cluster id $id ..."
-    kafka-storage format --ignore-formatted --cluster-id="$id" --config "$1" || exit
+    kafka-storage format --ignore-formatted --cluster-id="$id" --config "$@" || exit
 }
 
+# Further arguments are those of kafka-server-start.
 become_node() {
+    refuse_data_of_zookeeper "$1"
     if [[ -z ${OTTLA_LOG-} && -n ${KAFKA_LOG4J_ROOT_LOGLEVEL-}${KAFKA_LOG4J_LOGGERS-} ]]; then
         # Kafka's log4j file has levels for these two, so the root's level does not hide the lines that harnesses wait for.
         export OTTLA_LOG="${KAFKA_LOG4J_ROOT_LOGLEVEL:-INFO},kafka=INFO,org.apache.kafka=INFO,${KAFKA_LOG4J_LOGGERS-}"
     fi
     # The id is for formatting only: a harness may have formatted with another one.
     unset CLUSTER_ID
-    if is_zookeeper_mode; then exec /usr/lib/ottla/zookeeper-mode "$1"; fi
-    exec kafka-server-start "$1"
+    if is_zookeeper_mode; then exec /usr/lib/ottla/zookeeper-mode "$@"; fi
+    exec kafka-server-start "$@"
 }

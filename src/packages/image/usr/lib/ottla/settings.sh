@@ -1,12 +1,14 @@
 # shellcheck shell=bash
 # From KAFKA_* variables to a properties file, by the rules of apache/kafka and confluentinc/cp-kafka.
 . /usr/lib/ottla/common.sh
+. /usr/lib/ottla/storage.sh
+
+# Kafka's default for listener.security.protocol.map.
+PROTOCOLS=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL
 
 # Refuses what cannot work, and sets the variables that follow from others.
 complete_variables() {
-    local foreign=("${!KAFKA_CFG_@}")
-    ((${#foreign[@]} == 0)) || refuse "These variables are those of Bitnami's image, and are not read: ${foreign[*]}." \
-        "Use the names of apache/kafka: KAFKA_${foreign[0]#KAFKA_CFG_} instead of ${foreign[0]}."
+    check_leftovers
     if [[ -n ${KAFKA_PROCESS_ROLES-} ]]; then echo "Running in KRaft mode..."; fi
     if [[ ${KAFKA_PROCESS_ROLES-} == controller ]]; then
         [[ -z ${KAFKA_ADVERTISED_LISTENERS-} ]] || refuse "KAFKA_ADVERTISED_LISTENERS is not supported on a KRaft controller."
@@ -18,6 +20,28 @@ complete_variables() {
         KAFKA_CONTROLLER_QUORUM_VOTERS=${KAFKA_CONTROLLER_QUORUM_VOTERS/@0.0.0.0:/@localhost:}
     fi
     if [[ ${KAFKA_ADVERTISED_LISTENERS-} == *SSL://* ]]; then read_secrets; fi
+}
+
+# Bitnami's variables beside a configuration under Kafka's names. Kafka's images pass them over. So do we, unless that
+# could leave a node open that somebody believes to be guarded.
+check_leftovers() {
+    local name plain guards=()
+    local -a leftovers=("${!KAFKA_CFG_@}")
+    find_bitnami_guards
+    for name in "${leftovers[@]}"; do
+        plain=KAFKA_${name#KAFKA_CFG_}
+        if [[ -z ${!plain-} && $name=${!name} =~ SSL|SASL|AUTHORIZER|SUPER_USERS|ALLOW_EVERYONE ]]; then
+            refuse "$name is Bitnami's variable, and the node is configured under Kafka's names. It concerns security," \
+                "so it is not passed over: rename it to $plain, or remove it."
+        fi
+    done
+    if ((${#leftovers[@]} && ${#guards[@]})); then
+        refuse "These variables for users and TLS are Bitnami's, and the node is configured under Kafka's names:" \
+            "${guards[*]}. Remove them, or configure the node with KAFKA_CFG_* alone."
+    fi
+    leftovers+=("${guards[@]}")
+    ((${#leftovers[@]} == 0)) ||
+        warn "The node is configured under Kafka's names, so these variables of Bitnami's have no effect: ${leftovers[*]}."
 }
 
 listen_on_advertised_ports() {
@@ -44,20 +68,25 @@ read_secrets() {
     done
 }
 
-# write_properties FILE: the mounted file and then the variables. The image's own file counts only if there are neither.
+# write_properties FILE [MOUNTED [FUNCTION]]: the mounted file or the image's defaults, and then the variables.
+# FUNCTION may add to `settings`. Functions below work on `settings` and `text` too.
 write_properties() {
-    local mounted=/mnt/shared/config/server.properties text='' key
+    local mounted=${2:-$MOUNTED_FILE} text='' key
     local -A settings=()
     read_variables
-    if is_zookeeper_mode; then replace_zookeeper; fi
     if [[ -e $mounted ]]; then
         [[ -f $mounted && -r $mounted ]] || refuse "$mounted is not a file that user $EUID can read."
         text=$(<"$mounted")$'\n\n'
-    elif ((${#settings[@]})); then
-        default_log_dirs
     fi
+    "${3:-:}"
+    if is_zookeeper_mode; then replace_zookeeper; fi
+    if [[ -n ${settings[log.dir]-} ]]; then keep_data_of_cp_kafka; fi
+    if [[ $text != *[![:space:]]* ]]; then
+        text=
+        if [[ -z ${settings[process.roles]-} ]]; then lay_over_defaults; fi
+    fi
+    default_log_dirs
     for key in "${!settings[@]}"; do text+="$key=${settings[$key]}"$'\n'; done
-    [[ $text == *[![:space:]]* ]] || text=$(</etc/kafka/docker/server.properties)$'\n'
     printf %s "$text" >"$1" || refuse "$1 file not writable"
 }
 
@@ -68,6 +97,7 @@ read_variables() {
     # Names with a dot or a dash are in the environment, but are no variables to bash.
     mapfile -t -d '' pairs </proc/self/environ
     for pair in "${pairs[@]}"; do
+        if [[ ${pair%%=*} == KAFKA_CFG_*[.-]* ]]; then refuse "${pair%%=*} cannot be read. Leave out CFG_, or remove it."; fi
         if [[ ${pair%%=*} == KAFKA_*[.-]* ]]; then add_setting "${pair%%=*}" "${pair#*=}"; fi
     done
 }
@@ -75,7 +105,8 @@ read_variables() {
 add_setting() {
     local key=${1#KAFKA_}
     case $key in
-        '' | VERSION | OPTS | HEAP_OPTS | JVM_PERFORMANCE_OPTS | GC_LOG_OPTS | JMX_OPTS | JMX_HOSTNAME) return ;;
+        '' | VERSION | OPTS | HEAP_OPTS | JVM_PERFORMANCE_OPTS | GC_LOG_OPTS | JMX_OPTS | JMX_HOSTNAME | JMX_PORT) return ;;
+        CFG_*) return ;;
         LOG4J_OPTS | LOG4J_ROOT_LOGLEVEL | LOG4J_LOGGERS | TOOLS_LOG4J_LOGLEVEL) return ;;
     esac
     key=${key,,}
@@ -84,18 +115,89 @@ add_setting() {
     settings[${key//../_}]=$2
 }
 
-# cp-kafka's data are in the volume, apache/kafka's in /tmp/kafka-logs. That one is there only if somebody has mounted it.
+# Without a file that says where, and without variables that do, the data are in the volume.
 default_log_dirs() {
-    if [[ -z ${settings[log.dirs]-}${settings[log.dir]-} && ! -d /tmp/kafka-logs ]]; then
-        settings[log.dirs]=/var/lib/kafka/data
+    local named=$'(^|[\r\n])([^#!\r\n]*[^#!.\r\n])?log\\.dirs?[=: \t]'
+    if [[ -n ${settings[log.dirs]-}${settings[log.dir]-} || $text =~ $named ]]; then return; fi
+    if [[ -n $text || -e $mounted ]]; then
+        choose_data_dir /tmp/kafka-logs
+        settings[log.dirs]=$REPLY
+    elif [[ ! -d /tmp/kafka-logs ]]; then
+        # That is where apache/kafka has them. It is there only if somebody has mounted it.
+        settings[log.dirs]=$VOLUME
     fi
 }
 
-# A broker that expects ZooKeeper becomes its own controller, on a port that nobody else needs to know.
+# cp-kafka sets log.dirs itself, so KAFKA_LOG_DIR never counted there. Who comes from there has the data in the volume.
+keep_data_of_cp_kafka() {
+    local named=${settings[log.dir]}
+    if [[ -z $text${settings[log.dirs]-} && -e $VOLUME/meta.properties && ! -e ${named%%,*}/meta.properties ]]; then
+        warn "KAFKA_LOG_DIR names $named, but the data are in $VOLUME, and stay there. KAFKA_LOG_DIRS would move the node."
+        settings[log.dirs]=$VOLUME
+    fi
+}
+
+# Variables that name no roles change the image's single node. Its other values follow them.
+lay_over_defaults() {
+    local line key id=${settings[node.id]:-${settings[broker.id]-}} usual=/tmp/kraft-combined-logs
+    local -A dropped=()
+    if [[ -n ${settings[controller.quorum.voters]-}${settings[controller.quorum.bootstrap.servers]-} ]]; then
+        warn "A quorum is set, so the defaults for a single node do not count. KAFKA_PROCESS_ROLES is missing."
+        return
+    fi
+    if [[ -n $id ]]; then settings+=([node.id]="$id" [controller.quorum.voters]="$id@localhost:9093"); fi
+    if [[ -n ${settings[listeners]-}${settings[listener.security.protocol.map]-} ]]; then follow_listeners "${id:-1}"; fi
+    if [[ -n ${settings[security.inter.broker.protocol]-} ]]; then dropped[inter.broker.listener.name]=1; fi
+    if [[ -n ${settings[log.dir]-} ]]; then dropped[log.dirs]=1; fi
+    while IFS= read -r line || [[ -n $line ]]; do
+        if [[ $line == "log.dirs=$usual" ]]; then
+            if ((${#settings[@]})) && [[ -d /tmp/kafka-logs && ! -d $usual ]]; then usual=/tmp/kafka-logs; fi
+            choose_data_dir "$usual"
+            line=log.dirs=$REPLY
+        fi
+        key=${line%%=*}
+        if [[ $key == *[!a-z.]* || -z $key || -z ${settings[$key]+set}${dropped[$key]-} ]]; then text+=$line$'\n'; fi
+    done </etc/kafka/docker/server.properties
+}
+
+# follow_listeners ID: the controller, the advertised addresses and the listener between brokers of a single node.
+follow_listeners() {
+    local listener listeners=${settings[listeners]:-PLAINTEXT://:9092} controller=${settings[controller.listener.names]:-CONTROLLER}
+    local port='' told=''
+    local -a all
+    IFS=, read -r -a all <<<"${listeners//[[:space:]]/}"
+    for listener in "${all[@]}"; do
+        case $listener in
+            "$controller"://*) port=${listener##*:} ;;
+            *://:* | *://0.0.0.0:*) told+=,${listener%%://*}://localhost:${listener##*:} ;;
+            *) told+=,$listener ;;
+        esac
+    done
+    if [[ -n $port ]]; then settings[controller.quorum.voters]=$1@localhost:$port; else add_own_controller "$1"; fi
+    told=${settings[advertised.listeners]:=${told#,}}
+    told=${told//[[:space:]]/}
+    if [[ -z ${settings[inter.broker.listener.name]-}${settings[security.inter.broker.protocol]-} && ,$told != *,PLAINTEXT:* ]]; then
+        settings[inter.broker.listener.name]=${told%%:*}
+    fi
+}
+
+# add_own_controller ID: the broker becomes its own controller, on a port that nobody else needs to know.
+add_own_controller() {
+    local listeners=${settings[listeners]:-PLAINTEXT://:9092}
+    settings+=(
+        [process.roles]="broker,controller"
+        [node.id]="$1"
+        [controller.quorum.voters]="$1@127.0.0.1:0"
+        [controller.listener.names]=OWN_CONTROLLER
+        [listeners]="${listeners//[[:space:]]/},OWN_CONTROLLER://127.0.0.1:0"
+        [listener.security.protocol.map]="OWN_CONTROLLER:PLAINTEXT,${settings[listener.security.protocol.map]:-$PROTOCOLS}"
+    )
+}
+
+# A broker that expects ZooKeeper becomes its own controller.
 replace_zookeeper() {
     # 1001 is the first id that ZooKeeper gave to a broker without one.
     local id=${settings[broker.id]:-${settings[node.id]:-1001}} replicas=${settings[offsets.topic.replication.factor]-}
-    local listeners=${settings[listeners]:-PLAINTEXT://:9092} protocols=${settings[listener.security.protocol.map]:-PLAINTEXT:PLAINTEXT}
     # With Kafka's default of 3 no group would ever work: such a file was written for several brokers.
     [[ $replicas == 1 ]] || refuse "With KAFKA_ZOOKEEPER_CONNECT a broker is a cluster of its own, so" \
         "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR must be 1, not ${replicas:-3 (the default)}." \
@@ -103,14 +205,7 @@ replace_zookeeper() {
     echo "KAFKA_ZOOKEEPER_CONNECT is set, but ZooKeeper is not used: this broker is a cluster of its own."
     if [[ $id == -1 ]]; then id=1001; fi
     unset 'settings[zookeeper.connect]' 'settings[broker.id]'
-    settings+=(
-        [process.roles]="broker,controller"
-        [node.id]="$id"
-        [controller.quorum.voters]="$id@127.0.0.1:0"
-        [controller.listener.names]=OWN_CONTROLLER
-        [listeners]="${listeners//[[:space:]]/},OWN_CONTROLLER://127.0.0.1:0"
-        [listener.security.protocol.map]="OWN_CONTROLLER:PLAINTEXT,$protocols"
-    )
+    add_own_controller "$id"
     if [[ ${settings[authorizer.class.name]-} == kafka.security.authorizer.AclAuthorizer ]]; then
         settings[authorizer.class.name]=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     fi

@@ -1,0 +1,187 @@
+# shellcheck shell=bash disable=SC2004,SC2154
+# Bitnami's variables for users, passwords and TLS become Kafka's keys. A variable that no listener uses stops the start.
+# Unlike Bitnami's image, this one has no default users or passwords.
+#
+# The arrays are the callers': `given` and `unused` by the names of variables, `settings`, and `format_options`.
+. /usr/lib/ottla/common.sh
+
+# Moves the variables into `given`, so that none of them is written down as a key.
+take_guards() {
+    local name key value guards=()
+    find_bitnami_guards
+    for name in "${guards[@]}"; do
+        key=$name value=${!name}
+        if [[ $name == *_FILE && $name != KAFKA_TLS_TRUSTSTORE_FILE ]]; then
+            [[ -f $value && -r $value ]] || refuse "$name names $value, which is not a file that user $EUID can read."
+            key=${name%_FILE} value=$(<"$value")
+        fi
+        case $key in
+            KAFKA_BROKER_USER) key=KAFKA_CLIENT_USERS ;;
+            KAFKA_BROKER_PASSWORD) key=KAFKA_CLIENT_PASSWORDS ;;
+        esac
+        given[$key]=$value unused[$key]=$name
+        unset "$name"
+    done
+}
+
+# use VARIABLE: its value in REPLY.
+use() {
+    REPLY=${given[$1]-}
+    unset "unused[$1]"
+}
+
+add_security() {
+    local pair listener protocol has_tls='' map=${settings[listener.security.protocol.map]:-$PROTOCOLS}
+    local listeners=,${settings[listeners]:-PLAINTEXT://:9092} controllers=,${settings[controller.listener.names]:-CONTROLLER},
+    local between=${settings[inter.broker.listener.name]:-${settings[security.inter.broker.protocol]:-PLAINTEXT}}
+    local -a pairs
+    local -A scram_users=()
+    unset 'settings[client.listener.name]' 'settings[client.listener]' 'settings[client.sasl.mechanism]'
+    map=${map^^} listeners=${listeners^^} controllers=${controllers^^}
+    IFS=, read -r -a pairs <<<"${map//[[:space:]]/}"
+    # A mounted file is the whole configuration, as in Bitnami's image.
+    if [[ -n $text ]]; then pairs=(); fi
+    for pair in "${pairs[@]}"; do
+        listener=${pair%:*} protocol=${pair#*:}
+        # A broker logs in at the controllers' listener without having it.
+        [[ ${listeners//[[:space:]]/} == *,"$listener":* || $controllers == *,"$listener",* ]] || continue
+        if [[ $protocol == PLAINTEXT && $controllers != *,"$listener",* ]] && ! is_yes "${ALLOW_PLAINTEXT_LISTENER:-yes}"; then
+            refuse "The listener $listener is PLAINTEXT, and ALLOW_PLAINTEXT_LISTENER is $ALLOW_PLAINTEXT_LISTENER."
+        fi
+        if [[ $protocol == *SSL ]]; then
+            has_tls=1
+            use "KAFKA_TLS_${listener}_CLIENT_AUTH"
+            if [[ -n $REPLY ]]; then settings[listener.name.${listener,,}.ssl.client.auth]=$REPLY; fi
+        fi
+        if [[ $protocol == SASL_* ]]; then add_logins "$listener"; fi
+    done
+    if [[ -n $has_tls ]]; then add_tls; fi
+    for pair in "${!scram_users[@]}"; do
+        format_options+=("--add-scram=${pair%% *}=[name=${pair#* },password=\"${scram_users[$pair]}\"]")
+    done
+    ((${#unused[@]} == 0)) || refuse "These variables are set, but no listener would use them: ${unused[*]}. Choose SASL or SSL" \
+        "in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or remove them. Your own JAAS options, stores or server.properties take their place."
+}
+
+# add_logins LISTENER
+add_logins() {
+    local mechanism mechanisms own='' own_mechanism='' index key options
+    local -a users=() passwords=()
+    local name='' password=''
+    mechanisms=${settings[sasl.enabled.mechanisms]:=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512}
+    mechanisms=${settings[listener.name.${1,,}.sasl.enabled.mechanisms]:-$mechanisms}
+    if [[ $controllers == *,"$1",* ]]; then
+        own=KAFKA_CONTROLLER own_mechanism=${settings[sasl.mechanism.controller.protocol]-}
+        [[ -n $own_mechanism ]] || refuse "The listener $1 has SASL, so KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL is needed."
+        mechanisms=${settings[listener.name.${1,,}.sasl.enabled.mechanisms]:=$own_mechanism}
+    elif [[ $1 == "${between^^}" ]]; then
+        own=KAFKA_INTER_BROKER own_mechanism=${settings[sasl.mechanism.inter.broker.protocol]-}
+        [[ -n $own_mechanism ]] || refuse "The listener $1 has SASL, so KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL is needed."
+    fi
+    for mechanism in ${mechanisms//,/ }; do
+        [[ $mechanism == PLAIN || $mechanism == SCRAM-* ]] || continue
+        key=listener.name.${1,,}.${mechanism,,}.sasl.jaas.config
+        # The user's own JAAS options are the whole truth. Variables for users beside them stay unused.
+        if [[ -n ${settings[$key]-} ]] || has_jaas_file; then continue; fi
+        read_users
+        options=
+        if [[ -n $name ]]; then add_option username "$name" && add_option password "$password"; fi
+        if [[ $mechanism == PLAIN ]]; then
+            ((${#users[@]})) || refuse "The listener $1 has SASL, so KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS are needed."
+            for index in "${!users[@]}"; do add_option "user_${users[index]}" "${passwords[index]}"; done
+            settings[$key]="org.apache.kafka.common.security.plain.PlainLoginModule required$options;"
+        else
+            for index in "${!users[@]}"; do
+                [[ ${users[index]}${passwords[index]} != *,* ]] || refuse "For SCRAM, ${own}_USER and ${own}_PASSWORD can have no comma."
+                scram_users[$mechanism ${users[index]}]=${passwords[index]}
+            done
+            settings[$key]="org.apache.kafka.common.security.scram.ScramLoginModule required$options;"
+        fi
+    done
+}
+
+# Sets the caller's `users` and `passwords`: who may log in. And `name` and `password`, with which nodes do so there.
+read_users() {
+    local index
+    users=() passwords=()
+    if [[ $own != KAFKA_CONTROLLER ]]; then
+        use KAFKA_CLIENT_USERS && IFS=$',; \t\n' read -r -a users <<<"${REPLY//$'\n'/ }"
+        use KAFKA_CLIENT_PASSWORDS && IFS=$',; \t\n' read -r -a passwords <<<"${REPLY//$'\n'/ }"
+        ((${#users[@]} == ${#passwords[@]})) ||
+            refuse "KAFKA_CLIENT_USERS has ${#users[@]} entries, and KAFKA_CLIENT_PASSWORDS has ${#passwords[@]}."
+        for index in "${!users[@]}"; do
+            [[ -n ${users[index]} && -n ${passwords[index]} ]] || refuse "KAFKA_CLIENT_USERS or KAFKA_CLIENT_PASSWORDS has an empty entry."
+        done
+    fi
+    [[ -n $own ]] || return 0
+    use "${own}_USER" && name=$REPLY
+    use "${own}_PASSWORD" && password=$REPLY
+    [[ -n $name && -n $password ]] || refuse "Nodes log in to each other, so ${own}_USER and ${own}_PASSWORD are needed."
+    for index in "${!users[@]}"; do
+        [[ ${users[index]} == "$name" ]] || continue
+        [[ ${passwords[index]} == "$password" ]] || refuse "The user $name has two passwords: ${own}_PASSWORD and a client's."
+        return 0
+    done
+    users+=("$name") passwords+=("$password")
+}
+
+# add_option NAME VALUE: to the caller's JAAS `options`.
+add_option() {
+    local value=${2//\\/\\\\}
+    escape "${value//\"/\\\"}"
+    options+=" $1=\"$REPLY\""
+}
+
+# escape TEXT: as the value of a property, in REPLY.
+escape() {
+    REPLY=${1//\\/\\\\}
+    REPLY=${REPLY//$'\r'/\\r}
+    REPLY=${REPLY//$'\n'/\\n}
+}
+
+has_jaas_file() {
+    [[ ${KAFKA_OPTS-} == *java.security.auth.login.config=* ]]
+}
+
+# A JAAS file among the mounted ones counts without being named.
+name_jaas_file() {
+    local file
+    for file in {"${KAFKA_MOUNTED_CONF_DIR:-/bitnami/kafka/config}",/opt/bitnami/kafka/config}/kafka_jaas.conf; do
+        if [[ -f $file ]] && ! has_jaas_file; then export KAFKA_OPTS="-Djava.security.auth.login.config=$file ${KAFKA_OPTS-}"; fi
+    done
+}
+
+add_tls() {
+    local certs=$BITNAMI_CONFIG/certs type trusted password
+    use KAFKA_TLS_CLIENT_AUTH
+    settings[ssl.client.auth]=${REPLY:-${settings[ssl.client.auth]:-required}}
+    # Stores under Kafka's own keys are the whole truth too.
+    if [[ -n ${settings[ssl.keystore.location]-}${settings[ssl.keystore.key]-} && ! -e $certs/kafka.keystore.jks &&
+        ! -e $certs/kafka.keystore.key ]]; then return; fi
+    use KAFKA_TLS_TYPE && type=${REPLY:-JKS} && type=${type^^}
+    use KAFKA_TLS_TRUSTSTORE_FILE && trusted=${REPLY:-$certs/kafka.truststore.${type,,}}
+    use KAFKA_CERTIFICATE_PASSWORD && escape "$REPLY" && password=$REPLY
+    settings+=([ssl.keystore.type]="$type" [ssl.truststore.type]="$type" [ssl.truststore.location]="$trusted")
+    if [[ -n $password ]]; then settings[ssl.key.password]=$password; fi
+    case $type in
+        JKS)
+            expect_certificates "$certs/kafka.keystore.jks" "$trusted"
+            settings[ssl.keystore.location]=$certs/kafka.keystore.jks
+            if [[ -n $password ]]; then settings+=([ssl.keystore.password]="$password" [ssl.truststore.password]="$password"); fi
+            ;;
+        PEM)
+            expect_certificates "$certs"/kafka.keystore.{key,pem} "$trusted"
+            unset 'settings[ssl.keystore.location]'
+            escape "$(<"$certs/kafka.keystore.key")" && settings[ssl.keystore.key]=$REPLY
+            escape "$(<"$certs/kafka.keystore.pem")" && settings[ssl.keystore.certificate.chain]=$REPLY
+            ;;
+        *) refuse "KAFKA_TLS_TYPE is $type; allowed are JKS and PEM." ;;
+    esac
+}
+
+expect_certificates() {
+    local file
+    for file; do
+        [[ -f $file && -r $file ]] || refuse "A listener has TLS, and $file is not a file that user $EUID can read."
+    done
+}
