@@ -97,10 +97,16 @@ def a_refused_start_has_the_reason(holder: Holder) -> None:
     assert "ended with exit code 1" in said and "Invalid value many for configuration num.partitions" in said, said
 
 
+def a_mistyped_key_is_shown(holder: Holder) -> None:
+    done = subprocess.run([*holder.command, "num.partitons", "3", "nonsense", "1"], env=holder.env, input="stop\nend\n",
+                          capture_output=True, text=True, timeout=first_use.PATIENCE_SECONDS, check=False)
+    assert done.returncode == 0 and "did you mean num.partitions?" in done.stderr and "nonsense" in done.stderr, done
+
+
 def a_missing_binary_is_named(holder: Holder) -> None:
     said = holder.refusal(OTTLA_BIN=f"{holder.temporary}/absent")
     assert f"{holder.temporary}/absent cannot be run (OTTLA_BIN" in said, said
 
 
 CASES = [settings_count_and_a_stop_leaves_nothing, a_killed_test_leaves_nothing, a_forgotten_broker_ends_with_the_test,
-         a_refused_start_has_the_reason, a_missing_binary_is_named]
+         a_refused_start_has_the_reason, a_mistyped_key_is_shown, a_missing_binary_is_named]

@@ -120,6 +120,9 @@ def node(project: Project) -> None:
     project.env.update(npm_config_audit="false", npm_config_update_notifier="false")
     project.follow_page(says=r"pass 1\b")
     project.shell("node_modules/.bin/ottla --version", says=r"^ottla \d")
+    with project.case("the project can be installed on a Mac"):
+        (project.scratch / "mac.js").write_text('Object.defineProperty(process, "platform", { value: "darwin" });')
+        project.shell('node --require "$1" "$(command -v npm)" ci --dry-run --offline', project.scratch / "mac.js")
     with project.case("its types fit its code and the page"):
         project.shell("node_modules/.bin/tsc --noEmit --strict --allowJs --checkJs --skipLibCheck --module node16 --lib es2022"
                       " node_modules/ottla/index.js holder.js greetings.test.mjs")

@@ -117,6 +117,10 @@ func (b *Broker) run(spawned chan<- error) {
 		b.mu.Lock()
 		b.log.WriteString(line)
 		b.mu.Unlock()
+		// The broker does not know a key of the settings, and the test would run with the default unnoticed.
+		if strings.Contains(line, "is no key of a broker") || strings.Contains(line, "were supplied but are not used") {
+			fmt.Fprint(os.Stderr, "ottla: ", line)
+		}
 	}
 	_ = b.cmd.Wait() // the outcome is in ProcessState
 }

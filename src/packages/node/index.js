@@ -10,6 +10,8 @@ const { join } = require("node:path");
 const { setTimeout, clearTimeout } = require("node:timers");
 
 const PATIENCE_MS = 60_000;
+// What the broker logs of a key that it does not know.
+const UNKNOWN_KEY = /is no key of a broker|were supplied but are not used/;
 
 /** @type {typeof import("./index").binary} */
 function binary() {
@@ -49,6 +51,9 @@ async function run(args) {
   for (const output of /** @type {import("node:net").Socket[]} */ ([child.stdout, child.stderr])) {
     output.setEncoding("utf8").on("data", (text) => (log += text)).unref();
   }
+  child.once("close", () => {
+    for (const line of log.split("\n").filter((line) => UNKNOWN_KEY.test(line))) process.emitWarning(`ottla: ${line}`);
+  });
   child.unref();
 
   async function stop() {

@@ -9,6 +9,7 @@ import tempfile
 import threading
 import time
 import uuid
+import warnings
 from collections.abc import Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
@@ -17,6 +18,8 @@ from pathlib import Path
 __all__ = ["Broker", "StartError", "binary"]
 
 _PATIENCE_SECONDS = 60
+# What the broker logs of a key that it does not know.
+_UNKNOWN_KEY = ("is no key of a broker", "were supplied but are not used")
 
 
 class StartError(RuntimeError):
@@ -42,6 +45,7 @@ class Broker(AbstractContextManager["Broker"]):
         for key, value in {"listeners": "PLAINTEXT://127.0.0.1:0", **(settings or {})}.items():
             command.append(f"--override={key}={value}")
         self._lines: list[str] = []
+        self._unknown_keys: list[str] = []
         spawned: Future[subprocess.Popen[str]] = Future()
         self._parent = threading.Thread(target=self._run, args=(command, spawned), name="ottla", daemon=True)
         self._parent.start()
@@ -62,6 +66,9 @@ class Broker(AbstractContextManager["Broker"]):
         self._parent.join(_PATIENCE_SECONDS)
         self._process.kill()
         self._process.wait()
+        # Not in the thread that reads the log: a warning may be an exception.
+        while self._unknown_keys:
+            warnings.warn(f"ottla: {self._unknown_keys.pop(0)}", stacklevel=2)
 
     def __exit__(self, *_: object) -> None:
         self.stop()
@@ -82,6 +89,8 @@ class Broker(AbstractContextManager["Broker"]):
         with process:
             while process.stdout and (line := process.stdout.readline()):
                 self._lines.append(line)
+                if any(words in line for words in _UNKNOWN_KEY):
+                    self._unknown_keys.append(line.strip())
 
     def _wait_for(self, ready_file: Path) -> str:
         deadline = time.monotonic() + _PATIENCE_SECONDS

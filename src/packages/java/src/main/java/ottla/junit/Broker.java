@@ -99,6 +99,10 @@ public final class Broker implements AutoCloseable {
             try (InputStream output = child.getInputStream()) {
                 output.transferTo(log);
             }
+            // The broker does not know a key of the settings, and the test would run with the default unnoticed.
+            log().lines()
+                    .filter(line -> line.contains("is no key of a broker") || line.contains("were supplied but are not used"))
+                    .forEach(line -> System.err.println("ottla: " + line));
         } catch (IOException | RuntimeException error) {
             spawned.completeExceptionally(error);
         } finally {
