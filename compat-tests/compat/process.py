@@ -333,13 +333,13 @@ def ci_job(report: summary.Report) -> None:
     with tempfile.TemporaryDirectory(prefix="ottla-process-") as scratch:
         Path(scratch, "ottla").symlink_to(nodes.ottla_binary())
 
-        def job(**variables: str) -> subprocess.CompletedProcess[str]:
+        def job(script: str, **variables: str) -> subprocess.CompletedProcess[str]:
             environment = {"PATH": f"{scratch}:{os.environ['PATH']}", "TMPDIR": scratch, **variables}
-            return subprocess.run(["bash", "-c", lines + connects], env=environment, capture_output=True, text=True, timeout=60, check=False)
+            return subprocess.run(["bash", "-c", script + connects], env=environment, capture_output=True, text=True, timeout=60, check=False)
 
-        done = job()
-        report.check("README's CI job gets an address that serves", "connected" in done.stdout.splitlines(), done)
-        done = job(KAFKA_NUM_PARTITIONS="zero")
+        done = job(lines, KAFKA_COMPRESSION_TYPE="none")
+        report.check("README's CI job gets an address that serves, and none of the log", done.stdout == "connected\n", done)
+        done = job(lines.replace("--ephemeral", "--ephemeral --override num.partitions=zero"))
         report.check("README's CI job ends when the start is refused", done.returncode == 1 and "Invalid value zero" in done.stderr, done)
 
 
