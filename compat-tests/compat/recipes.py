@@ -1,0 +1,196 @@
+"""The recipes of the manual, run as they are printed, and then what their readers do next.
+
+A page names a block after its language: ```sh back-up. The cases run in namespaces of their own for network, mounts and processes,
+so the pages' hosts, ports and paths are free, and whatever is left running ends with them.
+"""
+
+import fcntl
+import os
+import re
+import socket
+import ssl
+import struct
+import subprocess
+import sys
+import tempfile
+import traceback
+from pathlib import Path
+
+from . import cache, nodes, summary
+from .scripts import PATIENCE, STARTED, eventually
+
+HOSTS = "abcd"
+BLOCKS = {name: text for page in ("security.md", "operations.md")
+          for name, text in re.findall(r"^```sh (\S+)\n(.*?)^```", (cache.ROOT / "docs" / page).read_text(), re.MULTILINE | re.DOTALL)}
+
+
+def main() -> int:
+    as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
+    apart = ["unshare", *as_root, "--net", "--pid", "--kill-child", "--mount-proc"]
+    environment = {**os.environ, "OTTLA_BIN": str(nodes.ottla_binary().resolve())}
+    with tempfile.TemporaryDirectory(prefix="ottla-recipes-") as home:
+        command = [*apart, sys.executable, "-B", "-m", "compat.recipes", home]
+        return subprocess.run(command, cwd=cache.COMPAT, env=environment, check=False).returncode
+
+
+class Machine:
+    """A working directory, a /var/lib of its own, and the variables that the page asks its reader to set."""
+
+    def __init__(self, path: Path, **variables: str) -> None:
+        (path / "disk").mkdir(parents=True)
+        self.path = path
+        self.environment = {"PATH": f"{path.parent}/bin:{os.environ['PATH']}", **variables}
+
+    def spawn(self, script: str, log: str) -> subprocess.Popen[bytes]:
+        command = ["unshare", "--mount", "bash", "-o", "pipefail", "-ec", f"mount --bind disk /var/lib\n{script}"]
+        with open(self.path / log, "wb") as out, open(self.path / f"{log}.errors", "wb") as errors:
+            return subprocess.Popen(command, cwd=self.path, env=self.environment, stdin=subprocess.DEVNULL, stdout=out, stderr=errors)
+
+    def run(self, script: str) -> str:
+        code = self.spawn(script, "out").wait(2 * PATIENCE)
+        assert code == 0, f"exit code {code} of {script}\n{self.read('out')[-2000:]}{self.read('out.errors')[-2000:]}"
+        return self.read("out").strip()
+
+    def read(self, file: str) -> str:
+        return (self.path / file).read_text()
+
+    def wait_for(self, text: str, log: str = "node.log") -> None:
+        assert eventually(lambda: text in self.read(log) or "Exiting Kafka" in self.read(log)) and text in self.read(log), self.read(log)[-2000:]
+
+
+class Running:
+    """The nodes of these machines serve within `with`."""
+
+    def __init__(self, *machines: Machine) -> None:
+        self.machines = machines
+
+    def __enter__(self) -> None:
+        self.nodes = [machine.spawn("exec ottla server.properties", "node.log") for machine in self.machines]
+        for machine in self.machines:
+            machine.wait_for(STARTED)
+
+    def __exit__(self, *_: object) -> None:
+        for node in self.nodes:
+            node.terminate()
+        assert [node.wait(PATIENCE) for node in self.nodes] == [0] * len(self.nodes)
+
+
+def write(address: str, topic: str, value: str) -> str:
+    return f"echo {value} | kafka-console-producer --bootstrap-server {address} --topic {topic}\n"
+
+
+def read_next(address: str, topic: str) -> str:
+    """One record, in a group that commits."""
+    return (f"kafka-console-consumer --bootstrap-server {address} --topic {topic} --group readers --from-beginning --max-messages 1"
+            f" --timeout-ms {PATIENCE * 1000}\n")
+
+
+def served_certificate(authority: Path, port: int) -> bytes | None:
+    """As strict as Go's client, which does not take the common name for the host."""
+    context = ssl.create_default_context(cafile=authority)
+    context.hostname_checks_common_name = False
+    with socket.create_connection(("localhost", port), PATIENCE) as plain, context.wrap_socket(plain, server_hostname="localhost") as tls:
+        return tls.getpeercert(binary_form=True)
+
+
+def a_secured_node_takes_transactions_and_a_new_certificate(home: Path) -> None:
+    machine = Machine(home / "secured")
+    assert machine.run(f"umask 022\n{BLOCKS['secure']}").endswith("\nhello")
+    authority = machine.path / "ca.pem"
+    first = served_certificate(authority, 9092)
+    assert not re.findall(".* WARN .*KafkaConfig.*", machine.read("server.log")), machine.read("server.log")
+    assert "3 records sent" in machine.run("kafka-producer-perf-test --bootstrap-server localhost:9092 --command-config admin.properties"
+                                           " --topic orders --num-records 3 --record-size 1 --throughput -1 --transactional-id one")
+    machine.run(f"umask 022\n{BLOCKS['renew']}")
+    renewed = served_certificate(authority, 9092)
+    assert first != renewed == served_certificate(authority, 9093)
+    assert machine.run(r"find *.key store*.pem *.properties data -maxdepth 0 -perm /077") == ""
+    machine.run("kafka-server-stop.sh; rm store.pem")
+    machine.wait_for("shut down completed", "server.log")
+    assert eventually(lambda: machine.spawn("kafka-server-stop.sh", "out").wait(PATIENCE) == 1)
+    with Running(machine):
+        assert served_certificate(authority, 9092) == renewed
+        assert "orders" in machine.run("kafka-topics --bootstrap-server localhost:9092 --command-config alice.properties --list")
+
+
+def a_copy_leaves_the_original_alone_and_can_be_restored(home: Path) -> None:
+    machine, address = Machine(home / "single", DIRS="/var/lib/kafka /var/lib/kafka-metadata"), "localhost:9092"
+    packaged = (cache.ROOT / "src/packages/debian/server.properties").read_text().replace("/var/lib/ottla", "/var/lib/kafka")
+    (machine.path / "server.properties").write_text(f"{packaged}metadata.log.dir=/var/lib/kafka-metadata\n")
+    topics = "kafka-topics --exclude-internal --bootstrap-server"
+    with Running(machine):
+        machine.run(write(address, "kept", "first"))
+    machine.run(BLOCKS["back-up"])
+    with Running(machine):
+        machine.run(write(address, "later", "second"))
+    copy = machine.spawn(BLOCKS["look"].replace("\nottla ", "\nexec ottla "), "copy.log")
+    machine.wait_for(STARTED, "copy.log")
+    assert eventually((machine.path / "copy.ready").exists)
+    assert machine.run(f"{topics} $(cat copy.ready) --list; kafka-topics --bootstrap-server $(cat copy.ready) --delete --topic kept") == "kept"
+    copy.terminate()
+    copy.wait(PATIENCE)
+    with Running(machine):
+        assert machine.run(f"{topics} {address} --list\n{read_next(address, 'kept')}").split() == ["kept", "later", "first"]
+    machine.run(BLOCKS["restore"])
+    with Running(machine):
+        assert machine.run(f"{topics} {address} --list\n{read_next(address, 'kept')}").split() == ["kept", "first"]
+    assert machine.run("ls -d before-restore-*/var/lib/kafka/later-0").endswith("later-0")
+
+
+def a_cluster_is_restored_and_loses_a_node_for_good(home: Path) -> None:
+    cluster, controllers = Machine(home / "desk").run(f"{BLOCKS['ids']}echo $ID $CONTROLLERS").split()
+    a, b, c, d = (Machine(home / host, ID=cluster, CONTROLLERS=controllers, NODE=str(node), HOST=host, DIRS="/var/lib/kafka")
+                  for node, host in enumerate(HOSTS, 1))
+    for machine in (a, b, c):
+        # Three partitions of offsets instead of fifty, and no wait for further members: the suite is quicker.
+        machine.run(f"{BLOCKS['node']}printf '%s\\n' offsets.topic.num.partitions=3 group.initial.rebalance.delay.ms=0 >>server.properties")
+    with Running(a, b, c):
+        assert a.run(write("a:9092", "orders", "first") + write("a:9092", "orders", "second") + read_next("a:9092", "orders")) == "first"
+    for machine in (a, b, c):
+        machine.run(BLOCKS["back-up"])
+    with Running(a, b, c):
+        assert a.run(write("a:9092", "later", "third") + read_next("a:9092", "orders")) == "second"
+    for machine in (a, b, c):
+        machine.run(BLOCKS["restore"])
+    d.run(BLOCKS["add"])
+    with Running(a, b), Running(d):
+        with Running(c):
+            assert a.run(f"kafka-topics --bootstrap-server a:9092 --list --exclude-internal\n{read_next('a:9092', 'orders')}") == "orders\nsecond"
+            a.run(BLOCKS["move"])
+            a.run(BLOCKS["dismiss"])
+        a.run(BLOCKS["unregister"])
+        # What the next upgrade waits for.
+        assert eventually(lambda: a.run("kafka-topics --bootstrap-server a:9092 --describe --under-replicated-partitions") == "")
+        voters = a.run("kafka-metadata-quorum --bootstrap-server a:9092 describe --status | grep CurrentVoters")
+        assert sorted(re.findall(r'"id": (\d+)', voters)) == ["1", "2"], voters
+        assert a.run(write("d:9092", "orders", "last") + read_next("d:9092", "orders")) == "last"
+
+
+def bring_up_loopback() -> None:
+    """Without `ip`, which not every machine has."""
+    set_flags, up = 0x8914, 1
+    with socket.socket() as any_socket:
+        fcntl.ioctl(any_socket, set_flags, struct.pack("16sH22x", b"lo", up))
+
+
+def inside(home: Path) -> int:
+    if os.readlink("/proc/self") != "1":
+        raise SystemExit("these cases mount over /etc/hosts and stop every node that they see: run them by `scripts/compat recipes`")
+    bring_up_loopback()
+    (home / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"127.0.1.{node} {host}\n" for node, host in enumerate(HOSTS, 1)))
+    subprocess.run(["mount", "--bind", home / "hosts", "/etc/hosts"], check=True)
+    subprocess.run([nodes.ottla_binary(), "tools", "--link", home / "bin"], check=True)
+    (home / "bin" / "ottla").symlink_to(nodes.ottla_binary())
+    report = summary.Report("recipes")
+    for case in (a_cluster_is_restored_and_loses_a_node_for_good, a_copy_leaves_the_original_alone_and_can_be_restored,
+                 a_secured_node_takes_transactions_and_a_new_certificate):
+        try:
+            case(home)
+            report.check(case.__name__, True)
+        except (AssertionError, OSError, subprocess.SubprocessError):
+            report.check(case.__name__, False, traceback.format_exc())
+    return report.close()
+
+
+if __name__ == "__main__":
+    sys.exit(inside(Path(sys.argv[1])))
