@@ -36,7 +36,7 @@ use std::sync::Arc;
 
 /// Until a transaction that has timed out is aborted again, if the log refused it or a producer id was missing.
 const ABORT_RETRY_MS: u64 = 1_000;
-/// Tombstones in one batch: with the longest ids it stays below the default of `max.message.bytes`.
+/// Tombstones in one batch, at first: with the longest ids it stays below the default of `max.message.bytes`.
 const TOMBSTONES_AT_ONCE: usize = 30;
 /// What a transactional id takes in memory beside its name and its partitions.
 const ID_BYTES: usize = 320;
@@ -59,6 +59,8 @@ pub struct TransactionCoordinator {
     /// Those of them that wait for markers.
     awaiting_markers: BTreeSet<(Id, RequestToken)>,
     unused_producer_ids: Vec<i64>,
+    /// Halved whenever the log refuses a batch of them as too large.
+    tombstones_at_once: usize,
 }
 
 #[derive(Debug)]
@@ -77,6 +79,15 @@ struct Parked {
     operation: Operation,
     /// Until when it may wait for markers.
     deadline_ms: u64,
+}
+
+/// What a write is for, if its failure has a consequence.
+#[derive(Clone, Copy, Debug)]
+pub enum Followup {
+    /// It aborts a transaction for this InitProducerId.
+    Fence(RequestToken),
+    /// It has so many tombstones.
+    Expiry(usize),
 }
 
 /// Names a timer.
@@ -103,6 +114,7 @@ impl TransactionCoordinator {
             parked: BTreeMap::new(),
             awaiting_markers: BTreeSet::new(),
             unused_producer_ids: Vec::new(),
+            tombstones_at_once: TOMBSTONES_AT_ONCE,
         }
     }
 
@@ -133,7 +145,7 @@ impl TransactionCoordinator {
 
     /// `parked` is told if the log refuses it.
     fn write(&self, id: &Id, transaction: Transaction, parked: Option<RequestToken>, cx: &mut TransactionCx<'_>) {
-        cx.write(vec![TransactionRecord::new(id, transaction, self.level())], Replay::Yes, parked);
+        cx.write(vec![TransactionRecord::new(id, transaction, self.level())], Replay::Yes, parked.map(Followup::Fence));
     }
 
     fn operate(&mut self, token: RequestToken, asked: Parked, cx: &mut TransactionCx<'_>) {
@@ -270,11 +282,23 @@ impl TransactionCoordinator {
             matches!(it.state, TransactionState::Empty | TransactionState::Complete(_)) && it.update_ms <= until_ms
         };
         let unused: Vec<&Id> = self.transactions().filter(|(_, it)| is_unused(it)).map(|(id, _)| id).collect();
-        for ids in unused.chunks(TOMBSTONES_AT_ONCE) {
+        for ids in unused.chunks(self.tombstones_at_once) {
             let tombstones = ids.iter().map(|id| TransactionRecord { transactional_id: Arc::clone(id), value: None });
-            cx.write(tombstones.collect(), Replay::Yes, None);
+            cx.write(tombstones.collect(), Replay::Yes, Some(Followup::Expiry(ids.len())));
         }
         self.schedule_expiry(cx);
+    }
+
+    fn expire_fewer_at_once(&mut self, refused: usize, cx: &mut TransactionCx<'_>) {
+        // Otherwise it has been halved already, for another batch of the same round.
+        if (2..=self.tombstones_at_once).contains(&refused) {
+            self.tombstones_at_once = refused / 2;
+            tracing::info!(
+                "{refused} tombstones of transactional ids exceed max.message.bytes; {} are written at a time",
+                self.tombstones_at_once
+            );
+            cx.schedule(TimerKey::Expiry, 0, ());
+        }
     }
 
     fn schedule_expiry(&self, cx: &mut TransactionCx<'_>) {
@@ -295,8 +319,7 @@ impl StateMachine for TransactionCoordinator {
     type Response = TransactionResponse;
     type TimerKey = TimerKey;
     type TimerTask = ();
-    /// The InitProducerId for which a transaction is aborted.
-    type Followup = RequestToken;
+    type Followup = Followup;
     type Call = Call;
 
     fn on_metadata(&mut self, image: &Arc<MetadataImage>) {
@@ -359,9 +382,13 @@ impl StateMachine for TransactionCoordinator {
         self.ids.insert(id, Known { transaction, offset, markers: None, _memory: self.config.memory.hold(bytes) });
     }
 
-    fn on_decided(&mut self, parked: RequestToken, result: Result<(), WriteFailure>, cx: &mut TransactionCx<'_>) {
-        if let Err(failure) = result {
-            self.resume(parked, Some(operation_error(failure.error())), cx);
+    fn on_decided(&mut self, followup: Followup, result: Result<(), WriteFailure>, cx: &mut TransactionCx<'_>) {
+        match (followup, result.map_err(WriteFailure::error)) {
+            (Followup::Fence(parked), Err(error)) => self.resume(parked, Some(operation_error(error)), cx),
+            (Followup::Expiry(count), Err(KafkaError::RecordListTooLarge | KafkaError::MessageTooLarge)) => {
+                self.expire_fewer_at_once(count, cx);
+            }
+            _ => {}
         }
     }
 

@@ -11,6 +11,8 @@ struct Fixture {
     shard: Shard<TransactionCoordinator>,
     now: Now,
     is_replicated_at_once: bool,
+    /// Of a batch that the log takes.
+    records_max: usize,
     next_token: u64,
 }
 
@@ -19,7 +21,7 @@ impl Fixture {
         let mut machine = TransactionCoordinator::new(config, 0, Arc::new(MetadataImage::empty()));
         machine.unused_producer_ids = (0..10).rev().collect();
         let (shard, now) = (Shard::new(machine, Rng::from_seed(1), 1_000), Now { mono_ms: 0, wall_ms: 0 });
-        let mut fixture = Fixture { shard, now, is_replicated_at_once: true, next_token: 0 };
+        let mut fixture = Fixture { shard, now, is_replicated_at_once: true, records_max: usize::MAX, next_token: 0 };
         fixture.run(|shard, now| shard.on_loaded(0, now));
         fixture
     }
@@ -30,6 +32,9 @@ impl Fixture {
     ) -> Vec<TransactionResponse> {
         let (mut end, outcome) = (self.shard.end_offset(), call(&mut self.shard, self.now));
         let replies = self.shard.settle(outcome, self.now, |entries| {
+            if entries.records().len() > self.records_max {
+                return Err(KafkaError::RecordListTooLarge);
+            }
             let base_offset = end;
             end += entries.records().len() as i64;
             Ok(Appended { base_offset, high_watermark: if self.is_replicated_at_once { end } else { 0 } })
@@ -80,4 +85,14 @@ fn without_memory_new_ids_are_refused_until_old_ones_expire() {
     assert_eq!(f.ask("a", INIT), [told(0, 1)]);
     f.advance(7 * 24 * 3_600_000);
     assert_eq!(f.ask("b", INIT), [told(1, 0)]);
+}
+
+#[test]
+fn ids_expire_although_the_log_takes_only_small_batches() {
+    let mut f = Fixture::new(TransactionConfig::default());
+    f.shard.state_mut().unused_producer_ids = (0..100).rev().collect();
+    (0..100).for_each(|id| assert_eq!(f.ask(&id.to_string(), INIT), [told(id, 0)]));
+    f.records_max = 2;
+    f.advance(7 * 24 * 3_600_000);
+    assert_eq!(f.shard.state().transactions().count(), 0);
 }
