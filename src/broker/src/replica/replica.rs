@@ -227,18 +227,29 @@ impl State {
         result
     }
 
+    /// Syncs what has just been appended. If the process lacks descriptors or memory for that, the flush that the append
+    /// has asked for does it later, and the high watermark waits for that one.
     fn sync(&mut self) -> Result<(), StorageError> {
         let end = self.partition.log().log_end_offset();
-        let Some(request) = self.partition.log_mut().flush_request(end)? else { return Ok(()) };
-        if let Err(error) = request.run() {
-            let done = self.partition.fail();
-            self.answer(done);
-            self.answer_unflushed();
-            // Not for lack of room either: what the kernel could not write is gone.
-            let error = StorageError::Io { path: self.partition.log().dir(), source: error };
-            self.effects.report(self.key, &error);
-            return Err(error);
-        }
+        let synced = self.partition.log_mut().flush_request(end).and_then(|request| {
+            let Some(request) = request else { return Ok(None) };
+            // Never `DiskFull`: what the kernel could not write for lack of room is gone.
+            request.run().map_err(|source| StorageError::Io { path: self.partition.log().dir(), source })?;
+            Ok(Some(request))
+        });
+        let request = match synced {
+            Ok(Some(request)) => request,
+            Ok(None) => return Ok(()),
+            Err(error) if error.passes() => return Ok(()),
+            Err(error) => {
+                // The record is in the log, so its coordinator must not go on as if it had been refused.
+                let done = self.partition.fail();
+                self.answer(done);
+                self.answer_unflushed();
+                self.effects.report(self.key, &error);
+                return Err(error);
+            }
+        };
         let now = self.clock.now();
         let done = self.partition.on_flushed(request.token(), now);
         self.publish();

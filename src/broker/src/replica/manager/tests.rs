@@ -813,6 +813,29 @@ fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_mome
 }
 
 #[test]
+fn a_coordinators_record_is_synced_later_if_the_process_lacks_descriptors() {
+    let mut put_off = 0;
+    for left in 0..8 {
+        let disk = disk();
+        let life = start(&disk, &["log.flush.interval.messages=1"]);
+        let replica = life.lead(7, 0).unwrap();
+        // The first sync of a log opens its directory.
+        disk.set_descriptors(Some(left));
+        let (result, high_watermark) = replica.append_now(work);
+        disk.calm();
+        assert!(replica.is_leader(), "{left} descriptors");
+        let end = i64::from(result.is_ok());
+        assert_eq!(end_of(&replica), end, "{left} descriptors: a refused record is not in the log");
+        put_off += end - high_watermark;
+        while replica.view().log.high_watermark < end {
+            std::thread::yield_now();
+        }
+        assert_eq!(replica.with_partition(|partition, _| partition.log().flushed_end_offset()), end);
+    }
+    assert!(put_off > 0, "no sync has lacked a descriptor");
+}
+
+#[test]
 fn flush_messages_holds_back_the_acknowledgement_that_it_concerns_only() {
     let disk = disk();
     let life = start(&disk, &["log.flush.interval.messages=3"]);
