@@ -7,8 +7,10 @@ use super::{connect, is_closed, probe, receive};
 use crate::client::{Client, frame};
 use crate::fixture::*;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{
-    DescribeGroupsRequest, FetchResponse, JoinGroupRequest, ProduceResponse, SyncGroupRequest, join_group_request,
+    DescribeGroupsRequest, DescribeProducersRequest, FetchResponse, FindCoordinatorRequest, InitProducerIdRequest,
+    JoinGroupRequest, ListTransactionsRequest, ProduceResponse, SyncGroupRequest, join_group_request,
 };
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_broker::node::Node;
@@ -366,6 +368,54 @@ fn a_large_response_waits_until_others_leave_it_room() {
     drop(idlers);
     let response = reader.receive::<DescribeGroupsRequest>(5);
     assert_eq!(response.groups.iter().map(|group| group.error_code).collect::<Vec<_>>(), [0; 4]);
+    f.finish();
+}
+
+#[test]
+fn describe_producers_refuses_the_partitions_that_it_has_no_room_for() {
+    let f = Fixture::new(&["queued.max.request.bytes=4194304", "socket.request.max.bytes=1048576"]);
+    let mut client = f.broker.connect();
+    (0..100).for_each(|id| assert_eq!(produce(&mut client, "t", sequenced(id, 0, 0, 1)).error_code, 0));
+    let topic = TopicRequest::default().with_name(name("t")).with_partition_indexes(vec![0; 4000]);
+    let told =
+        client.call(&DescribeProducersRequest::default().with_topics(vec![topic]), 0).topics.remove(0).partitions;
+    let answered = told.iter().take_while(|it| (it.error_code, it.active_producers.len()) == (0, 100)).count();
+    assert!((100..1000).contains(&answered), "{answered}");
+    assert!(told[answered..].iter().all(|it| (it.error_code, it.active_producers.len()) == (42, 0)));
+    assert_eq!(told.len(), 4000);
+    f.finish();
+}
+
+#[test]
+fn large_listings_wait_while_responses_take_all_memory() {
+    const LIMIT: usize = 2 << 20;
+    const IDS: usize = 200;
+    const ID_BYTES: usize = 30_000;
+    let (limit, one) = (format!("queued.max.request.bytes={LIMIT}"), "transaction.state.log.num.partitions=1");
+    let f = Fixture::new(&[&limit, "socket.request.max.bytes=1048576", one]);
+    let mut client = f.broker.connect();
+    let find = FindCoordinatorRequest::default().with_key_type(1).with_key(s("x"));
+    wait_for("a coordinator", || client.call(&find, 3).error_code == 0);
+    for id in 0..IDS {
+        let request = InitProducerIdRequest::default().with_transaction_timeout_ms(60_000);
+        let request = request.with_transactional_id(Some(s(&format!("{id:0ID_BYTES$}")).into()));
+        assert_eq!(client.call(&request, 4).error_code, 0);
+    }
+    let mut body = BytesMut::new();
+    ListTransactionsRequest::default().encode(&mut body, 0).unwrap();
+    let budget = Arc::clone(&f.node().budget);
+    let begin = std::time::Instant::now();
+    let idlers: Vec<TcpStream> = (0..20).map(|id| connect_idler(f.address(), &frame(66, 0, id, &body))).collect();
+    wait_for("more responses than the node has room for", || budget.is_outgoing_above_limit());
+    // A small one does not wait. Listings are made one after the other, so it comes after those of the idlers.
+    let none = ListTransactionsRequest::default().with_state_filters(vec![s("Ongoing")]);
+    assert_eq!(client.call(&none, 0).transaction_states, []);
+    let outgoing = settled(|| budget.outgoing());
+    // Some may be under way when the memory runs out. After that, one is let through every three seconds.
+    let listings_max = 6 + begin.elapsed().as_secs() as usize / 3;
+    assert!(outgoing < listings_max * IDS * ID_BYTES, "{outgoing} bytes");
+    drop(idlers);
+    assert_eq!(client.call(&ListTransactionsRequest::default(), 0).transaction_states.len(), IDS);
     f.finish();
 }
 

@@ -22,6 +22,8 @@ pub struct Budget {
     waiting: AtomicUsize,
     freed: Notify,
     overflow: Arc<Semaphore>,
+    /// The turn of large responses that wait for others to be sent.
+    pub(crate) listing_turn: Semaphore,
 }
 
 impl Budget {
@@ -34,6 +36,7 @@ impl Budget {
             waiting: AtomicUsize::new(0),
             freed: Notify::new(),
             overflow: Arc::new(Semaphore::new(1)),
+            listing_turn: Semaphore::new(1),
         })
     }
 

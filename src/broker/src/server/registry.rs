@@ -92,6 +92,9 @@ impl Api {
         {
             return Box::pin(std::future::ready(refuse(&context, body, lacks(self.name, operation, error))));
         }
+        if handlers::listings::KEYS.contains(&self.key) {
+            return Box::pin(handlers::listings::answer(self.handle, context, body));
+        }
         (self.handle)(context, body)
     }
 

@@ -3,8 +3,9 @@
 //! Behaviour
 //! - INVALID_TOPIC_EXCEPTION for a name that no topic can have; UNKNOWN_TOPIC_OR_PARTITION; NOT_LEADER_OR_FOLLOWER where no
 //!   replica is.
+//! - INVALID_REQUEST for the partitions that the response has no room for.
 
-use super::{text, topic_name, typed_api, with_own_text};
+use super::{NO_ROOM, Room, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
@@ -16,7 +17,9 @@ use ottla_core::errors::KafkaError;
 typed_api!("DescribeProducers", 61, 0..=0, DescribeProducersRequest, handle; Read Topic);
 
 async fn handle(context: RequestContext, request: DescribeProducersRequest) -> DescribeProducersResponse {
-    let mut response = DescribeProducersResponse::default();
+    let (mut response, mut room) = (DescribeProducersResponse::default(), Room::new(&context));
+    // Said once: the text is many times as long as what names a partition.
+    let mut no_room = Some(text(NO_ROOM));
     for topic in &request.topics {
         let name = topic.name.to_string();
         let invalid = validate_topic_name(&name)
@@ -30,7 +33,15 @@ async fn handle(context: RequestContext, request: DescribeProducersRequest) -> D
                     partition.error_message = error.message.clone().map(text);
                     partition
                 }
-                None => describe(&context, &name, *index),
+                None if !room.is_left().await => {
+                    failed(*index, KafkaError::InvalidRequest).with_error_message(no_room.take())
+                }
+                None => {
+                    let partition = describe(&context, &name, *index);
+                    // As values, and once more when they are encoded.
+                    room.use_up(2 * size_of_val(&partition.active_producers[..]));
+                    partition
+                }
             });
         }
         out.name = topic_name(name);

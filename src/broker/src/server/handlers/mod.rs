@@ -60,6 +60,7 @@ pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
+pub mod listings;
 pub mod metadata;
 mod mutations;
 pub mod offset_commit;

@@ -1,0 +1,41 @@
+//! The bound for responses that list what the node knows. They grow with its state however small the request is, and
+//! cannot be refused in part as those with a [`super::Room`] are.
+//!
+//! A large one that finds the node's memory for responses used up is thrown away, and made again when its turn comes.
+//! None is refused. Peers that do not read are closed meanwhile (see `server::connection`), which makes room.
+
+use super::{ROOM_INTERVAL, ROOM_MIN, ROOM_WAIT};
+use crate::server::context::RequestContext;
+use crate::server::output::Part;
+use crate::server::registry::{HandlerFuture, Reply};
+use crate::time::{self, Instant};
+use bytes::Bytes;
+
+/// Metadata, ListGroups, DescribeAcls, DescribeLogDirs, DescribeDelegationToken, ListPartitionReassignments,
+/// DescribeClientQuotas, DescribeUserScramCredentials, ListTransactions, ListConfigResources, ReadShareGroupState.
+/// Carrying one of them out twice does no harm.
+pub const KEYS: [i16; 11] = [3, 16, 29, 35, 41, 46, 48, 50, 66, 74, 84];
+
+pub async fn answer(handle: fn(RequestContext, Bytes) -> HandlerFuture, context: RequestContext, body: Bytes) -> Reply {
+    let budget = &context.node().budget;
+    let reply = handle(context.clone(), body.clone()).await;
+    let bytes = match &reply {
+        Reply::Frame(frame) => frame.len(),
+        Reply::Parts(parts) => parts.iter().map(Part::len).sum(),
+        Reply::Nothing | Reply::Close(_) => 0,
+    };
+    if bytes <= ROOM_MIN || !budget.is_outgoing_above_limit() {
+        return reply;
+    }
+    drop(reply);
+    let _turn = budget.listing_turn.acquire().await;
+    // Readers of records may keep the memory in use for good, and clients cannot do without metadata.
+    let deadline = Instant::now() + ROOM_WAIT;
+    loop {
+        // The response of the last turn is counted only when its connection has it.
+        time::sleep(ROOM_INTERVAL).await;
+        if !budget.is_outgoing_above_limit() || Instant::now() >= deadline {
+            return handle(context.clone(), body).await;
+        }
+    }
+}
