@@ -34,6 +34,7 @@ mod replies;
 mod restart;
 mod scram;
 mod security;
+mod share_partitions;
 mod sim;
 mod startup;
 mod topics;

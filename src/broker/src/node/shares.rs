@@ -1,6 +1,6 @@
 //! What a broker keeps for share consumers: their sessions, and the share partitions that it leads. [`crate::share`] works with them.
 //!
-//! Locks are taken in this order: the sessions, the map of partitions, one partition.
+//! Locks are taken in this order: the sessions, the map of partitions, one partition, what was served.
 
 use crate::replica::waiter::FetchWaiter;
 use ottla_base::config::{BrokerConfig, keys};
@@ -10,12 +10,16 @@ use ottla_core::errors::KafkaError;
 use ottla_core::share_partition::sessions::ShareSessions;
 use ottla_core::share_partition::{SharePartition, SharePartitionConfig, WriteId};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
+use std::hash::BuildHasher;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 
 /// Share partitions that wait for their state at once. Any group id makes one, for as long as its coordinator does not answer.
 const LOADS_MAX: usize = 20_000;
+
+/// Entries of [`Served`]: about 10 MB.
+const SERVED_MAX: usize = 500_000;
 
 /// See the module.
 #[derive(Debug)]
@@ -25,6 +29,7 @@ pub struct Shares {
     /// Only those that their coordinator knows stay here, and only while their group has a session.
     pub partitions: Mutex<BTreeMap<SharePartitionKey, Arc<Led>>>,
     pub loads: Arc<Semaphore>,
+    pub served: Mutex<Served>,
 }
 
 impl Shares {
@@ -36,7 +41,25 @@ impl Shares {
             sessions: Mutex::new(ShareSessions::new(sessions_max, partitions_max)),
             partitions: Mutex::default(),
             loads: Arc::new(Semaphore::new(LOADS_MAX)),
+            served: Mutex::default(),
         }
+    }
+}
+
+/// The share partitions that this process has served, each with the leader epochs in which it has, as hashes. It may
+/// err towards "served", which only leaves out a check of the state against the log.
+#[derive(Debug, Default)]
+pub struct Served(HashSet<u64>);
+
+impl Served {
+    pub fn add(&mut self, key: &SharePartitionKey, leader_epoch: i32) {
+        if self.0.len() < SERVED_MAX {
+            self.0.insert(self.0.hasher().hash_one((key, leader_epoch)));
+        }
+    }
+
+    pub fn may_have(&self, key: &SharePartitionKey, leader_epoch: i32) -> bool {
+        self.0.len() >= SERVED_MAX || self.0.contains(&self.0.hasher().hash_one((key, leader_epoch)))
     }
 }
 
@@ -60,6 +83,19 @@ pub struct LedState {
     pub timer_ms: Option<u64>,
     /// Its group has no session here. It goes as soon as it is at rest.
     pub is_abandoned: bool,
+    /// When a member last asked for it, on the monotonic clock.
+    pub asked_ms: u64,
+    /// Its group may have been reset or deleted: the state is to be compared with the coordinator's.
+    pub is_doubted: bool,
+    /// Such a comparison is under way.
+    pub is_comparing: bool,
+}
+
+impl LedState {
+    /// Whether records may be handed out.
+    pub fn is_trusted(&self) -> bool {
+        !self.is_doubted && !self.is_comparing
+    }
 }
 
 /// Its life.

@@ -23,6 +23,7 @@ use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::metadata::features::SHARE_VERSION;
 use ottla_core::metadata::{ConfigResource, MetadataImage, TopicImage};
 use ottla_core::partition::{Acks, Work};
+use ottla_core::share_partition::DeadLetters;
 use ottla_protocol::messages::ProduceRequest;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use std::sync::Arc;
@@ -45,48 +46,35 @@ const PRODUCE_VERSION: i16 = 13;
 /// Batches that are in memory at once.
 static TURNS: Semaphore = Semaphore::const_new(16);
 
-/// Why a record was given up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
-    Rejected,
-    DeliveryCountExceeded,
-}
-
 /// Whether the group's records go through ARCHIVING. That the topic can be used is found out by [`enqueue`].
 pub fn is_enabled(image: &MetadataImage, group_id: &str) -> bool {
     image.feature_level(SHARE_VERSION) >= SINCE_SHARE_VERSION && !of_group(image, group_id, TOPIC_NAME).is_empty()
 }
 
-/// Writes a letter for each offset from the first to the last. After an error the records are archived all the same, as in Kafka.
-pub async fn enqueue(
-    node: &Node,
-    key: &SharePartitionKey,
-    first_offset: i64,
-    last_offset: i64,
-    delivery_count: i16,
-    cause: Cause,
-) -> Result<(), ApiError> {
+/// Writes the letters for as many of the first records of `ranges` as fit into a batch, and says the last offset that
+/// has one. After an error all of `ranges` are archived without, so they wait for an absent topic only once.
+///
+/// Precondition: the ranges are in order, and there is one at least.
+pub async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DeadLetters]) -> Result<i64, ApiError> {
     let topic = node.metadata.image().topic_name(key.topic_id).cloned();
     let topic = topic.unwrap_or_else(|| uuid_to_text(key.topic_id).into());
-    let mut letters = Letters { key: key.clone(), topic, first_offset, last_offset, delivery_count, cause };
+    let letters = Letters { key: key.clone(), topic, ranges: ranges.into() };
     let (mut deadline, mut backoff) = (None, BACKOFF.0);
-    while letters.first_offset <= last_offset {
-        match Box::pin(send_some(node, &letters)).await {
-            Ok(next_offset) => (letters.first_offset, deadline, backoff) = (next_offset, None, BACKOFF.0),
-            Err(failure) => {
-                let now = Instant::now();
-                if !failure.error.is_retriable() || now >= *deadline.get_or_insert(now + PATIENCE) {
-                    return Err(failure);
-                }
-                time::sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF.1);
-            }
+    loop {
+        let failure = match Box::pin(send_some(node, &letters)).await {
+            Ok(last_offset) => return Ok(last_offset),
+            Err(failure) => failure,
+        };
+        let now = Instant::now();
+        if !failure.error.is_retriable() || now >= *deadline.get_or_insert(now + PATIENCE) {
+            return Err(failure);
         }
+        time::sleep(backoff).await;
+        backoff = (backoff * 2).min(BACKOFF.1);
     }
-    Ok(())
 }
 
-/// Sends as many as fit into a batch, and says where the others begin.
+/// One attempt of [`enqueue`].
 async fn send_some(node: &Node, letters: &Letters) -> Result<i64, ApiError> {
     let key = &letters.key;
     let topic = destination(node, &key.group_id).await?;
@@ -106,13 +94,18 @@ async fn send_some(node: &Node, letters: &Letters) -> Result<i64, ApiError> {
             tokio::task::spawn_blocking(read).await.ok().flatten()
         }
     };
-    let (batch, next_offset) = built.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
+    let (batch, last_offset) = built.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
     let index = key.partition % i32::try_from(topic.partition_count()).unwrap_or(i32::MAX).max(1);
     let code = match topic.partition(index).map_or(-1, |partition| partition.leader) {
         leader if leader == node.id => append(node, &topic, index, batch).await,
         leader => produce(node, leader, &topic, index, batch).await,
     };
-    code.map(|()| next_offset).map_err(ApiError::bare)
+    code.map(|()| last_offset).map_err(|error| match error {
+        KafkaError::TopicAuthorizationFailed => {
+            ApiError::new(error, format!("The principal of broker {} needs WRITE on topic '{}'.", node.id, topic.name))
+        }
+        _ => ApiError::bare(error),
+    })
 }
 
 /// The group's topic, if it may be used. It is made if the cluster allows that.

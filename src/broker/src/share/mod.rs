@@ -2,5 +2,6 @@
 //! that a group gives up. What they keep is in [`crate::node::shares`].
 
 pub mod dead_letters;
+mod loading;
 pub mod partitions;
 pub mod read;

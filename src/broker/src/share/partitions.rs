@@ -2,8 +2,14 @@
 //!
 //! Whoever changes a partition does the work that follows, for as long as nothing has to be waited for; a task takes over from there. So on a
 //! single node an acknowledgement wakes no thread, and no work is lost with a connection.
+//!
+//! Nobody tells a leader that a group was reset or deleted. That happens only to a group without members, so a
+//! partition is *doubted* whenever its group may have been without any: when it comes into a session, when it is used
+//! after a pause, and when records are taken from a member that is gone or silent. It then hands out and writes nothing
+//! until its state has been compared with the coordinator's, and is dropped if they differ.
 
-use super::dead_letters::{self, Cause};
+use super::dead_letters;
+use super::loading::{self, for_member};
 use crate::coordination::persister;
 use crate::node::Node;
 use crate::node::shares::{Led, LedState, Phase};
@@ -15,13 +21,16 @@ use ottla_core::coordinator::share_state::{SharePartitionKey, StateUpdate};
 use ottla_core::errors::KafkaError;
 use ottla_core::partition::{FetchWait, PartitionView};
 use ottla_core::share_partition::sessions::{MemberKey, PartitionId};
-use ottla_core::share_partition::{Acknowledgement, DeadLetters, Reset, Settings, SharePartition};
+use ottla_core::share_partition::{Acknowledgement, DeadLetters, Recorded, Settings, SharePartition, Span};
 use parking_lot::{Mutex, MutexGuard};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+/// A partition that no member has asked for in this time is doubted. Members ask twice a second by default.
+const PAUSE_MS: u64 = 5_000;
 
 /// What holds for a group now.
 pub fn settings(node: &Node, group_id: &str) -> Settings {
@@ -41,7 +50,13 @@ fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<Led>> {
     // Another thread may have seen a newer view.
     match view.filter(|view| view.is_leader && view.leader_epoch - 1 <= state.leader_epoch) {
         Some(view) => {
+            if view.leader_epoch > state.leader_epoch && matches!(state.phase, Phase::Active(_)) {
+                node.shares.served.lock().add(key, view.leader_epoch);
+            }
+            let now_ms = node.clock.now().mono_ms;
+            state.is_doubted |= now_ms.saturating_sub(state.asked_ms) >= PAUSE_MS;
             (state.leader_epoch, state.is_abandoned) = (view.leader_epoch.max(state.leader_epoch), false);
+            state.asked_ms = now_ms;
             drop(state);
             Some(led)
         }
@@ -57,35 +72,48 @@ fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<Led>> {
 pub fn open(node: &Arc<Node>, group_id: &Arc<str>, replica: &Arc<Replica>) -> Result<Arc<Led>, KafkaError> {
     let key = key_of(group_id, (replica.topic_id, replica.index));
     if let Some(led) = find(node, &key) {
+        if led.state.lock().is_doubted {
+            carry_on(node, &led, led.state.lock(), &settings(node, group_id));
+        }
         return Ok(led);
     }
-    let PartitionView { is_leader: true, leader_epoch, .. } = *replica.view() else {
+    let view = replica.view();
+    if !view.is_leader {
         return Err(KafkaError::NotLeaderOrFollower);
-    };
+    }
     let turn = Arc::clone(&node.shares.loads).try_acquire_owned().map_err(|_| KafkaError::CoordinatorNotAvailable)?;
-    let new = Arc::new(Led { key: key.clone(), state: Mutex::new(LedState { leader_epoch, ..LedState::default() }) });
+    let state = LedState { leader_epoch: view.leader_epoch, asked_ms: node.clock.now().mono_ms, ..LedState::default() };
+    let new = Arc::new(Led { key: key.clone(), state: Mutex::new(state) });
     let led = Arc::clone(node.shares.partitions.lock().entry(key).or_insert_with(|| Arc::clone(&new)));
     if Arc::ptr_eq(&led, &new) {
-        run(Box::pin(load(Arc::clone(node), new, Arc::clone(replica), leader_epoch, turn)));
+        run(Box::pin(load(Arc::clone(node), new, Arc::clone(replica), view, turn)));
     }
     Ok(led)
 }
 
-async fn load(node: Arc<Node>, led: Arc<Led>, replica: Arc<Replica>, leader_epoch: i32, _turn: OwnedSemaphorePermit) {
-    let read = persister::read(&node, &led.key, leader_epoch).await.map_err(|error| for_member(error).error);
-    let loaded = read.and_then(|state| {
-        let start_offset = match state.start_offset {
-            ..0 => first_offset(&node, &replica, &led.key.group_id)?,
-            known => known,
-        };
-        let settings = settings(&node, &led.key.group_id);
-        Ok((SharePartition::load(&state, start_offset, leader_epoch, &settings), settings))
-    });
-    match loaded {
-        Ok((partition, settings)) => {
+/// These partitions have come into a session of the group.
+pub fn on_entered(node: &Arc<Node>, group_id: &Arc<str>, ids: &[PartitionId], settings: &Settings) {
+    for led in ids.iter().filter_map(|id| find(node, &key_of(group_id, *id))) {
+        let mut state = led.state.lock();
+        state.is_doubted = true;
+        carry_on(node, &led, state, settings);
+    }
+}
+
+async fn load(
+    node: Arc<Node>,
+    led: Arc<Led>,
+    replica: Arc<Replica>,
+    view: Arc<PartitionView>,
+    _turn: OwnedSemaphorePermit,
+) {
+    match loading::state(&node, &led, &replica, &view).await {
+        Ok(loaded) => {
+            let settings = settings(&node, &led.key.group_id);
             let mut state = led.state.lock();
             if let Phase::Loading = state.phase {
-                state.phase = Phase::Active(partition);
+                node.shares.served.lock().add(&led.key, state.leader_epoch);
+                state.phase = Phase::Active(SharePartition::load(&loaded, view.leader_epoch, &settings));
                 carry_on(&node, &led, state, &settings);
             }
         }
@@ -94,34 +122,6 @@ async fn load(node: Arc<Node>, led: Arc<Led>, replica: Arc<Replica>, leader_epoc
             end(&node, &led, Phase::Failed(error));
         }
     }
-}
-
-/// Where a group begins that has never read this partition.
-fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Result<i64, KafkaError> {
-    let view = replica.view();
-    let time = match Reset::of_group(&node.metadata.image(), group_id) {
-        Reset::Earliest => return Ok(view.log.log_start_offset),
-        // An earlier leader may have shown more.
-        _ if view.leader_start_offset > view.log.high_watermark => return Err(KafkaError::OffsetNotAvailable),
-        Reset::Latest => return Ok(view.log.high_watermark),
-        Reset::Ago(ms) => node.clock.now().wall_ms.saturating_sub(ms).max(0),
-    };
-    let found = view.log.offset_for_timestamp(time);
-    let found = found.map_err(|error| node.replicas.report_read(replica, view.log.log_start_offset, &error))?;
-    found.map(|it| it.offset).filter(|offset| *offset < view.log.high_watermark).ok_or(KafkaError::OffsetNotAvailable)
-}
-
-/// What a member is told of the coordinator's error. It hears the text only of a write.
-fn for_member(ApiError { error, message }: ApiError) -> ApiError {
-    use KafkaError::*;
-    let text = message.unwrap_or_else(|| ottla_client::Error::of(error.code()).message.to_string());
-    let error = match error {
-        NotCoordinator | CoordinatorNotAvailable | CoordinatorLoadInProgress => CoordinatorNotAvailable,
-        GroupIdNotFound | UnknownTopicOrPartition => error,
-        FencedLeaderEpoch | FencedStateEpoch => NotLeaderOrFollower,
-        _ => UnknownServerError,
-    };
-    ApiError::new(error, format!("Error in write state RPC. {text}"))
 }
 
 fn end(node: &Node, led: &Arc<Led>, phase: Phase) {
@@ -143,6 +143,7 @@ pub fn park(led: &Led, waiter: &Arc<FetchWaiter>, seen: Option<i64>, settings: &
     let mut state = led.state.lock();
     match &state.phase {
         Phase::Loading => {}
+        Phase::Active(_) if !state.is_trusted() => {}
         Phase::Active(partition) if partition.next_offset(settings) == seen => {}
         _ => return wake(Arc::clone(waiter)),
     }
@@ -159,21 +160,30 @@ fn run(mut work: Pin<Box<dyn Future<Output = ()> + Send>>) {
 
 /// Does what follows from a change of the partition.
 pub(super) fn carry_on(node: &Arc<Node>, led: &Arc<Led>, state: MutexGuard<'_, LedState>, settings: &Settings) {
-    if let Some(update) = effects(node, led, state, settings) {
-        run(Box::pin(write(Arc::clone(node), Arc::clone(led), update, *settings)));
+    if let Some(errand) = effects(node, led, state, settings) {
+        run(Box::pin(ask_coordinator(Arc::clone(node), Arc::clone(led), errand, *settings)));
     }
 }
 
-/// As [`carry_on`], but leaves the write to the caller.
+/// What the coordinator is asked next. One is under way at a time.
+struct Errand {
+    /// Of a doubted partition: what the coordinator has to have first, and the leader epoch to read it with.
+    expected: Option<(Recorded, i32)>,
+    update: Option<StateUpdate>,
+}
+
+/// As [`carry_on`], but leaves the errand to the caller.
 fn effects(
     node: &Arc<Node>,
     led: &Arc<Led>,
     mut guard: MutexGuard<'_, LedState>,
     settings: &Settings,
-) -> Option<StateUpdate> {
+) -> Option<Errand> {
     let state = &mut *guard;
+    let is_trusted = state.is_trusted();
     let Phase::Active(partition) = &mut state.phase else { return None };
-    if !state.fetches.is_empty()
+    if is_trusted
+        && !state.fetches.is_empty()
         && let Some(next) = partition.next_offset(settings)
     {
         let served = state.fetches.extract_if(.., |(_, seen)| seen.is_none_or(|seen| next < seen));
@@ -187,28 +197,45 @@ fn effects(
     if !letters.is_empty() {
         tokio::spawn(send(Arc::clone(node), Arc::clone(led), letters));
     }
-    let update = partition.take_write();
     if state.is_abandoned && partition.is_at_rest() {
         drop(guard);
         end(node, led, Phase::Dropped);
+        return None;
     }
-    update
+    let recorded = partition.recorded().filter(|_| !state.is_comparing)?;
+    state.is_comparing = std::mem::take(&mut state.is_doubted);
+    let expected = state.is_comparing.then(|| (recorded, partition.leader_epoch()));
+    let update = partition.take_write();
+    (expected.is_some() || update.is_some()).then_some(Errand { expected, update })
 }
 
-async fn write(node: Arc<Node>, led: Arc<Led>, first: StateUpdate, settings: Settings) {
+async fn ask_coordinator(node: Arc<Node>, led: Arc<Led>, first: Errand, settings: Settings) {
     let mut next = Some(first);
-    while let Some(update) = next {
-        let result = persister::write(&node, &led.key, update).await.map_err(for_member);
+    while let Some(Errand { expected, update }) = next {
+        let compared = match expected {
+            Some((recorded, leader_epoch)) => Box::pin(compare(&node, &led.key, recorded, leader_epoch)).await,
+            None => Ok(()),
+        };
+        let (is_in_doubt, has_update) = (compared.is_err(), update.is_some());
+        let result = match (compared, update) {
+            (Ok(()), Some(update)) => persister::write(&node, &led.key, update).await.map_err(for_member),
+            (compared, _) => compared,
+        };
         let mut state = led.state.lock();
         let Phase::Active(partition) = &mut state.phase else { return };
-        let written = partition.on_written(result.is_ok(), &settings, node.clock.now());
-        for (_, answer) in state.acknowledgements.extract_if(.., |(write, _)| *write == written) {
-            let _ = answer.send(result.clone());
+        if has_update {
+            let written = partition.on_written(result.is_ok(), &settings, node.clock.now());
+            for (_, answer) in state.acknowledgements.extract_if(.., |(write, _)| *write == written) {
+                let _ = answer.send(result.clone());
+            }
         }
+        state.is_comparing = false;
         match result.map_err(|it| it.error) {
             Ok(()) => {}
             Err(error @ (KafkaError::CoordinatorNotAvailable | KafkaError::UnknownServerError)) => {
-                tracing::warn!("Failed to write the state of share partition {:?}: {error}", led.key);
+                tracing::warn!("Failed to record the state of share partition {:?}: {error}", led.key);
+                // A write to a state that was deleted is an UNKNOWN_SERVER_ERROR.
+                state.is_doubted |= is_in_doubt || error == KafkaError::UnknownServerError;
             }
             Err(_) => {
                 drop(state);
@@ -219,12 +246,24 @@ async fn write(node: Arc<Node>, led: Arc<Led>, first: StateUpdate, settings: Set
     }
 }
 
-/// Has the core do something that no request waits for.
-fn change(node: &Arc<Node>, led: &Arc<Led>, change: &dyn Fn(&mut SharePartition, &Settings)) {
+/// Fails as a fenced write does if the coordinator has another state, or none.
+async fn compare(node: &Node, key: &SharePartitionKey, recorded: Recorded, leader_epoch: i32) -> Result<(), ApiError> {
+    match persister::read(node, key, leader_epoch).await.map_err(for_member) {
+        Ok(state) if recorded.matches(&state) => Ok(()),
+        // The persister has waited for the coordinator, so asking again is no busy loop.
+        Err(failure) if failure.error == KafkaError::CoordinatorNotAvailable => Err(failure),
+        _ => Err(for_member(ApiError::bare(KafkaError::FencedStateEpoch))),
+    }
+}
+
+/// Has the core do something that no request waits for. The closure says whether that is a reason for doubt.
+fn change(node: &Arc<Node>, led: &Arc<Led>, change: &dyn Fn(&mut SharePartition, &Settings) -> bool) {
     let settings = settings(node, &led.key.group_id);
     let mut state = led.state.lock();
+    let has_paused = node.clock.now().mono_ms.saturating_sub(state.asked_ms) >= PAUSE_MS;
     if let Phase::Active(partition) = &mut state.phase {
-        change(partition, &settings);
+        let is_doubted = (change(partition, &settings) || has_paused) && partition.has_news();
+        state.is_doubted |= is_doubted;
         carry_on(node, led, state, &settings);
     }
 }
@@ -246,18 +285,29 @@ fn leads(node: &Node, led: &Arc<Led>) -> bool {
     leads
 }
 
-async fn send(node: Arc<Node>, led: Arc<Led>, letters: Vec<DeadLetters>) {
-    for DeadLetters { offsets, delivery_count, is_rejected } in letters {
-        // The next leader sends them.
-        if !leads(&node, &led) || !matches!(led.state.lock().phase, Phase::Active(_)) {
-            return;
-        }
-        let cause = if is_rejected { Cause::Rejected } else { Cause::DeliveryCountExceeded };
-        let sent = dead_letters::enqueue(&node, &led.key, offsets.first, offsets.last, delivery_count, cause).await;
-        if let Err(error) = sent {
-            tracing::error!("Records {offsets:?} of {:?} are archived without dead letters: {error:?}", led.key);
-        }
-        change(&node, &led, &|partition, _| partition.on_dead_letters_sent(offsets));
+async fn send(node: Arc<Node>, led: Arc<Led>, mut letters: Vec<DeadLetters>) {
+    letters.sort_unstable_by_key(|it| it.offsets.first);
+    // Otherwise the next leader sends them.
+    while !letters.is_empty() && leads(&node, &led) && matches!(led.state.lock().phase, Phase::Active(_)) {
+        let last = dead_letters::enqueue(&node, &led.key, &letters).await.unwrap_or_else(|error| {
+            let count: i64 = letters.iter().map(|it| it.offsets.count()).sum();
+            let (first, last) = (letters[0].offsets.first, letters[letters.len() - 1].offsets.last);
+            tracing::error!(
+                "{count} records of {:?} at offsets {first} to {last} are archived without dead letters: {error:?}",
+                led.key
+            );
+            last
+        });
+        change(&node, &led, &|partition, _| {
+            for Span { first, last: end } in letters.iter().map(|it| it.offsets).take_while(|it| it.first <= last) {
+                partition.on_dead_letters_sent(Span { first, last: end.min(last) });
+            }
+            false
+        });
+        letters.retain_mut(|it| {
+            it.offsets.first = it.offsets.first.max(last + 1);
+            it.offsets.count() > 0
+        });
     }
 }
 
@@ -310,7 +360,7 @@ pub fn close_session(node: &Arc<Node>, member: &MemberKey) {
     }
 }
 
-/// A connection that has opened sessions is gone. A group without any is forgotten, so that it sees offsets that are reset meanwhile.
+/// A connection that has opened sessions is gone. The partitions of a group without any are dropped.
 pub fn on_disconnected(node: &Arc<Node>, connection: u64) {
     let members = node.shares.sessions.lock().of_connection(connection);
     members.iter().for_each(|member| close_session(node, member));
@@ -319,5 +369,5 @@ pub fn on_disconnected(node: &Arc<Node>, connection: u64) {
     let abandoned: Vec<_> = partitions.values().filter(|led| !sessions.has_group(&led.key.group_id)).cloned().collect();
     abandoned.iter().for_each(|led| led.state.lock().is_abandoned = true);
     drop((partitions, sessions));
-    abandoned.iter().for_each(|led| change(node, led, &|_, _| {}));
+    abandoned.iter().for_each(|led| change(node, led, &|_, _| false));
 }

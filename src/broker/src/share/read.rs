@@ -38,6 +38,9 @@ impl Reading<'_> {
         let next = partition.next_offset(self.settings);
         let Some(next) = next.filter(|next| *next < view.bound(self.settings.bound) && self.wanted.max_records > 0)
         else {
+            if partition.has_news() {
+                carry_on(self.node, led, state, self.settings);
+            }
             return Ok(Taken::default());
         };
         let taken = self.read(partition, next, view);

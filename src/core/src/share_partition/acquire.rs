@@ -116,7 +116,6 @@ impl SharePartition {
         }
         let taken = self.without_aborted(taking.taken, batches);
         self.window.advance();
-        self.has_news |= self.is_start_unrecorded && !taken.is_empty();
         taken
     }
 

@@ -1,6 +1,6 @@
 //! One partition as one share group consumes it, at the partition's leader (KIP-932): which records are free, held by whom, or done with.
 //!
-//! Modules in reading order: `settings`, `window` (the records in flight), `acquire`, `acknowledge`, [`sessions`]. This file has the way to the
+//! Modules in reading order: `settings`, `window` (the records in flight), `acquire`, `acknowledge`, `recorded`, [`sessions`]. This file has the way to the
 //! share coordinator. The shell reads the log, keeps the time, and carries out [`SharePartition::take_write`] and
 //! [`SharePartition::take_dead_letters`] after every call.
 //!
@@ -11,6 +11,7 @@
 
 mod acknowledge;
 mod acquire;
+mod recorded;
 pub mod sessions;
 mod settings;
 mod window;
@@ -20,6 +21,7 @@ mod tests;
 
 pub use acknowledge::{Acknowledgement, are_well_formed};
 pub use acquire::{Acquired, LogBatch, Wanted};
+pub use recorded::Recorded;
 pub use settings::{Reset, Settings, SharePartitionConfig};
 pub use window::Span;
 
@@ -36,8 +38,7 @@ pub struct SharePartition {
     state_epoch: i32,
     leader_epoch: i32,
     window: Window,
-    /// The coordinator does not know where the group has begun, and another leader would choose another place.
-    is_start_unrecorded: bool,
+    recorded: Recorded,
     /// Something waits for `next_write`.
     has_news: bool,
     next_write: WriteId,
@@ -55,13 +56,13 @@ pub struct DeadLetters {
 }
 
 impl SharePartition {
-    /// From what the coordinator has. `start_offset` is that of `state`, or where the group begins if it has none.
-    pub fn load(state: &ShareState, start_offset: i64, leader_epoch: i32, settings: &Settings) -> SharePartition {
+    /// From what the coordinator has. Precondition: that has a start offset, so every leader begins at the same place.
+    pub fn load(state: &ShareState, leader_epoch: i32, settings: &Settings) -> SharePartition {
         let mut partition = SharePartition {
             state_epoch: state.state_epoch,
             leader_epoch,
-            window: Window::new(start_offset),
-            is_start_unrecorded: state.start_offset < 0,
+            window: Window::new(state.start_offset),
+            recorded: Recorded::of(state),
             has_news: false,
             next_write: 0,
             is_writing: false,
@@ -88,14 +89,30 @@ impl SharePartition {
         self.window.start()
     }
 
-    /// The log has no records below `offset` any more.
+    /// The epoch in which it was loaded, and writes.
+    pub fn leader_epoch(&self) -> i32 {
+        self.leader_epoch
+    }
+
+    /// What the coordinator should have. `None` while a write is under way.
+    pub fn recorded(&self) -> Option<Recorded> {
+        (!self.is_writing).then_some(self.recorded)
+    }
+
+    /// Whether something waits for the next write.
+    pub fn has_news(&self) -> bool {
+        self.has_news
+    }
+
+    /// The log has no records below `offset` any more. The coordinator hears of it, so that the lag leaves them out.
     pub fn on_log_start(&mut self, offset: i64) {
+        self.has_news |= offset > self.window.start();
         self.window.drop_below(offset);
     }
 
-    /// A member is gone: what it holds is free again.
-    pub fn release(&mut self, member_id: &str, settings: &Settings) {
-        self.give_back(&|run| run.holder() == Some(member_id), settings);
+    /// A member is gone: what it holds is free again. Says whether it held any.
+    pub fn release(&mut self, member_id: &str, settings: &Settings) -> bool {
+        self.give_back(&|run| run.holder() == Some(member_id), settings)
     }
 
     /// When [`SharePartition::expire`] has something to do, on the monotonic clock.
@@ -103,16 +120,19 @@ impl SharePartition {
         self.window.runs().filter(|run| run.holder().is_some()).filter_map(Run::deadline_ms).min()
     }
 
-    /// Takes records from members whose locks have run out.
-    pub fn expire(&mut self, settings: &Settings, now: Now) {
-        self.give_back(&|run| run.holder().is_some() && run.has_expired(now), settings);
+    /// Takes records from members whose locks have run out. Says whether there were any.
+    pub fn expire(&mut self, settings: &Settings, now: Now) -> bool {
+        self.give_back(&|run| run.holder().is_some() && run.has_expired(now), settings)
     }
 
-    fn give_back(&mut self, applies: &dyn Fn(&Run) -> bool, settings: &Settings) {
+    fn give_back(&mut self, applies: &dyn Fn(&Run) -> bool, settings: &Settings) -> bool {
+        let mut is_any = false;
         for run in self.window.runs_mut().filter(|run| applies(run)) {
             run.begin(run.released(settings), self.next_write);
-            self.has_news = true;
+            is_any = true;
         }
+        self.has_news |= is_any;
+        is_any
     }
 
     pub fn take_dead_letters(&mut self) -> Vec<DeadLetters> {
@@ -144,21 +164,25 @@ impl SharePartition {
                 complete += run.offsets.count();
             }
         }
-        Some(StateUpdate {
+        let update = StateUpdate {
             state_epoch: self.state_epoch,
             leader_epoch: self.leader_epoch,
             // As in Kafka it is the one from before this write, and tools show that.
             start_offset: self.window.start(),
             delivery_complete_count: i32::try_from(complete).unwrap_or(i32::MAX),
             batches,
-        })
+        };
+        self.recorded.on_sent(&update);
+        Some(update)
     }
 
     /// The write under way is decided. Says which it was.
     pub fn on_written(&mut self, is_recorded: bool, settings: &Settings, now: Now) -> WriteId {
         let write = self.next_write - 1;
         self.is_writing = false;
-        self.is_start_unrecorded &= !is_recorded;
+        if is_recorded {
+            self.recorded.on_confirmed();
+        }
         for run in self.window.runs_mut() {
             let Some(change) = run.change.take_if(|change| change.write == write) else { continue };
             // A member may try again for as long as it has the lock.

@@ -94,6 +94,12 @@ impl ShareSessions {
         Ok(all)
     }
 
+    /// Those of `named` that a ShareFetch with `epoch` brings into its session.
+    pub fn entering(&self, key: &MemberKey, epoch: i32, named: &[PartitionId]) -> Vec<PartitionId> {
+        let session = self.sessions.get(key).filter(|_| epoch != OPEN_EPOCH);
+        named.iter().copied().filter(|id| session.is_none_or(|it| !it.partitions.contains_key(id))).collect()
+    }
+
     /// A ShareAcknowledge.
     pub fn acknowledge(&mut self, key: &MemberKey, epoch: i32) -> Result<(), KafkaError> {
         match self.sessions.get_mut(key) {

@@ -75,12 +75,16 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
         forgotten.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect();
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let turn = (epoch, context.connection.share_id());
-    let opened = node.shares.sessions.lock().fetch(&member, turn, &named, &forgotten);
+    let (entering, opened) = {
+        let mut sessions = node.shares.sessions.lock();
+        (sessions.entering(&member, epoch, &named), sessions.fetch(&member, turn, &named, &forgotten))
+    };
     if opened == Err(KafkaError::ShareSessionLimitReached) {
         // The client would ask again at once.
         time::sleep_until(deadline).await;
     }
     let (ids, settings) = (opened?, partitions::settings(node, &member.group_id));
+    partitions::on_entered(node, &member.group_id, &entering, &settings);
     let acknowledged = begin(context, &member, said, request.is_renew_ack, &settings);
     if !ids.is_empty() && ![BATCH_OPTIMIZED, RECORD_LIMIT].contains(&request.share_acquire_mode) {
         return Err(KafkaError::UnknownServerError);

@@ -4,8 +4,10 @@
 //! - See `ottla_core::coordinator::group::share`. UNSUPPORTED_VERSION where `share.version` is 0, and while a broker of the cluster runs a
 //!   release without share groups.
 //! - The states of new partitions are initialized after the answer, as in Kafka. A later heartbeat has them assigned.
+//! - Now and then a heartbeat has the group's states checked, and those that were lost begin anew. Kafka does not.
 
-use super::{share_groups, text, typed_api};
+use super::share_groups::{self, Errand};
+use super::{text, typed_api};
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use crate::time;
@@ -13,7 +15,9 @@ use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, Topic
 use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_core::acl::{Operation as Right, Resource};
 use ottla_core::controller::ApiError;
+use ottla_core::coordinator::group::modern::Assigned;
 use ottla_core::coordinator::group::share::api::{Answer, Heartbeat, Operation, Standing, Start};
+use ottla_core::coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
 use ottla_core::errors::KafkaError;
 use std::sync::Arc;
 
@@ -33,6 +37,10 @@ async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) ->
             response.member_id = Some(text(standing.member_id));
             response.member_epoch = standing.member_epoch;
             response.heartbeat_interval_ms = standing.heartbeat_interval_ms;
+            if standing.checks_states {
+                let (node, group_id) = (Arc::clone(context.node()), request.group_id.to_string());
+                tokio::spawn(restore_lost_states(node, group_id, standing.state_epoch));
+            }
             if !standing.to_initialize.is_empty() {
                 let (node, group_id) = (Arc::clone(context.node()), request.group_id.to_string());
                 tokio::spawn(initialize(node, group_id, standing.state_epoch, standing.to_initialize));
@@ -84,5 +92,37 @@ async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts:
     };
     if let Err(ApiError { error, .. }) = share_groups::ask(&node, &group_id, result(Start::partitions(&starts))).await {
         tracing::info!("Share group {group_id} has not recorded which states it has: {error}");
+    }
+}
+
+/// `__share_group_state` may have lost the beginning of a state that `__consumer_offsets` knows of, in a power failure
+/// or an unclean election. Without a state no member can fetch that partition.
+async fn restore_lost_states(node: Arc<Node>, group_id: String, state_epoch: i32) {
+    let Ok(initialized) = node.groups.initialized_partitions(&group_id).await else { return };
+    let errands = initialized.all().iter().map(|one| (one.topic_id, one.partition, Errand::Summary)).collect();
+    let summaries = share_groups::run(&node, &group_id, errands).await;
+    // The answers may have taken long, and the offsets may have been deleted on purpose meanwhile.
+    let Ok(still) = node.groups.initialized_partitions(&group_id).await else { return };
+    let mut lost = Vec::new();
+    for (one @ &Assigned { topic_id, partition, .. }, summary) in initialized.all().iter().zip(summaries) {
+        let offset = UNINITIALIZED_START_OFFSET;
+        // A group's epochs begin above 0.
+        if matches!(summary, Ok(Some(StateSummary { state_epoch: 0, start_offset, .. })) if start_offset == offset)
+            && still.has(one)
+        {
+            lost.push(Start { topic_id, partition, offset });
+        }
+    }
+    for (start, failure) in lost.iter().zip(share_groups::initialize(&node, &group_id, state_epoch, &lost).await) {
+        let topic = node.metadata.image().topic_name(start.topic_id).cloned().unwrap_or_default();
+        let what = match failure {
+            None => "It begins again where share.auto.offset.reset says".to_owned(),
+            Some(ApiError { error, .. }) => format!("It cannot begin again now ({error})"),
+        };
+        tracing::warn!(
+            "The state of share group {group_id} in {topic}-{} is missing in __share_group_state. {what}. \
+             kafka-share-groups --reset-offsets chooses another offset.",
+            start.partition
+        );
     }
 }

@@ -1,9 +1,9 @@
 //! The records of a dead-letter topic: headers that say what was given up and why, and perhaps a copy of its key and value.
 
-use super::Cause;
 use bytes::Bytes;
 use ottla_core::coordinator::share_state::SharePartitionKey;
 use ottla_core::log::LogSnapshot;
+use ottla_core::share_partition::DeadLetters;
 use ottla_record::batch::builder::Record;
 use ottla_record::batch::stream::for_each_record;
 use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORD_BATCH_OVERHEAD};
@@ -14,55 +14,54 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 /// What the lengths, deltas and attributes of a letter take at most.
 const FRAMING_BYTES: usize = 40;
 
-/// One for each offset from the first to the last.
+/// One for each offset of some ranges.
 #[derive(Clone, Debug)]
 pub struct Letters {
     pub key: SharePartitionKey,
     /// The name of the source.
     pub topic: Arc<str>,
-    pub first_offset: i64,
-    pub last_offset: i64,
-    pub delivery_count: i16,
-    pub cause: Cause,
+    /// In order.
+    pub ranges: Arc<[DeadLetters]>,
 }
 
 impl Letters {
-    /// A batch with the first of them, at least one, and the offset of the next. Keys and values are copied from `source`, which may block.
-    /// A record that is gone, cannot be read or is too large for the topic has a letter without them.
+    /// A batch with the first of them, at least one, and the last offset that it tells of. Keys and values are copied
+    /// from `source`, which may block. A record that is gone, cannot be read or is too large for the topic has a letter
+    /// without them.
     pub fn batch(&self, source: Option<&LogSnapshot>, bytes_max: usize, wall_ms: i64) -> Option<(Bytes, i64)> {
-        let mut batch = Filling { letters: self, builder: BatchBuilder::new(0), bytes_max, wall_ms, is_full: false };
-        while batch.takes_more() && source.and_then(|log| batch.copy_from(log)).is_some() {}
+        let (ranges, builder) = (&*self.ranges, BatchBuilder::new(0));
+        let mut batch = Filling { letters: self, ranges, last_offset: -1, builder, bytes_max, wall_ms };
+        while source.and_then(|log| batch.copy_from(log)).is_some() {}
         batch.fill_below(i64::MAX);
-        Some((batch.builder.build().ok()?, batch.next_offset()))
+        Some((batch.builder.build().ok()?, batch.last_offset))
     }
 }
 
 struct Filling<'a> {
     letters: &'a Letters,
+    /// Those that still lack a letter; none once the batch is full.
+    ranges: &'a [DeadLetters],
+    /// Of the last letter so far.
+    last_offset: i64,
     builder: BatchBuilder,
     bytes_max: usize,
     wall_ms: i64,
-    is_full: bool,
 }
 
 impl Filling<'_> {
-    fn next_offset(&self) -> i64 {
-        self.letters.first_offset + i64::from(self.builder.count())
+    fn next_offset(&self) -> Option<i64> {
+        self.ranges.first().map(|range| range.offsets.first.max(self.last_offset + 1))
     }
 
-    fn takes_more(&self) -> bool {
-        !self.is_full && self.next_offset() <= self.letters.last_offset
-    }
-
-    /// Goes on through one batch of the log. `None` when there is none.
+    /// Goes on through one batch of the log. `None` when there is none, or no letter is left to add.
     fn copy_from(&mut self, log: &LogSnapshot) -> Option<()> {
-        let from = self.next_offset().max(log.log_start_offset);
+        let from = self.next_offset()?.max(log.log_start_offset);
         let stored = log.read(from, 1, log.high_watermark, true).ok()?.read_all().ok()?;
         let header = BatchHeader::parse_stored(&stored).ok().filter(|header| header.next_offset() > from)?;
         let read = for_each_record::<BatchError>(&stored, MAX_DECOMPRESSED_BYTES, |of, record| {
             let offset = of.record_offset(record.offset_delta);
             self.fill_below(offset);
-            if self.takes_more() && offset == self.next_offset() {
+            if self.next_offset() == Some(offset) {
                 self.add(record.key, record.value);
             }
             Ok(())
@@ -75,18 +74,19 @@ impl Filling<'_> {
     }
 
     fn fill_below(&mut self, offset: i64) {
-        while self.takes_more() && self.next_offset() < offset {
+        while self.next_offset().is_some_and(|next| next < offset) {
             self.add(None, None);
         }
     }
 
     fn add(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
-        let Letters { key: source, topic, delivery_count, cause, .. } = self.letters;
+        let (Some(range), Some(next)) = (self.ranges.first().copied(), self.next_offset()) else { return };
+        let Letters { key: source, topic, .. } = self.letters;
         let [partition, offset, count] =
-            [source.partition.into(), self.next_offset(), (*delivery_count).into()].map(|number| number.to_string());
-        let message = match cause {
-            Cause::Rejected => "Offset rejected by client.",
-            Cause::DeliveryCountExceeded => "Offset delivery count exceeded the threshold.",
+            [source.partition.into(), next, range.delivery_count.into()].map(|number| number.to_string());
+        let message = match range.is_rejected {
+            true => "Offset rejected by client.",
+            false => "Offset delivery count exceeded the threshold.",
         };
         let headers = [
             ("__dlq.errors.topic", &**topic),
@@ -100,11 +100,15 @@ impl Filling<'_> {
         let whole = bare + key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
         let (key, value, bytes) =
             if RECORD_BATCH_OVERHEAD + whole <= self.bytes_max { (key, value, whole) } else { (None, None, bare) };
-        self.is_full =
-            !self.builder.is_empty() && self.builder.uncompressed_size() + bytes > self.bytes_max.min(BATCH_BYTES_MAX);
-        if !self.is_full {
-            let headers = headers.map(|(name, text)| (name, Some(text.as_bytes())));
-            self.builder.append(Record { timestamp: self.wall_ms, key, value, headers: &headers });
+        if !self.builder.is_empty() && self.builder.uncompressed_size() + bytes > self.bytes_max.min(BATCH_BYTES_MAX) {
+            self.ranges = &[];
+            return;
+        }
+        let headers = headers.map(|(name, text)| (name, Some(text.as_bytes())));
+        self.builder.append(Record { timestamp: self.wall_ms, key, value, headers: &headers });
+        self.last_offset = next;
+        if next == range.offsets.last {
+            self.ranges = &self.ranges[1..];
         }
     }
 }

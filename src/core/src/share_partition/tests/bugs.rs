@@ -13,7 +13,7 @@ pub enum Bug {
     CountsNotLoaded,
     /// Offsets between the recorded batches count as done with.
     GapsSkipped,
-    /// Where a group has begun is recorded only with its first acknowledgement.
+    /// Where a group has begun is recorded only with its first acknowledgement, as in Kafka.
     StartNotRecorded,
     OldLeaderNotFenced,
     DeadLettersNotResumed,
@@ -53,13 +53,12 @@ impl World {
         Settings { delivery_limit, ..self.settings }
     }
 
-    pub fn plant_in_state(&self, state: &mut ShareState, start_offset: i64) {
+    pub fn plant_in_state(&self, state: &mut ShareState) {
         match (self.bug, state.batches.first().copied()) {
             (Some(Bug::BatchesNotLoaded), _) => state.batches.clear(),
             (Some(Bug::CountsNotLoaded), _) => state.batches.iter_mut().for_each(|batch| batch.delivery_count = 0),
-            (Some(Bug::StartNotRecorded), _) => state.start_offset = start_offset,
             (Some(Bug::GapsSkipped), Some(first)) => {
-                let (first_offset, last_offset) = (start_offset, first.first_offset - 1);
+                let (first_offset, last_offset) = (state.start_offset, first.first_offset - 1);
                 state.batches.insert(0, StateBatch { first_offset, last_offset, delivery_state: 2, ..first });
             }
             _ => {}

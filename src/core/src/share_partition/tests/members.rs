@@ -61,7 +61,6 @@ impl World {
     }
 
     fn deliver(&mut self, index: usize, member: usize, offset: i64, count: i16) {
-        self.began.1 |= index + 1 == self.leaders.len();
         let leader = &mut self.leaders[index];
         let before = leader.locks.insert(offset, (member, self.now_ms + self.settings.lock_ms as u64));
         assert!(before.is_none_or(|(_, until_ms)| until_ms <= self.now_ms), "a record is held twice: {offset}");
@@ -132,7 +131,7 @@ impl World {
         let (member, settings) = (self.below(MEMBERS), self.planted_settings());
         let freed = if self.has(Bug::LeavingFreesAll) { 0..MEMBERS } else { member..member + 1 };
         let leader = &mut self.leaders[index];
-        freed.for_each(|member| leader.core.release(&member.to_string(), &settings));
+        freed.for_each(|member| _ = leader.core.release(&member.to_string(), &settings));
         // If that cannot be written, it has them until its locks run out.
         leader.locks.values_mut().filter(|(holder, _)| *holder == member).for_each(|(_, until_ms)| *until_ms = 0);
     }

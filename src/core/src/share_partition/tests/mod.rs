@@ -38,7 +38,7 @@ struct Case {
 impl Case {
     fn new(size: i64) -> Case {
         let state = ShareState { state_epoch: 1, start_offset: 0, batches: Vec::new() };
-        Case { partition: SharePartition::load(&state, 0, 0, &SETTINGS), size, settings: SETTINGS }
+        Case { partition: SharePartition::load(&state, 0, &SETTINGS), size, settings: SETTINGS }
     }
 
     fn fetch(&mut self, max_records: i64, batch_size: i64, is_strict: bool) -> Vec<(i64, i64, i16)> {
@@ -93,6 +93,44 @@ fn a_write_has_the_start_offset_of_before_and_counts_what_it_completes() {
     assert_eq!((update.start_offset, update.delivery_complete_count), (0, 3));
     assert_eq!(batches, [(0, 1, 2), (2, 2, 0), (3, 3, 4)]);
     assert_eq!(case.partition.start_offset(), 2);
+}
+
+#[test]
+fn a_new_beginning_with_the_same_epoch_is_told_from_what_the_leader_has_written() {
+    let mut case = Case::new(4);
+    let state = |state_epoch, start_offset, batches: &[StateBatch]| ShareState {
+        state_epoch,
+        start_offset,
+        batches: batches.to_vec(),
+    };
+    case.fetch(8, 4, false);
+    let first = case.say(&[said(0, 3, &[ACCEPT])]).unwrap().unwrap().batches;
+    let recorded = case.partition.recorded().unwrap();
+    assert!(recorded.matches(&state(1, 0, &first)));
+    for other in [state(1, 0, &[]), state(1, -1, &[]), state(1, 2, &[]), state(2, 0, &first)] {
+        assert!(!recorded.matches(&other), "{other:?}");
+    }
+    case.partition.acknowledge("m", &[said(4, 7, &[ACCEPT])], &SETTINGS, at(0)).unwrap();
+    let second = case.partition.take_write().unwrap().batches;
+    assert_eq!(case.partition.recorded(), None);
+    case.partition.on_written(false, &SETTINGS, at(0));
+    let recorded = case.partition.recorded().unwrap();
+    assert!(recorded.matches(&state(1, 0, &first)), "the failed write is lost");
+    assert!(recorded.matches(&state(1, 4, &second)), "it has taken effect");
+}
+
+#[test]
+fn a_state_is_cut_off_where_the_log_ends() {
+    let batch =
+        |first_offset, last_offset| StateBatch { first_offset, last_offset, delivery_state: 2, delivery_count: 1 };
+    let cut = |end| {
+        let mut state = ShareState { state_epoch: 1, start_offset: 5, batches: vec![batch(6, 9), batch(12, 19)] };
+        (state.cut_off_at(end), state.start_offset, state.as_update(0).delivery_complete_count, state.batches)
+    };
+    assert_eq!(cut(20), (false, 5, 12, vec![batch(6, 9), batch(12, 19)]));
+    assert_eq!(cut(19), (true, 5, 11, vec![batch(6, 9), batch(12, 18)]));
+    assert_eq!(cut(12), (true, 5, 4, vec![batch(6, 9)]));
+    assert_eq!(cut(3), (true, 3, 0, vec![]));
 }
 
 #[test]

@@ -58,10 +58,6 @@ pub struct World {
     coordinator: Shard<ShareCoordinator>,
     state_log: Vec<ShareStateRecord>,
     committed: usize,
-    /// From here on records must not be lost: where a leader has begun that has delivered, and has had the time to record that.
-    owed_from: Option<i64>,
-    /// Where the true leader has begun, and whether it has delivered.
-    pub began: (i64, bool),
     /// Offsets that a member has accepted or rejected, or that were delivered as often as they may be.
     pub ended: BTreeSet<i64>,
     /// What was confirmed: offset → delivery count and type.
@@ -111,8 +107,6 @@ impl World {
             image,
             state_log: Vec::new(),
             committed: 0,
-            owed_from: None,
-            began: (0, false),
             ended: BTreeSet::new(),
             confirmed: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -149,12 +143,17 @@ impl World {
         let epoch = self.leaders.last().map_or(0, |leader| leader.epoch + 1);
         let leader_epoch = if self.has(Bug::OldLeaderNotFenced) { 0 } else { epoch };
         let Ok(Answer::State(mut state)) = self.ask(Operation::Read { leader_epoch }) else { panic!("no state") };
-        self.committed = self.state_log.len();
+        assert!(!state.cut_off_at(self.log_end), "the state is ahead of the log");
         // A group that begins with the latest records is the one that can skip some.
-        let start_offset = if state.start_offset < 0 { self.log_end } else { state.start_offset };
-        self.began = (start_offset, false);
-        self.plant_in_state(&mut state, start_offset);
-        let core = SharePartition::load(&state, start_offset, leader_epoch, &self.planted_settings());
+        if state.start_offset < 0 {
+            state.start_offset = self.log_end;
+            if !self.has(Bug::StartNotRecorded) {
+                self.ask(Operation::Write(state.as_update(leader_epoch))).unwrap();
+            }
+        }
+        self.committed = self.state_log.len();
+        self.plant_in_state(&mut state);
+        let core = SharePartition::load(&state, leader_epoch, &self.planted_settings());
         let mut leader = Leader {
             core,
             epoch,
@@ -192,10 +191,10 @@ impl World {
         let fails = self.has_faults && self.rng.one_in(8);
         let is_true = index + 1 == self.leaders.len();
         let Some(writing) = self.leaders[index].writing.take() else {
-            let update = self.leaders[index].core.take_write();
-            if update.is_none() && is_true && self.began.1 && !self.seen.contains("a write fails") {
-                self.owed_from = self.owed_from.or(Some(self.began.0));
+            if is_true && self.bug.is_none() {
+                self.compare(index);
             }
+            let update = self.leaders[index].core.take_write();
             let asked = update.map(|update| if fails { Err(()) } else { self.ask(Operation::Write(update)) });
             self.leaders[index].writing = asked.map(|answer| answer.map(|_| self.state_log.len()));
             return;
@@ -205,9 +204,6 @@ impl World {
             !fails
         });
         self.seen.insert(if is_recorded { "a write is recorded" } else { "a write fails" });
-        if is_recorded && is_true {
-            self.owed_from = self.owed_from.or(Some(self.began.0));
-        }
         let (settings, is_believed) = (self.planted_settings(), is_recorded || self.has(Bug::FailedWriteConfirmed));
         let leader = &mut self.leaders[index];
         let write = leader.core.on_written(is_believed, &settings, at(self.now_ms));
@@ -216,6 +212,13 @@ impl World {
                 self.confirm(index, offset, count, kind);
             }
         }
+    }
+
+    /// Nobody resets the group here, so the true leader has to find its own state, whichever writes have failed.
+    fn compare(&mut self, index: usize) {
+        let (recorded, leader_epoch) = (self.leaders[index].core.recorded().unwrap(), self.leaders[index].epoch);
+        let Ok(Answer::State(state)) = self.ask(Operation::Read { leader_epoch }) else { panic!("no state") };
+        assert!(recorded.matches(&state), "a leader takes its own state for another: {recorded:?}, {state:?}");
     }
 
     fn send_dead_letters(&mut self, index: usize) {
@@ -297,9 +300,9 @@ impl World {
     }
 
     fn check_end(&self) {
-        let from = self.owed_from.unwrap_or(self.began.0).max(self.log_start);
+        // The first leader has begun with an empty log.
         for batch in self.log.iter().filter(|batch| !batch.is_aborted) {
-            for offset in batch.offsets.first.max(from)..=batch.offsets.last {
+            for offset in batch.offsets.first.max(self.log_start)..=batch.offsets.last {
                 assert!(self.ended.contains(&offset), "a record is lost: {offset}");
                 let is_owed = self.settings.has_dead_letters && !self.accepted.contains(&offset);
                 assert!(!is_owed || self.dead_letters.contains(&offset), "a dead letter is missing: {offset}");

@@ -39,7 +39,7 @@ struct Source {
 /// What was seen of a [`Source`].
 struct Seen {
     view: Arc<PartitionView>,
-    /// `None` while it loads, or has too many records in flight.
+    /// `None` while it loads, is doubted, or has too many records in flight.
     next: Option<i64>,
 }
 
@@ -113,7 +113,7 @@ fn look(context: &RequestContext, asked: &Asked<'_>, source: &mut Source) -> Res
     match &state.phase {
         Phase::Failed(error) => return Err(*error),
         Phase::Active(partition) if is_current => {
-            return Ok(Seen { next: partition.next_offset(asked.settings), view });
+            return Ok(Seen { next: partition.next_offset(asked.settings).filter(|_| state.is_trusted()), view });
         }
         Phase::Loading if is_current => return Ok(Seen { view, next: None }),
         _ => drop(state),

@@ -34,6 +34,8 @@ pub struct Soft {
     pub matching_until_ms: u64,
     /// When a share group last recorded which partitions are being initialized. Monotonic clock.
     pub initializing_since_ms: u64,
+    /// When a share group next has its states checked at the share coordinator. Monotonic clock.
+    pub check_states_at_ms: u64,
 }
 
 impl PartialEq for Soft {

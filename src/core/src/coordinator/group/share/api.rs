@@ -81,6 +81,8 @@ pub struct Standing {
     /// What the share coordinator is to be asked for. The result comes as [`Operation::Initialized`] or [`Operation::NotInitialized`].
     pub to_initialize: Vec<Start>,
     pub state_epoch: i32,
+    /// The share coordinator is to be asked whether it still has the states of the group's initialized partitions.
+    pub checks_states: bool,
 }
 
 /// Where a group begins in a partition.

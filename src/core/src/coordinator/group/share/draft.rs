@@ -14,6 +14,9 @@ use crate::errors::KafkaError;
 use ottla_base::clock::Now;
 use std::sync::Arc;
 
+/// Between two checks of a group's states. The first heartbeat after a load has one too.
+const CHECK_STATES_INTERVAL_MS: u64 = 300_000;
+
 /// See the module.
 pub(super) struct Draft<'a> {
     pub group: ShareGroup,
@@ -91,6 +94,7 @@ impl Draft<'_> {
         self.update_targets();
         self.reconcile(&before.id, self.group.epoch != epoch);
         let to_initialize = self.begin_to_initialize();
+        let checks_states = self.begin_to_check_states();
         let current = &self.group.member(&member_id)?.current;
         // A client says everything again when it may have missed an answer.
         let is_told = request.topic_names.is_some() || current.assigned != before.current.assigned;
@@ -101,6 +105,7 @@ impl Draft<'_> {
             assignment: is_told.then(|| current.assigned.list()),
             to_initialize,
             state_epoch: self.group.epoch,
+            checks_states,
         })
     }
 
@@ -208,6 +213,14 @@ impl Draft<'_> {
             self.set_states(&states.with_initializing(&Start::partitions(&starts)));
         }
         starts
+    }
+
+    fn begin_to_check_states(&mut self) -> bool {
+        let is_due = self.now.mono_ms >= self.group.soft.check_states_at_ms && !self.group.initialized().is_empty();
+        if is_due {
+            self.group.soft.check_states_at_ms = self.now.mono_ms.saturating_add(CHECK_STATES_INTERVAL_MS);
+        }
+        is_due
     }
 
     /// Precondition: it is a member.

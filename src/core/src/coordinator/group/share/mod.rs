@@ -5,7 +5,8 @@
 //!
 //! Invariants
 //! - All of a group's state is recorded. It changes only by replay, and an operation's records are one batch.
-//! - A partition is assigned only after the share coordinator has initialized its state, and is not initialized again by a heartbeat.
+//! - A partition is assigned only after the share coordinator has initialized its state, and is initialized again by a heartbeat only
+//!   if the share coordinator has lost it.
 //! - What the share coordinator is asked to do is committed here first, so what a failure interrupts is done again.
 //!
 //! Deliberately not here: asking the share coordinator (answers say what the broker is to ask), and the delivery of records.

@@ -1,0 +1,83 @@
+//! Reads the state of a share partition for its leader, and makes it fit the log before any record is handed out.
+//!
+//! The log and `__share_group_state` are synced and replicated apart. After a power failure or an unclean election the
+//! state may speak of offsets that the log has lost, and that new records get.
+
+use crate::coordination::persister;
+use crate::node::Node;
+use crate::node::shares::{Led, Phase};
+use crate::replica::Replica;
+use ottla_core::controller::ApiError;
+use ottla_core::coordinator::share_state::ShareState;
+use ottla_core::errors::KafkaError;
+use ottla_core::partition::PartitionView;
+use ottla_core::share_partition::Reset;
+use std::sync::Arc;
+
+/// The state, with a start offset, as the coordinator has it afterwards. `began` is the view in which loading began.
+pub(super) async fn state(
+    node: &Node,
+    led: &Led,
+    replica: &Arc<Replica>,
+    began: &PartitionView,
+) -> Result<ShareState, KafkaError> {
+    let (key, leader_epoch) = (&led.key, began.leader_epoch);
+    let told = |error| for_member(error).error;
+    let mut state = persister::read(node, key, leader_epoch).await.map_err(told)?;
+    let view = replica.view();
+    if !view.is_leader || !matches!(led.state.lock().phase, Phase::Loading) {
+        return Err(KafkaError::NotLeaderOrFollower);
+    }
+    // Batches that an earlier leader has written lie below the offset at which this one began. A state without batches
+    // may come from a reset of a moment ago.
+    let is_inherited =
+        leader_epoch > 0 && !state.batches.is_empty() && !node.shares.served.lock().may_have(key, leader_epoch);
+    let end = if is_inherited { began.leader_start_offset } else { view.log.log_end_offset };
+    let (is_new, is_cut) = (state.start_offset < 0, state.cut_off_at(end));
+    if is_cut {
+        tracing::warn!(
+            "Share group {} had got beyond offset {end} of {}-{}, where the log ended. Records may have been lost in \
+             a power failure or an unclean election. The group gets those that have these offsets now.",
+            key.group_id,
+            replica.topic,
+            replica.index
+        );
+        // A write cannot take anything back.
+        persister::initialize(node, key, state.state_epoch, state.start_offset).await.map_err(told)?;
+    }
+    if is_new {
+        state.start_offset = first_offset(node, replica, &key.group_id)?;
+    }
+    if is_new || is_cut {
+        persister::write(node, key, state.as_update(leader_epoch)).await.map_err(told)?;
+    }
+    Ok(state)
+}
+
+/// Where a group begins that has never read this partition.
+fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Result<i64, KafkaError> {
+    let view = replica.view();
+    let time = match Reset::of_group(&node.metadata.image(), group_id) {
+        Reset::Earliest => return Ok(view.log.log_start_offset),
+        // An earlier leader may have shown more.
+        _ if view.leader_start_offset > view.log.high_watermark => return Err(KafkaError::OffsetNotAvailable),
+        Reset::Latest => return Ok(view.log.high_watermark),
+        Reset::Ago(ms) => node.clock.now().wall_ms.saturating_sub(ms).max(0),
+    };
+    let found = view.log.offset_for_timestamp(time);
+    let found = found.map_err(|error| node.replicas.report_read(replica, view.log.log_start_offset, &error))?;
+    found.map(|it| it.offset).filter(|offset| *offset < view.log.high_watermark).ok_or(KafkaError::OffsetNotAvailable)
+}
+
+/// What a member is told of the coordinator's error. It hears the text only of a write.
+pub(super) fn for_member(ApiError { error, message }: ApiError) -> ApiError {
+    use KafkaError::*;
+    let text = message.unwrap_or_else(|| ottla_client::Error::of(error.code()).message.to_string());
+    let error = match error {
+        NotCoordinator | CoordinatorNotAvailable | CoordinatorLoadInProgress => CoordinatorNotAvailable,
+        GroupIdNotFound | UnknownTopicOrPartition => error,
+        FencedLeaderEpoch | FencedStateEpoch => NotLeaderOrFollower,
+        _ => UnknownServerError,
+    };
+    ApiError::new(error, format!("Error in write state RPC. {text}"))
+}

@@ -1,0 +1,66 @@
+//! The coordinator's state of a share partition, as its leader judges it: is it still the one that the leader has
+//! loaded, and does it fit the log?
+//!
+//! Nobody tells a leader that a group was reset or deleted, and state epochs repeat: two resets may have the same one,
+//! and a group that is made again counts from the beginning. So the epoch alone does not show a new beginning.
+
+use super::window::State;
+use crate::coordinator::share_state::{ShareState, StateBatch, StateUpdate};
+
+/// What the coordinator has at least and at most, if nobody but this leader has changed the state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recorded {
+    state_epoch: i32,
+    /// The start offset, and whether there are batches above it. Writes only raise this pair.
+    confirmed: (i64, bool),
+    /// The same of the last write, which may have taken effect although it has failed.
+    sent: (i64, bool),
+}
+
+impl Recorded {
+    pub(super) fn of(state: &ShareState) -> Recorded {
+        let loaded = (state.start_offset, !state.batches.is_empty());
+        Recorded { state_epoch: state.state_epoch, confirmed: loaded, sent: loaded }
+    }
+
+    pub(super) fn on_sent(&mut self, update: &StateUpdate) {
+        self.sent = (update.start_offset, !update.batches.is_empty());
+    }
+
+    pub(super) fn on_confirmed(&mut self) {
+        self.confirmed = self.confirmed.max(self.sent);
+    }
+
+    /// Whether `state` is what the leader has loaded and written. A new beginning has no batches.
+    pub fn matches(&self, state: &ShareState) -> bool {
+        state.state_epoch == self.state_epoch
+            && (state.start_offset, !state.batches.is_empty()) >= self.confirmed
+            && state.start_offset <= self.sent.0
+    }
+}
+
+impl ShareState {
+    /// Forgets what it says of `end` and all later offsets, and says whether that was anything.
+    pub fn cut_off_at(&mut self, end: i64) -> bool {
+        let is_beyond = self.start_offset > end || self.batches.last().is_some_and(|last| last.last_offset >= end);
+        self.start_offset = self.start_offset.min(end);
+        self.batches.retain(|batch| batch.first_offset < end);
+        if let Some(last) = self.batches.last_mut() {
+            last.last_offset = last.last_offset.min(end - 1);
+        }
+        is_beyond
+    }
+
+    /// The write that records all of it.
+    pub fn as_update(&self, leader_epoch: i32) -> StateUpdate {
+        let done = self.batches.iter().filter(|batch| State::of_id(batch.delivery_state).is_final());
+        let count = |batch: &StateBatch| batch.last_offset.saturating_sub(batch.first_offset).saturating_add(1);
+        StateUpdate {
+            state_epoch: self.state_epoch,
+            leader_epoch,
+            start_offset: self.start_offset,
+            delivery_complete_count: i32::try_from(done.map(count).fold(0, i64::saturating_add)).unwrap_or(i32::MAX),
+            batches: self.batches.clone(),
+        }
+    }
+}
