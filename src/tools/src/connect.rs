@@ -25,6 +25,7 @@ pub async fn admin(properties: Properties) -> Result<Client, Exception> {
 }
 
 pub fn admin_config(properties: &Properties) -> Result<Config, Exception> {
+    crate::librdkafka::check(properties)?;
     // Java checks single values before it begins to make the client.
     let refuse =
         |error: Error| if error.message.starts_with("Invalid value") { error.into() } else { not_created(error) };

@@ -2,18 +2,11 @@
 
 use crate::failure::Exception;
 use crate::operations::operation_failed;
-use crate::properties;
+use crate::text_file;
 use ottla_client::TopicPartition;
 use serde_json::{Deserializer, Value};
 
 const MAPPING_EXCEPTION: &str = "com.fasterxml.jackson.databind.JsonMappingException";
-
-/// `Utils.readFileAsString`.
-pub fn read(path: &str) -> Result<String, Exception> {
-    let unreadable =
-        |cause| Exception::new("java.io.IOException", format!("Unable to read file {path}")).caused_by(cause);
-    Ok(String::from_utf8_lossy(&properties::read(path).map_err(unreadable)?).into_owned())
-}
 
 /// As for Jackson, what follows the first value does not matter.
 pub fn parse(text: &str) -> Result<Value, Exception> {
@@ -26,7 +19,7 @@ pub fn parse(text: &str) -> Result<Value, Exception> {
 
 /// A file of version 1, for the tools that do not say why it is no JSON.
 pub fn document(path: &str) -> Result<Value, Exception> {
-    versioned(parse(&read(path)?).map_err(|_| operation_failed("The input string is not a valid JSON"))?)
+    versioned(parse(&text_file::read(path)?).map_err(|_| operation_failed("The input string is not a valid JSON"))?)
 }
 
 /// Refuses a version other than 1.

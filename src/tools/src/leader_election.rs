@@ -64,7 +64,7 @@ fn partitions(options: &Options) -> Result<Option<BTreeSet<TopicPartition>>, Exc
     };
     let wrapped = Exception::unchecked;
     let refused = |why: &str| operation_failed(format!("Replica election data {why}"));
-    let document = json::parse(&json::read(path).map_err(wrapped)?).map_err(|_| refused("is empty"))?;
+    let document = json::parse(&crate::text_file::read(path).map_err(wrapped)?).map_err(|_| refused("is empty"))?;
     let entries = json::entries(&document, "partitions").map_err(wrapped)?;
     let entries = entries.ok_or_else(|| refused("is missing \"partitions\" field"))?;
     let partitions: Vec<_> = entries.iter().map(json::partition).collect::<Result<_, _>>().map_err(wrapped)?;

@@ -29,11 +29,13 @@ mod features;
 mod get_offsets;
 mod json;
 mod leader_election;
+mod librdkafka;
 mod log_dirs;
 mod metadata_quorum;
 mod operations;
 mod perf;
 mod reassign_partitions;
+mod text_file;
 mod topics;
 mod transactions;
 

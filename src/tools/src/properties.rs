@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 
 use crate::failure::Exception;
+use crate::text_file;
 
 pub type Properties = BTreeMap<String, String>;
 
@@ -13,7 +14,8 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// `Utils.loadProps`.
 pub fn load(path: &str) -> Result<Properties, Exception> {
-    let properties = ottla_base::config::properties::parse(&read(path)?).map_err(Exception::illegal_argument)?;
+    let properties =
+        ottla_base::config::properties::parse(&text_file::bytes(path)?).map_err(Exception::illegal_argument)?;
     Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
 }
 

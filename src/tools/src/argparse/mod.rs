@@ -119,7 +119,7 @@ impl Parser {
     fn next_if(&mut self, is_wanted: fn(&str) -> bool) -> Result<Option<String>, Stop> {
         while let Some((word, depth)) = self.words.last().cloned() {
             let Some(file) = self.file_prefix.and_then(|prefix| word.strip_prefix(prefix)) else { break };
-            let text = std::fs::read_to_string(file).ok().filter(|_| depth < FILE_DEPTH_MAX);
+            let text = crate::text_file::read(file).ok().filter(|_| depth < FILE_DEPTH_MAX);
             let text = text.ok_or_else(|| self.given.wrong(format!("Could not read arguments from file '{file}'")))?;
             self.words.pop();
             self.words.extend(text.lines().rev().map(|line| (line.to_owned(), depth + 1)));

@@ -17,15 +17,17 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::{Exception, Failure, Outcome};
 use crate::jopt::Options;
-use crate::{java, output};
+use crate::{java, librdkafka, output};
 
 pub(crate) async fn open_producer(properties: &Properties, topic: &str, delivery: Delivery) -> Outcome<Producer> {
+    librdkafka::check(properties)?;
     let mut config = ProducerConfig::new(properties)?;
     log_to_stderr(&mut config.client);
     Ok(Producer::new(config, topic, delivery).await?)
 }
 
 pub(crate) async fn open_consumer(properties: &Properties, source: Source) -> Outcome<Consumer> {
+    librdkafka::check(properties)?;
     let mut config = ConsumerConfig::new(properties)?;
     log_to_stderr(&mut config.client);
     Ok(Consumer::new(config, source).await?)

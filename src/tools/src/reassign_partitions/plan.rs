@@ -43,8 +43,8 @@ pub struct Plan {
 
 impl Plan {
     pub fn read(path: &str) -> Result<Plan, Exception> {
-        let document =
-            json::parse(&json::read(path)?).map_err(|cause| operation_failed(cause.to_string()).caused_by(cause));
+        let document = json::parse(&crate::text_file::read(path)?)
+            .map_err(|cause| operation_failed(cause.to_string()).caused_by(cause));
         let document = json::versioned(document?)?;
         let mut plan = Plan::default();
         json::entries(&document, "partitions")?.unwrap_or_default().iter().try_for_each(|entry| plan.add(entry))?;

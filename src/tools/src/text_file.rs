@@ -1,0 +1,73 @@
+//! Files that people write: properties, JSON, CSV and arguments.
+//!
+//! Editors on Windows put a byte-order mark in front, and PowerShell's `>` writes UTF-16. Such a file is read as its
+//! plain UTF-8 twin.
+//! Kafka's tools refuse it, or take the mark for a part of the first word.
+
+use std::io;
+
+use crate::failure::Exception;
+use crate::properties;
+
+/// Without a mark, and no longer in UTF-16. Other bytes stay as they are.
+pub fn bytes(path: &str) -> Result<Vec<u8>, Exception> {
+    plain(properties::read(path)?).map_err(|why| Exception::of_file(path, &io::Error::other(why)))
+}
+
+/// `Utils.readFileAsString`.
+pub fn read(path: &str) -> Result<String, Exception> {
+    let unreadable =
+        |cause| Exception::new("java.io.IOException", format!("Unable to read file {path}")).caused_by(cause);
+    Ok(String::from_utf8_lossy(&bytes(path).map_err(unreadable)?).into_owned())
+}
+
+fn plain(bytes: Vec<u8>) -> Result<Vec<u8>, &'static str> {
+    match bytes.as_slice() {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Err("the file is UTF-32: save it as UTF-8"),
+        [0xef, 0xbb, 0xbf, rest @ ..] => Ok(rest.to_vec()),
+        [0xff, 0xfe, rest @ ..] => of_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => of_utf16(rest, u16::from_be_bytes),
+        // Without a mark: these files begin with ASCII, and no other text has zeros.
+        [1..=0x7f, 0, 1..=0x7f, 0, ..] => of_utf16(&bytes, u16::from_le_bytes),
+        [0, 1..=0x7f, 0, 1..=0x7f, ..] => of_utf16(&bytes, u16::from_be_bytes),
+        _ => Ok(bytes),
+    }
+}
+
+fn of_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, &'static str> {
+    const BROKEN: &str = "the file begins as UTF-16, but not all of it is: save it as UTF-8";
+    let (pairs, []) = bytes.as_chunks() else { return Err(BROKEN) };
+    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+    text.map(String::into_bytes).map_err(|_| BROKEN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "client.id=zürich-🚂\r\n";
+
+    #[test]
+    fn marks_and_utf16_give_the_plain_text() {
+        for text in [TEXT.to_owned(), format!("\u{feff}{TEXT}")] {
+            let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+            for file in [text.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+                assert_eq!(plain(file.clone()), Ok(TEXT.into()), "{file:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn latin_1_is_left_to_the_reader_of_properties() {
+        assert_eq!(plain(b"a=\xfc".to_vec()), Ok(b"a=\xfc".to_vec()));
+    }
+
+    #[test]
+    fn what_cannot_be_read_is_refused_with_its_encoding() {
+        for (file, cause) in
+            [(&b"\xff\xfea\0b"[..], "UTF-16"), (b"\xff\xfe\0\xd8", "UTF-16"), (b"\xff\xfe\0\0", "UTF-32")]
+        {
+            assert!(plain(file.to_vec()).unwrap_err().contains(cause), "{file:?}");
+        }
+    }
+}
