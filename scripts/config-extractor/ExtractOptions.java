@@ -39,6 +39,7 @@ public final class ExtractOptions {
         CONFIGS org.apache.kafka.tools.ConfigCommand
         CONSOLE_CONSUMER org.apache.kafka.tools.consumer.ConsoleConsumer
         CONSOLE_PRODUCER org.apache.kafka.tools.ConsoleProducer
+        CONSOLE_SHARE_CONSUMER org.apache.kafka.tools.consumer.ConsoleShareConsumer
         CONSUMER_GROUPS org.apache.kafka.tools.consumer.group.ConsumerGroupCommand
         CONSUMER_PERF_TEST org.apache.kafka.tools.ConsumerPerformance
         DELEGATION_TOKENS org.apache.kafka.tools.DelegationTokenCommand
@@ -46,13 +47,16 @@ public final class ExtractOptions {
         DUMP_LOG org.apache.kafka.tools.DumpLogSegments
         FEATURES org.apache.kafka.tools.FeatureCommand
         GET_OFFSETS org.apache.kafka.tools.GetOffsetShell
+        GROUPS org.apache.kafka.tools.GroupsCommand
         LEADER_ELECTION org.apache.kafka.tools.LeaderElectionCommand
         LOG_DIRS org.apache.kafka.tools.LogDirsCommand
         METADATA_QUORUM org.apache.kafka.tools.MetadataQuorumCommand
         PRODUCER_PERF_TEST org.apache.kafka.tools.ProducerPerformance
         REASSIGN_PARTITIONS org.apache.kafka.tools.reassign.ReassignPartitionsCommand
         SERVER_START kafka.Kafka
+        SHARE_GROUPS org.apache.kafka.tools.consumer.group.ShareGroupCommand
         STORAGE kafka.tools.StorageTool
+        STREAMS_GROUPS org.apache.kafka.tools.streams.StreamsGroupCommand
         TOPICS org.apache.kafka.tools.TopicCommand
         TRANSACTIONS org.apache.kafka.tools.TransactionsCommand
         """;

@@ -1371,6 +1371,153 @@ pub static CONSOLE_PRODUCER: Syntax = Syntax {
 --version                                Display Kafka version.",
 };
 
+pub static CONSOLE_SHARE_CONSUMER: Syntax = Syntax {
+    about: "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
+    abbreviations: false,
+    options: &[
+        Spec { name: "bootstrap-server", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "command-config", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "command-property", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "consumer-config", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "consumer-property", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "enable-systest-events", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec {
+            name: "formatter",
+            takes: Takes::Value,
+            default: Some("org.apache.kafka.tools.consumer.DefaultMessageFormatter"),
+            available_if: &[],
+        },
+        Spec { name: "formatter-config", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "formatter-property", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "group", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "help", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "key-deserializer", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "max-messages", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "property", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "reject", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "reject-message-on-error", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "release", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "timeout-ms", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "topic", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "value-deserializer", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "version", takes: Takes::Nothing, default: None, available_if: &[] },
+    ],
+    width: 79,
+    table: "Option                                   Description
+------                                   -----------
+--bootstrap-server <String: server to    REQUIRED: The server(s) to connect to.
+  connect to>
+--command-config <String: config file>   Consumer config properties file. Note
+                                           that [command-property] takes
+                                           precedence over this config.
+--command-property <String:              Consumer config properties in the form
+  consumer_prop>                           key=value.
+--consumer-config <String: config file>  (DEPRECATED) Consumer config
+                                           properties file. Note that [command-
+                                           property] takes precedence over this
+                                           config. This option will be removed
+                                           in a future version. Use --command-
+                                           config instead.
+--consumer-property <String:             (DEPRECATED) Consumer config
+  consumer_prop>                           properties in the form key=value.
+                                           This option will be removed in a
+                                           future version. Use --command-
+                                           property instead.
+--enable-systest-events                  Log lifecycle events of the share
+                                           consumer in addition to logging
+                                           consumed messages. (This is specific
+                                           for system tests.)
+--formatter <String: class>              The name of a class to use for
+                                           formatting Kafka messages for
+                                           display. (default: org.apache.kafka.
+                                           tools.consumer.
+                                           DefaultMessageFormatter)
+--formatter-config <String: config       Config properties file to initialize
+  file>                                    the message formatter. Note that
+                                           [formatter-property] takes
+                                           precedence over this config.
+--formatter-property <String: prop>      The properties to initialize the
+                                           message formatter. Default
+                                           properties include:
+                                          print.timestamp=true|false
+                                          print.key=true|false
+                                          print.offset=true|false
+                                          print.delivery=true|false
+                                          print.epoch=true|false
+                                          print.partition=true|false
+                                          print.headers=true|false
+                                          print.value=true|false
+                                          key.separator=<key.separator>
+                                          line.separator=<line.separator>
+                                          headers.separator=<headers.separator>
+                                          null.literal=<null.literal>
+                                          key.deserializer=<key.deserializer>
+                                          value.deserializer=<value.
+                                           deserializer>
+                                          header.deserializer=<header.
+                                           deserializer>
+                                         Users can also pass in customized
+                                           properties for their formatter; more
+                                           specifically, users can pass in
+                                           properties keyed with 'key.
+                                           deserializer.', 'value.
+                                           deserializer.' and 'headers.
+                                           deserializer.' prefixes to configure
+                                           their deserializers.
+--group <String: share group id>         The share group id of the consumer.
+--help                                   Print usage information.
+--key-deserializer <String:              The name of the class to use for
+  deserializer for keys>                   deserializing keys.
+--max-messages <Integer: num_messages>   The maximum number of messages to
+                                           consume before exiting. If not set,
+                                           consumption is continual.
+--property <String: prop>                (DEPRECATED) The properties to
+                                           initialize the message formatter.
+                                           Default properties include:
+                                          print.timestamp=true|false
+                                          print.key=true|false
+                                          print.offset=true|false
+                                          print.delivery=true|false
+                                          print.epoch=true|false
+                                          print.partition=true|false
+                                          print.headers=true|false
+                                          print.value=true|false
+                                          key.separator=<key.separator>
+                                          line.separator=<line.separator>
+                                          headers.separator=<headers.separator>
+                                          null.literal=<null.literal>
+                                          key.deserializer=<key.deserializer>
+                                          value.deserializer=<value.
+                                           deserializer>
+                                          header.deserializer=<header.
+                                           deserializer>
+                                         Users can also pass in customized
+                                           properties for their formatter; more
+                                           specifically, users can pass in
+                                           properties keyed with 'key.
+                                           deserializer.', 'value.
+                                           deserializer.' and 'headers.
+                                           deserializer.' prefixes to configure
+                                           their deserializers.
+                                         This option will be removed in a
+                                           future version. Use --formatter-
+                                           property instead.
+--reject                                 If specified, messages are rejected as
+                                           they are consumed.
+--reject-message-on-error                If there is an error when processing a
+                                           message, reject it instead of
+                                           halting.
+--release                                If specified, messages are released as
+                                           they are consumed.
+--timeout-ms <Integer: timeout_ms>       If specified, exit if no message is
+                                           available for consumption for the
+                                           specified interval.
+--topic <String: topic>                  The topic to consume from.
+--value-deserializer <String:            The name of the class to use for
+  deserializer for values>                 deserializing values.
+--version                                Display Kafka version.",
+};
+
 pub static CONSUMER_GROUPS: Syntax = Syntax {
     about: "This tool helps to list, describe, delete and manage the offsets of consumer groups.",
     abbreviations: false,
@@ -2313,6 +2460,47 @@ pub static GET_OFFSETS: Syntax = Syntax {
 --version                                Display Kafka version.",
 };
 
+pub static GROUPS: Syntax = Syntax {
+    about: "This tool helps to list groups of all types.",
+    abbreviations: false,
+    options: &[
+        Spec { name: "bootstrap-server", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "command-config", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "consumer", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "group-type", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "help", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "list", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "protocol", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "share", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "streams", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "version", takes: Takes::Nothing, default: None, available_if: &[] },
+    ],
+    width: 77,
+    table: "Option (* = required)                 Description
+---------------------                 -----------
+* --bootstrap-server <String: server  REQUIRED: The Kafka server to connect
+  to connect to>                        to.
+--command-config <String: command     Property file containing configs to be
+  config property file>                 passed to Admin Client.
+--consumer                            Filter the groups to show all kinds of
+                                        consumer groups, including classic
+                                        and simple consumer groups. This
+                                        matches group type 'consumer', and
+                                        group type 'classic' where the
+                                        protocol type is 'consumer' or empty.
+--group-type <String: type>           Filter the groups based on group type.
+                                        Valid types are: 'classic',
+                                        'consumer', 'share' and 'streams'.
+--help                                Print usage information.
+--list                                List the groups.
+--protocol <String: protocol>         Filter the groups based on protocol
+                                        type.
+--share                               Filter the groups to show share groups.
+--streams                             Filter the groups to show streams
+                                        groups.
+--version                             Display Kafka version.",
+};
+
 pub static LEADER_ELECTION: Syntax = Syntax {
     about: "This tool attempts to elect a new leader for a set of topic partitions. The type of elections supported are preferred replicas and unclean replicas.",
     abbreviations: false,
@@ -3228,6 +3416,125 @@ pub static SERVER_START: Syntax = Syntax {
 --version            Print version information and exit.",
 };
 
+pub static SHARE_GROUPS: Syntax = Syntax {
+    about: "This tool helps to list, describe, delete and manage the offsets of share groups.",
+    abbreviations: false,
+    options: &[
+        Spec { name: "all-groups", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "all-topics", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "bootstrap-server", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "command-config", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "delete", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "delete-offsets", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "describe", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "dry-run", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "execute", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "export", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "from-file", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "group", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "help", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "list", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "members", takes: Takes::Nothing, default: None, available_if: &["describe"] },
+        Spec { name: "offsets", takes: Takes::Nothing, default: None, available_if: &["describe"] },
+        Spec { name: "reset-offsets", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "state", takes: Takes::MaybeText, default: None, available_if: &["describe", "list"] },
+        Spec { name: "timeout", takes: Takes::Value, default: Some("30000"), available_if: &[] },
+        Spec { name: "to-current", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "to-datetime", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "to-earliest", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "to-latest", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "to-offset", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "topic", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "verbose", takes: Takes::Nothing, default: None, available_if: &["describe"] },
+        Spec { name: "version", takes: Takes::Nothing, default: None, available_if: &[] },
+    ],
+    width: 79,
+    table: "Option                                  Description
+------                                  -----------
+--all-groups                            Apply to all share groups.
+--all-topics                            Apply to all topics. Supported
+                                          operation: reset-offsets.
+--bootstrap-server <String: server to   REQUIRED: The server(s) to connect to.
+  connect to>
+--command-config <String: command       Property file containing configs to be
+  config property file>                   passed to Admin Client.
+--delete                                Delete share group.
+--delete-offsets                        Delete offsets of share group.
+                                          Supports one share group at a time,
+                                          and multiple topics.
+--describe                              Describe share group, members and
+                                          offset information.
+--dry-run                               Output offset reset information
+                                          without executing the operation.
+                                          Supported operation: reset-offsets.
+--execute                               Execute the offset reset operation.
+                                          Supported operation: reset-offsets.
+--export                                Generate offset reset information in
+                                          CSV format for export to a file.
+                                          Supported operation: reset-offsets.
+--from-file <String: path to CSV file>  Reset offsets to values defined in CSV
+                                          file.
+--group <String: group id>              The share group id.
+--help                                  Print usage information.
+--list                                  List all share groups.
+--members                               Describe members of the group. This
+                                          option may be used with the --
+                                          describe option only.
+--offsets                               Describe the group and list all topic
+                                          partitions in the group along with
+                                          their offset information. This is
+                                          the default sub-action and may be
+                                          used with the --describe option only.
+--reset-offsets                         Reset offsets of share group. Supports
+                                          one share group at a time, and
+                                          instances must be inactive.
+                                        Has 2 execution options: --dry-run to
+                                          plan which offsets to reset, and --
+                                          execute to reset the offsets.
+                                        Additionally, the --export option can
+                                          be used to generate the offsets in
+                                          CSV format for export to a file.
+                                        You must choose one of the following
+                                          reset specifications: --to-datetime,
+                                          --to-earliest, --to-latest, --from-
+                                          file, --to-current, --to-offset.
+                                        To define the scope, use --all-topics
+                                          or --topic. The scope must be
+                                          specified unless you use --from-file.
+                                        Fails if neither --dry-run nor --
+                                          execute is specified.
+--state [String]                        When specified with --describe, it
+                                          displays the state of the group.
+                                        When specified with --list, it
+                                          displays the state of all groups. It
+                                          can also be used to list groups with
+                                          specific states. Valid values are
+                                          Empty, Stable and Dead.
+--timeout <Long: timeout (ms)>          The timeout that can be set for some
+                                          use cases. For example, it can be
+                                          used when describing the group to
+                                          specify the maximum amount of time
+                                          in milliseconds to wait before the
+                                          group stabilizes. (default: 30000)
+--to-current                            Reset offsets to current offset.
+--to-datetime <String: datetime>        Reset offsets to offset from datetime.
+                                          Format: 'YYYY-MM-DDThh:mm:ss.sss'
+--to-earliest                           Reset offsets to earliest offset.
+--to-latest                             Reset offsets to latest offset.
+--to-offset <Long: offset>              Reset offsets to a specific offset.
+--topic <String: topic>                 The topic whose offset information
+                                          should be deleted or reset. When
+                                          resetting offsets, partitions can be
+                                          specified using this format: `topic:
+                                          0,1,2`, where 0,1,2 are the
+                                          partitions to be included.
+--verbose                               Provide additional information, if
+                                          any, when describing the group. This
+                                          option may be used with the --
+                                          describe option only.
+--version                               Display Kafka version.",
+};
+
 pub static STORAGE: Command = Command {
     name: "kafka-storage",
     arguments: &[Argument {
@@ -3600,6 +3907,169 @@ positional arguments:
 optional arguments:
   -h, --help             show this help message and exit
 ",
+};
+
+pub static STREAMS_GROUPS: Syntax = Syntax {
+    about: "This tool helps to list, describe, delete and manage the offsets of streams groups.",
+    abbreviations: false,
+    options: &[
+        Spec { name: "all-groups", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "all-input-topics", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "bootstrap-server", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "by-duration", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "command-config", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "delete", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "delete-all-internal-topics", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "delete-internal-topic", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "delete-offsets", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "describe", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "dry-run", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "execute", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "export", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "from-file", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "group", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "help", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "input-topic", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "list", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "members", takes: Takes::Nothing, default: None, available_if: &["describe"] },
+        Spec { name: "offsets", takes: Takes::Nothing, default: None, available_if: &["describe"] },
+        Spec { name: "reset-offsets", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "shift-by", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "state", takes: Takes::MaybeText, default: None, available_if: &["describe", "list"] },
+        Spec { name: "timeout", takes: Takes::Value, default: Some("30000"), available_if: &[] },
+        Spec { name: "to-current", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "to-datetime", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "to-earliest", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "to-latest", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "to-offset", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "topology", takes: Takes::Nothing, default: None, available_if: &["describe"] },
+        Spec { name: "verbose", takes: Takes::Nothing, default: None, available_if: &["describe"] },
+        Spec { name: "version", takes: Takes::Nothing, default: None, available_if: &[] },
+    ],
+    width: 78,
+    table: "Option                                  Description
+------                                  -----------
+--all-groups                            Apply to all streams groups.
+--all-input-topics                      Consider all input topics used in the
+                                          topology of the group. Supported
+                                          operations: delete-offsets, reset-
+                                          offsets.
+--bootstrap-server <String: server to   REQUIRED: The server(s) to connect to.
+  connect to>
+--by-duration <String: duration>        Reset offsets by duration from current
+                                          timestamp. Format: 'PnDTnHnMnS'
+--command-config <String: command       Property file containing configs to be
+  config property file>                   passed to Admin Client.
+--delete                                Delete topic partition offsets and
+                                          ownership information for one or
+                                          more streams groups.
+--delete-all-internal-topics            Delete all internal topics linked to
+                                          the streams group. Supported
+                                          operations: reset-offsets, delete.
+                                          With reset-offsets, this option is
+                                          applicable only when --execute is
+                                          used.
+--delete-internal-topic <String>        Delete specified internal topic of the
+                                          streams group. Supported operation:
+                                          reset-offsets.This option is
+                                          applicable only when --execute is
+                                          used.
+--delete-offsets                        Delete offsets of streams group.
+                                          Supports one streams group at a
+                                          time, and multiple topics.
+--describe                              Describe streams group and list offset
+                                          lag related to given group.
+--dry-run                               Only show results without executing
+                                          changes on streams group. Supported
+                                          operation: reset-offsets.
+--execute                               Execute the offset reset operation.
+                                          Supported operation: reset-offsets.
+--export                                Generate offset reset information in
+                                          CSV format for export to a file.
+                                          Supported operation: reset-offsets.
+--from-file <String: path to CSV file>  Reset offsets to values defined in CSV
+                                          file.
+--group <String: group id>              The streams group id.
+--help                                  Print usage information.
+--input-topic <String: topic>           The input topic whose committed offset
+                                          should be deleted or reset. In --
+                                          reset-offsets case, partitions can
+                                          be specified using this format:
+                                          `topic:0,1,2`, where 0,1,2 are the
+                                          partitions to be included. Multiple
+                                          input topics can be specified.
+                                          Supported operations: delete-
+                                          offsets, reset-offsets.
+--list                                  List all streams groups.
+--members                               Describe members of the group. This
+                                          option may be used with the --
+                                          describe option only.
+--offsets                               Describe the group and list all topic
+                                          partitions in the group along with
+                                          their offset information.This is the
+                                          default sub-action and may be used
+                                          with the --describe option only.
+--reset-offsets                         Reset offsets of streams group. The
+                                          instances should be inactive.
+                                        Has 2 execution options: --dry-run to
+                                          plan which offsets to reset, and --
+                                          execute to update the offsets.
+                                        If you use --execute, all internal
+                                          topics linked to the group will also
+                                          be deleted.
+                                        Additionally, the --export option can
+                                          be used to generate the offsets in
+                                          CSV format for export to a file.
+                                        You must choose one of the following
+                                          reset specifications: --to-datetime,
+                                          --by-duration, --to-earliest, --to-
+                                          latest, --shift-by, --from-file, --
+                                          to-current, --to-offset.
+                                        To define the scope, use --all-input-
+                                          topics or --input-topic. The scope
+                                          must be specified unless you use --
+                                          from-file.
+                                        Fails if neither --dry-run nor --
+                                          execute is specified.
+--shift-by <Long: number-of-offsets>    Reset offsets shifting current offset
+                                          by 'n', where 'n' can be positive or
+                                          negative.
+--state [String]                        When specified with --list, it
+                                          displays the state of all groups. It
+                                          can also be used to list groups with
+                                          specific states. Valid values are
+                                          Empty, NotReady, Stable, Assigning,
+                                          Reconciling, and Dead.
+--timeout <Long: timeout (ms)>          The timeout that can be set for some
+                                          use cases. For example, it can be
+                                          used when describing the group to
+                                          specify the maximum amount of time
+                                          in milliseconds to wait before the
+                                          group stabilizes. (default: 30000)
+--to-current                            Reset offsets to current offset.
+--to-datetime <String: datetime>        Reset offsets to offset from datetime.
+                                          Format: 'YYYY-MM-DDThh:mm:ss.sss'
+--to-earliest                           Reset offsets to earliest offset.
+--to-latest                             Reset offsets to latest offset.
+--to-offset <Long: offset>              Reset offsets to a specific offset.
+--topology                              Describe the topology of the streams
+                                          group, as recorded by the broker's
+                                          topology description plugin. This
+                                          option may be used with the '--
+                                          describe' option only.
+--verbose                               Use with --describe --state to show
+                                          group epoch and target assignment
+                                          epoch.
+                                        Use with --describe --members to show
+                                          for each member the member epoch,
+                                          target assignment epoch, current
+                                          assignment, target assignment, and
+                                          whether member is still using the
+                                          classic rebalance protocol.
+                                        Use with --describe --offsets and --
+                                          describe to show leader epochs for
+                                          each partition.
+--version                               Display Kafka version.",
 };
 
 pub static TOPICS: Syntax = Syntax {

@@ -54,6 +54,7 @@ const TOOLS: &[(&str, Main)] = &[
     ("kafka-configs", |args| Box::pin(configs::main(args))),
     ("kafka-console-consumer", |args| Box::pin(console::consumer::main(args))),
     ("kafka-console-producer", |args| Box::pin(console::producer::main(args))),
+    ("kafka-console-share-consumer", |args| Box::pin(console::share_consumer::main(args))),
     ("kafka-consumer-groups", |args| Box::pin(consumer_groups::main(args))),
     ("kafka-consumer-perf-test", |args| Box::pin(perf::consumer::main(args))),
     ("kafka-delegation-tokens", |args| Box::pin(delegation_tokens::main(args))),

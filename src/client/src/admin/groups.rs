@@ -21,11 +21,17 @@ pub struct GroupListing {
     pub id: String,
     pub group_type: String,
     pub state: String,
-    /// Whether its members are consumers, or it only keeps offsets.
-    pub consumes: bool,
+    pub protocol: String,
 }
 
-/// Only groups of the new protocol have epochs and target assignments.
+impl GroupListing {
+    /// Whether its members are consumers, or it only keeps offsets.
+    pub fn consumes(&self) -> bool {
+        consumes(&self.protocol)
+    }
+}
+
+/// Of a consumer group or a share group. Classic groups have no epochs and no target assignments.
 #[derive(Clone, Debug)]
 pub struct GroupDescription {
     pub id: String,
@@ -82,7 +88,7 @@ impl Client {
                     id: it.group_id.to_string(),
                     group_type: it.group_type.to_string(),
                     state: it.group_state.to_string(),
-                    consumes: consumes(&it.protocol_type),
+                    protocol: it.protocol_type.to_string(),
                 }
             }));
         }

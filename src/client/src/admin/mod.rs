@@ -13,6 +13,8 @@ pub mod producers;
 pub mod quorum;
 pub mod quotas;
 pub mod reassignments;
+pub mod share_groups;
+pub mod streams_groups;
 pub mod tokens;
 pub mod topics;
 pub mod transactions;

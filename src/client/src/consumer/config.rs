@@ -34,14 +34,53 @@ pub struct ConsumerConfig {
     pub(super) fetch_max_bytes: i32,
     pub(super) partition_max_bytes: i32,
     pub(super) fetch_max_wait: Duration,
+    /// `share.acquire.mode=record_limit`.
+    pub(super) has_record_limit: bool,
 }
 
 /// Half of what an answer may have: a broker adds headers, and the first batch whatever its size.
 const FETCH_BYTES_MAX: usize = crate::session::ANSWER_BYTES_MAX / 2;
 
+/// A share group has these in its own configuration, or not at all.
+const NOT_FOR_SHARE_GROUPS: [&str; 10] = [
+    "auto.offset.reset",
+    "enable.auto.commit",
+    "group.instance.id",
+    "isolation.level",
+    "partition.assignment.strategy",
+    "interceptor.classes",
+    "session.timeout.ms",
+    "heartbeat.interval.ms",
+    "group.protocol",
+    "group.remote.assignor",
+];
+
 impl ConsumerConfig {
     pub fn new(properties: &Properties) -> Result<ConsumerConfig> {
+        ConsumerConfig::read(Keys(properties), has_new_protocol, "Consumer")?
+            .with_addresses(properties)
+            .map_err(unconstructed)
+    }
+
+    /// As `ShareConsumerConfig` reads them.
+    pub fn for_share_group(properties: &Properties) -> Result<ConsumerConfig> {
+        const MODE: &str = "share.acquire.mode";
         let keys = Keys(properties);
+        let set = Vec::from_iter(NOT_FOR_SHARE_GROUPS.into_iter().filter(|key| keys.text(key).is_some()));
+        if !set.is_empty() {
+            return Err(Error::config(format!("{} cannot be set when using a share group.", set.join(", "))));
+        }
+        let mode = keys.text(MODE).unwrap_or("batch_optimized");
+        let has_record_limit = mode.eq_ignore_ascii_case("record_limit");
+        if !has_record_limit && !mode.eq_ignore_ascii_case("batch_optimized") {
+            let allowed = "The value must either be 'batch_optimized' or 'record_limit'.";
+            return Err(keys.invalid(MODE, &format!("Invalid value `{mode}` for configuration {MODE}. {allowed}")));
+        }
+        let config = ConsumerConfig { has_record_limit, ..ConsumerConfig::read(keys, |_| Ok(false), "ShareConsumer")? };
+        config.with_addresses(properties).map_err(unconstructed_share)
+    }
+
+    fn read(keys: Keys, has_new_protocol: fn(Keys) -> Result<bool>, kind: &str) -> Result<ConsumerConfig> {
         keys.require("bootstrap.servers")?;
         keys.refuse("interceptor.classes", "Ottla's tools cannot load Java classes.")?;
         let has_new_protocol = has_new_protocol(keys)?;
@@ -52,7 +91,7 @@ impl ConsumerConfig {
             "read_uncommitted",
             Validator::OneOf(&["read_committed", "read_uncommitted"]),
         )?;
-        let mut config = ConsumerConfig {
+        Ok(ConsumerConfig {
             group_id: keys.text("group.id").map(str::to_owned),
             instance_id: keys.text("group.instance.id").map(str::to_owned),
             has_new_protocol,
@@ -80,10 +119,14 @@ impl ConsumerConfig {
             fetch_max_bytes: bytes("fetch.max.bytes", 50 << 20)?,
             partition_max_bytes: bytes("max.partition.fetch.bytes", 1 << 20)?,
             fetch_max_wait: keys.millis("fetch.max.wait.ms", Type::Int, 500)?,
-            client: Config::common(keys, "Consumer", "consumer-1")?,
-        };
-        config.client.bootstrap = keys.nodes("bootstrap.servers").map_err(unconstructed)?;
-        config.with_group().map_err(unconstructed)
+            has_record_limit: false,
+            client: Config::common(keys, kind, "consumer-1")?,
+        })
+    }
+
+    fn with_addresses(mut self, properties: &Properties) -> Result<ConsumerConfig> {
+        self.client.bootstrap = Keys(properties).nodes("bootstrap.servers")?;
+        self.with_group()
     }
 
     fn with_group(mut self) -> Result<ConsumerConfig> {
@@ -107,6 +150,10 @@ impl ConsumerConfig {
 
 pub(super) fn unconstructed(cause: Error) -> Error {
     Error::kafka("Failed to construct kafka consumer").caused_by(cause)
+}
+
+pub(super) fn unconstructed_share(cause: Error) -> Error {
+    Error::kafka("Failed to construct Kafka share consumer").caused_by(cause)
 }
 
 /// Each protocol refuses the keys of the other.

@@ -118,6 +118,17 @@ impl Fetcher {
         Err(Error::new("org.apache.kafka.clients.consumer.NoOffsetForPartitionException", message))
     }
 
+    /// Never forward. Answers that are under way are dropped: they begin at the old position.
+    pub fn rewind(&mut self, name: &TopicPartition, offset: i64) {
+        if let Some(it) = self.partitions.get_mut(name)
+            && matches!(it.place, Place::At(position) if position.offset > offset)
+        {
+            (it.place, it.unread) = (Start::Offset(offset).into(), None);
+            self.requests = JoinSet::new();
+            self.partitions.values_mut().for_each(|it| it.asked = None);
+        }
+    }
+
     /// What is to be committed.
     pub fn positions(&self) -> BTreeMap<TopicPartition, Committed> {
         let mut positions = BTreeMap::new();

@@ -1,7 +1,7 @@
 //! A consumer: of one partition, or of what its group gives it.
 //!
 //! [`Consumer::poll`] drives everything: `group` (with `assignor`, or `heartbeats` for the new protocol) says which partitions are read, `fetcher` asks their leaders, and
-//! `unread` hands over their records without copying them.
+//! `unread` hands over their records without copying them. `share` has the consumer of share groups.
 //!
 //! Invariant: what is committed was handed over by an earlier poll.
 
@@ -10,10 +10,12 @@ mod config;
 mod fetcher;
 mod group;
 mod heartbeats;
+mod share;
 mod unread;
 
 pub use config::ConsumerConfig;
 pub use ottla_record::batch::{RecordView, TimestampType};
+pub use share::{AcknowledgeType, ShareConsumer};
 
 use crate::layout::{Layout, Lookups};
 use crate::offsets::Stability;
@@ -53,6 +55,8 @@ pub struct ConsumerRecord<'a> {
     pub offset: i64,
     pub timestamp: i64,
     pub timestamp_type: TimestampType,
+    /// In a share group: 1 the first time.
+    pub delivery_count: Option<i16>,
     /// Key, value and headers.
     pub fields: RecordView<'a>,
 }
@@ -133,6 +137,11 @@ impl Consumer {
             self.begin_lookup();
             self.next_event().await?;
         }
+    }
+
+    /// The caller could not use a record that it was handed. The group is to read it again, and those behind it.
+    pub fn rewind(&mut self, partition: &TopicPartition, offset: i64) {
+        self.fetcher.rewind(partition, offset);
     }
 
     /// How long it has been without a generation of its group, in all.

@@ -43,7 +43,13 @@ impl Unread {
         if config.isolation == Isolation::ReadCommitted {
             aborted.extend(data.aborted_transactions.iter().flatten().map(|it| (it.first_offset, it.producer_id.0)));
         }
-        Some(Unread { batches, current: None, aborted, aborting: BTreeSet::new(), checks_crcs: config.checks_crcs })
+        Some(Unread { aborted, ..Unread::of_batches(batches, config) })
+    }
+
+    /// Where no transaction is to be hidden.
+    pub fn of_batches(batches: Bytes, config: &ConsumerConfig) -> Unread {
+        let checks_crcs = config.checks_crcs;
+        Unread { batches, current: None, aborted: BTreeSet::new(), aborting: BTreeSet::new(), checks_crcs }
     }
 
     /// Hands over records until `visit` has enough, or none is left.
@@ -84,7 +90,9 @@ impl Unread {
                 *position = Position { offset: offset.saturating_add(1), epoch };
                 let (timestamp, timestamp_type) =
                     (header.record_timestamp(fields.timestamp_delta), header.timestamp_type());
-                if visit(&ConsumerRecord { partition, offset, timestamp, timestamp_type, fields }).is_break() {
+                let record =
+                    ConsumerRecord { partition, offset, timestamp, timestamp_type, delivery_count: None, fields };
+                if visit(&record).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
             }

@@ -104,6 +104,20 @@ async fn the_next_member_goes_on_behind_the_last_record_that_was_handed_over() {
     assert_eq!(brokers.world.lock().all("LeaveGroup").len(), 3);
 }
 
+#[tokio::test]
+async fn records_that_are_taken_back_come_again_and_are_not_committed() {
+    let brokers = Brokers::start(1, |_, _| Reply::Usual).await;
+    add(&mut brokers.world.lock(), 5);
+    let (mut consumer, partition) = (member(&brokers, "").await, TopicPartition::new("t", 0));
+    assert_eq!(read(&mut consumer, 4).await.unwrap(), "0:0 0:1 0:2 0:3");
+    consumer.rewind(&partition, 1);
+    assert_eq!(read(&mut consumer, 3).await.unwrap(), "0:1 0:2 0:3");
+    consumer.rewind(&partition, 2);
+    consumer.rewind(&partition, 3);
+    consumer.close().await;
+    assert_eq!(brokers.world.lock().partitions[0].committed, Some(2));
+}
+
 /// A second member comes once both partitions are read, and records after it.
 fn second_member(asked: &Asked, world: &mut World) -> Reply {
     match asked.api {

@@ -1,4 +1,5 @@
 //! The command line of `kafka-console-consumer`, checked in the order in which Kafka's checks it.
+//! The share consumer has a part of it.
 
 use std::time::Duration;
 
@@ -32,14 +33,8 @@ impl Settings {
             properties: consumer_properties(&options)?,
             partition,
             start: start(&options)?,
-            timeout: options
-                .number::<i64>("timeout-ms")?
-                .and_then(|millis| millis.try_into().ok())
-                .map(Duration::from_millis),
-            formatter: formatter(&options).map_err(|failure| match failure {
-                Failure::Thrown(thrown) => options.usage(thrown.message),
-                Failure::Exit(_) => failure,
-            })?,
+            timeout: timeout(&options)?,
+            formatter: formatter(&options)?,
             options,
         })
     }
@@ -57,13 +52,10 @@ fn partition(options: &Options) -> Outcome<Option<i32>> {
 }
 
 fn consumer_properties(options: &Options) -> Outcome<Properties> {
-    let renamed = [("consumer-property", "command-property"), ("consumer.config", "command-config")];
-    renamed.iter().try_for_each(|(old, new)| not_together(options, old, new))?;
-    let [property, config] = renamed.map(|(old, new)| name_in_use(options, "Option", old, new));
-    let (mut all, extra) =
-        (properties::load_if(options.value(config)?)?, properties::of_pairs(&options.values(property)));
-    let group = group(options, [&all, &extra])?;
-    all.extend(extra);
+    let (mut all, group) = client_properties(options, "consumer.config")?;
+    if group.is_some() && options.has("partition") {
+        return Err(options.usage("Options group and partition cannot be specified together."));
+    }
     if options.has("from-beginning") {
         let reset = all.entry("auto.offset.reset".into()).or_insert_with(|| "earliest".into());
         if reset != "earliest" {
@@ -71,7 +63,6 @@ fn consumer_properties(options: &Options) -> Outcome<Properties> {
             return Err(Failure::said(format!("Can't simultaneously specify {both}, please remove one option")));
         }
     }
-    all.insert("bootstrap.servers".into(), options.text("bootstrap-server")?.into());
     all.entry("client.id".into()).or_insert_with(|| "console-consumer".into());
     merge(&mut all, "isolation.level", options, "isolation-level")?;
     all.entry("enable.auto.commit".into()).or_insert_with(|| group.is_some().to_string());
@@ -79,7 +70,21 @@ fn consumer_properties(options: &Options) -> Outcome<Properties> {
     Ok(all)
 }
 
-fn group(options: &Options, properties: [&Properties; 2]) -> Outcome<Option<String>> {
+/// Those of the file and of the command line, and the group that they or `--group` name. `old_config` is the tool's
+/// former name of `--command-config`.
+pub(super) fn client_properties(options: &Options, old_config: &str) -> Outcome<(Properties, Option<String>)> {
+    let renamed = [("consumer-property", "command-property"), (old_config, "command-config")];
+    renamed.iter().try_for_each(|(old, new)| not_together(options, old, new))?;
+    let [property, config] = renamed.map(|(old, new)| name_in_use(options, "Option", old, new));
+    let (mut all, extra) =
+        (properties::load_if(options.value(config)?)?, properties::of_pairs(&options.values(property)));
+    let group = group(options, [&all, &extra], old_config)?;
+    all.extend(extra);
+    all.insert("bootstrap.servers".into(), options.text("bootstrap-server")?.into());
+    Ok((all, group))
+}
+
+fn group(options: &Options, properties: [&Properties; 2], old_config: &str) -> Outcome<Option<String>> {
     let mut groups = Vec::from_iter(options.value("group")?);
     for group in properties.iter().filter_map(|properties| properties.get("group.id")) {
         if !groups.contains(&group.as_str()) {
@@ -89,13 +94,10 @@ fn group(options: &Options, properties: [&Properties; 2]) -> Outcome<Option<Stri
     java::hash_order(&mut groups, |group| java::string_hash(group));
     match groups[..] {
         [] => Ok(None),
-        [_] if options.has("partition") => {
-            Err(options.usage("Options group and partition cannot be specified together."))
-        }
         [group] => Ok(Some(group.to_owned())),
         _ => Err(options.usage(format!(
             "The group ids provided in different places (directly using '--group', via '--consumer-property', or via \
-             '--consumer.config') do not match. Detected group ids: '{}'",
+             '--{old_config}') do not match. Detected group ids: '{}'",
             groups.join("', '")
         ))),
     }
@@ -113,7 +115,18 @@ fn start(options: &Options) -> Outcome<Start> {
     }
 }
 
-fn formatter(options: &Options) -> Outcome<Formatter> {
+pub(super) fn timeout(options: &Options) -> Outcome<Option<Duration>> {
+    Ok(options.number::<i64>("timeout-ms")?.and_then(|millis| millis.try_into().ok()).map(Duration::from_millis))
+}
+
+pub(super) fn formatter(options: &Options) -> Outcome<Formatter> {
+    make_formatter(options).map_err(|failure| match failure {
+        Failure::Thrown(thrown) => options.usage(thrown.message),
+        Failure::Exit(_) => failure,
+    })
+}
+
+fn make_formatter(options: &Options) -> Outcome<Formatter> {
     not_together(options, "property", "formatter-property")?;
     let property = name_in_use(options, "Option", "property", "formatter-property");
     let mut all = properties::load_if(options.value("formatter-config")?)?;

@@ -1,4 +1,4 @@
-//! How the console consumer prints a record: the formatters that come with Kafka.
+//! How the console consumers print a record: the formatters that come with Kafka.
 
 use ottla_client::Properties;
 use ottla_client::consumer::{ConsumerRecord, TimestampType};
@@ -42,6 +42,7 @@ enum Column {
     Timestamp,
     Partition,
     Offset,
+    Delivery,
     Fixed(&'static str),
     Headers(Deserializer),
     Key(Deserializer),
@@ -64,8 +65,8 @@ impl Columns {
             ("print.timestamp", Column::Timestamp),
             ("print.partition", Column::Partition),
             ("print.offset", Column::Offset),
-            // Kafka's tool hands neither to its formatter.
-            ("print.delivery", Column::Fixed("Delivery:NOT_PRESENT")),
+            ("print.delivery", Column::Delivery),
+            // Kafka's tools do not hand it to their formatter.
             ("print.epoch", Column::Fixed("Epoch:NOT_PRESENT")),
             ("print.headers", Column::Headers(Deserializer::new(properties, "headers"))),
             ("print.key", Column::Key(Deserializer::new(properties, "key"))),
@@ -87,6 +88,10 @@ impl Columns {
                 Column::Timestamp => out.extend(timestamp(record).as_bytes()),
                 Column::Partition => out.extend(format!("Partition:{}", record.partition.partition).as_bytes()),
                 Column::Offset => out.extend(format!("Offset:{}", record.offset).as_bytes()),
+                Column::Delivery => match record.delivery_count {
+                    Some(count) => out.extend(format!("Delivery:{count}").as_bytes()),
+                    None => out.extend(b"Delivery:NOT_PRESENT"),
+                },
                 Column::Fixed(text) => out.extend(text.as_bytes()),
                 Column::Headers(_) if record.fields.header_count == 0 => out.extend(b"NO_HEADERS"),
                 Column::Headers(deserializer) => self.write_headers(record, *deserializer, out)?,

@@ -1,5 +1,6 @@
-//! Records from standard input (`producer`, with `lines` and `reader`) and to standard output (`consumer`, with `consumer_options`,
-//! `formatter`, `deserializer` and `internal`), and what the two tools share.
+//! Records from standard input (`producer`, with `lines` and `reader`) and to standard output (`consumer` and
+//! `share_consumer`, with `consumer_options`, `printer`, `pipe`, `formatter`, `deserializer` and `internal`), and what
+//! these tools share.
 
 pub(crate) mod consumer;
 mod consumer_options;
@@ -7,8 +8,11 @@ mod deserializer;
 mod formatter;
 mod internal;
 mod lines;
+mod pipe;
+mod printer;
 pub(crate) mod producer;
 mod reader;
+pub(crate) mod share_consumer;
 
 use ottla_client::consumer::{Consumer, ConsumerConfig, Source};
 use ottla_client::producer::{Delivery, Producer, ProducerConfig};
@@ -41,12 +45,16 @@ fn log_to_stderr(config: &mut Config) {
 /// What `--topic` or `--include` names.
 pub(crate) fn subscription(options: &Options) -> Result<Source, Exception> {
     match options.value("topic")? {
-        Some(topic) if topic.trim().is_empty() => {
-            Err(Exception::illegal_argument("Topic collection to subscribe to cannot contain null or empty topic"))
-        }
-        Some(topic) => Ok(Source::Topics(vec![topic.to_owned()])),
+        Some(name) => Ok(Source::Topics(vec![topic(name)?.to_owned()])),
         None => Ok(Source::Pattern(java::pattern(options.text("include")?)?)),
     }
+}
+
+fn topic(name: &str) -> Result<&str, Exception> {
+    if name.trim().is_empty() {
+        return Err(Exception::illegal_argument("Topic collection to subscribe to cannot contain null or empty topic"));
+    }
+    Ok(name)
 }
 
 /// The name of a group that the user has not named.

@@ -40,7 +40,7 @@ pub(super) async fn ids(client: &Client) -> Outcome<Vec<String>> {
 
 async fn consumer_groups(client: &Client, types: &[&str], states: &[&str]) -> ottla_client::Result<Vec<GroupListing>> {
     let mut groups = client.list_groups(types, states).await?;
-    groups.retain(|group| group.consumes);
+    groups.retain(|group| group.consumes());
     java::hash_order(&mut groups, |group| java::string_hash(&group.id));
     Ok(groups)
 }

@@ -1,0 +1,141 @@
+//! Share groups (KIP-932): describe, and list, alter and delete their offsets.
+
+use super::groups::{GroupDescription, MemberDescription};
+use super::unanswered;
+use crate::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use crate::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use crate::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use crate::messages::share_group_describe_response::Member;
+use crate::messages::{
+    AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsResponse, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+};
+use crate::{Client, Error, Result, To, TopicPartition, by_topic, codes, text};
+use std::collections::BTreeMap;
+
+/// Where a share group is in a partition. All three are missing until it has fetched there, or its offset was set.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ShareOffset {
+    pub start_offset: Option<i64>,
+    pub leader_epoch: Option<i32>,
+    pub lag: Option<i64>,
+}
+
+impl Client {
+    pub async fn describe_share_group(&self, group: &str) -> Result<GroupDescription> {
+        let request = |_| ShareGroupDescribeRequest::default().with_group_ids(vec![text(group).into()]);
+        let code = |answer: &ShareGroupDescribeResponse| answer.groups.first().map_or(codes::NONE, |it| it.error_code);
+        let answer =
+            self.broker_call("describeShareGroups", To::Coordinator(group))?.send_with(&request, &code).await?;
+        let described = answer.groups.first().ok_or_else(unanswered)?;
+        Error::check(described.error_code, described.error_message.as_deref())?;
+        Ok(GroupDescription {
+            id: group.to_owned(),
+            state: described.group_state.to_string(),
+            assignor: described.assignor_name.to_string(),
+            members: described.members.iter().map(member).collect(),
+            epoch: Some(described.group_epoch),
+            target_epoch: Some(described.assignment_epoch),
+            coordinator: self.coordinator(group).await?,
+        })
+    }
+
+    /// As in Java, a partition that has an error is left out, with a warning.
+    pub async fn share_offsets(&self, group: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>> {
+        let request = |_| DescribeShareGroupOffsetsRequest {
+            groups: vec![DescribeShareGroupOffsetsRequestGroup { group_id: text(group), topics: None }],
+        };
+        let code =
+            |answer: &DescribeShareGroupOffsetsResponse| answer.groups.first().map_or(codes::NONE, |it| it.error_code);
+        let call = self.broker_call("describeShareGroupOffsets", To::Coordinator(group))?;
+        let answer = call.send_with(&request, &code).await?;
+        let described = answer.groups.first().ok_or_else(unanswered)?;
+        Error::check(described.error_code, described.error_message.as_deref())?;
+        let mut offsets = BTreeMap::new();
+        for topic in &described.topics {
+            for it in &topic.partitions {
+                let partition = TopicPartition::new(&topic.topic_name, it.partition_index);
+                if it.error_code != codes::NONE {
+                    let (code, why) = (it.error_code, it.error_message.as_deref().unwrap_or("null"));
+                    let warning = format!("Skipping return offset for {partition} due to error {code}: {why}.");
+                    self.config().warning("admin.internals.ListShareGroupOffsetsHandler", &warning);
+                    continue;
+                }
+                let offset = (it.start_offset >= 0).then(|| ShareOffset {
+                    start_offset: Some(it.start_offset),
+                    leader_epoch: (it.leader_epoch >= 0).then_some(it.leader_epoch),
+                    lag: (it.lag >= 0).then_some(it.lag),
+                });
+                offsets.insert(partition, offset.unwrap_or_default());
+            }
+        }
+        Ok(offsets)
+    }
+
+    /// Returns the partitions that were refused.
+    pub async fn alter_share_offsets(
+        &self,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<BTreeMap<TopicPartition, Error>> {
+        let entries = offsets.iter().map(|(it, offset)| {
+            let entry = AlterShareGroupOffsetsRequestPartition::default().with_partition_index(it.partition);
+            (it, entry.with_start_offset(*offset))
+        });
+        let topics = by_topic(entries).map(|(name, partitions)| {
+            AlterShareGroupOffsetsRequestTopic::default().with_topic_name(name.into()).with_partitions(partitions)
+        });
+        let request =
+            AlterShareGroupOffsetsRequest::default().with_group_id(text(group).into()).with_topics(topics.collect());
+        let call = self.broker_call("alterShareGroupOffsets", To::Coordinator(group))?;
+        let answer = call.send_with(&|_| request.clone(), &|answer| answer.error_code).await?;
+        let of_group = Error::check(answer.error_code, answer.error_message.as_deref()).err();
+        let otherwise = of_group.clone().unwrap_or_else(unanswered);
+        let mut refused = BTreeMap::from_iter(offsets.keys().map(|it| (it.clone(), otherwise.clone())));
+        for topic in answer.responses.iter().filter(|_| of_group.is_none()) {
+            for it in &topic.partitions {
+                let partition = TopicPartition::new(&topic.topic_name, it.partition_index);
+                match Error::check(it.error_code, it.error_message.as_deref()) {
+                    Ok(()) => refused.remove(&partition),
+                    Err(error) => refused.insert(partition, error),
+                };
+            }
+        }
+        Ok(refused)
+    }
+
+    /// Returns the topics for which it failed.
+    pub async fn delete_share_offsets(&self, group: &str, topics: &[String]) -> Result<BTreeMap<String, Error>> {
+        let entry = |name: &String| DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(text(name).into());
+        let request = DeleteShareGroupOffsetsRequest::default()
+            .with_group_id(text(group).into())
+            .with_topics(topics.iter().map(entry).collect());
+        let call = self.broker_call("deleteShareGroupOffsets", To::Coordinator(group))?;
+        let answer = call.send_with(&|_| request.clone(), &|answer| answer.error_code).await?;
+        Error::check(answer.error_code, answer.error_message.as_deref())?;
+        let mut failures = BTreeMap::from_iter(topics.iter().map(|name| (name.clone(), unanswered())));
+        for it in &answer.responses {
+            match Error::check(it.error_code, it.error_message.as_deref()) {
+                Ok(()) => failures.remove(it.topic_name.as_str()),
+                Err(error) => failures.insert(it.topic_name.to_string(), error),
+            };
+        }
+        Ok(failures)
+    }
+}
+
+fn member(member: &Member) -> MemberDescription {
+    let topics = member.assignment.topic_partitions.iter();
+    let partitions =
+        topics.flat_map(|topic| topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic_name, *index)));
+    MemberDescription {
+        id: member.member_id.to_string(),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        assignment: partitions.collect(),
+        epoch: Some(member.member_epoch),
+        ..MemberDescription::default()
+    }
+}

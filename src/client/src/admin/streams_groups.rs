@@ -1,0 +1,46 @@
+//! Streams groups (KIP-1071): describe. They are listed and deleted, and keep their offsets, as consumer groups do.
+
+use super::unanswered;
+use crate::messages::streams_group_describe_response::{DescribedGroup, Subtopology};
+use crate::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+use crate::{Client, Error, Node, Result, To, codes, text};
+
+/// Whether the coordinator is also asked for the nodes of the topology (KIP-1331).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopologyNodes {
+    Without,
+    With,
+}
+
+#[derive(Clone, Debug)]
+pub struct StreamsGroupDescription {
+    pub coordinator: Node,
+    pub topology_epoch: i32,
+    pub subtopologies: Vec<Subtopology>,
+    /// The rest of the coordinator's answer.
+    pub group: DescribedGroup,
+}
+
+impl Client {
+    pub async fn describe_streams_group(&self, group: &str, nodes: TopologyNodes) -> Result<StreamsGroupDescription> {
+        let request = |_| StreamsGroupDescribeRequest {
+            group_ids: vec![text(group)],
+            include_authorized_operations: false,
+            include_topology_description: nodes == TopologyNodes::With,
+        };
+        let code =
+            |answer: &StreamsGroupDescribeResponse| answer.groups.first().map_or(codes::NONE, |it| it.error_code);
+        let call = self.broker_call("describeStreamsGroups", To::Coordinator(group))?;
+        let mut described = call.send_with(&request, &code).await?.groups.pop().ok_or_else(unanswered)?;
+        Error::check(described.error_code, described.error_message.as_deref())?;
+        let topology = described.topology.take();
+        let topology =
+            topology.ok_or_else(|| Error::new("java.lang.IllegalStateException", "Topology information is missing"))?;
+        Ok(StreamsGroupDescription {
+            coordinator: self.coordinator(group).await?,
+            topology_epoch: topology.epoch,
+            subtopologies: topology.subtopologies.unwrap_or_default(),
+            group: described,
+        })
+    }
+}

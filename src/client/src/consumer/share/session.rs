@@ -1,0 +1,218 @@
+//! A share session: the fetches and acknowledgements of one member at one broker.
+//!
+//! It keeps its connection to itself, because the broker ends the session and releases its records when that connection
+//! closes.
+
+use super::AcknowledgeType;
+use super::acquired::{Acknowledgements, Acquired};
+use super::member::{Assignment, Member};
+use crate::config::millis;
+use crate::consumer::{ConsumerConfig, Visit};
+use crate::messages::share_acknowledge_request::{self, AcknowledgePartition, AcknowledgeTopic};
+use crate::messages::share_fetch_request::{self, FetchPartition, FetchTopic, ForgottenTopic};
+use crate::messages::share_fetch_response::PartitionData;
+use crate::messages::{ShareAcknowledgeRequest, ShareFetchRequest, ShareFetchResponse};
+use crate::session::ALL_VERSIONS;
+use crate::{Client, Error, Request, Result, Session, To, TopicPartition, codes};
+use ottla_base::ids::Uuid;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const OPEN_EPOCH: i32 = 0;
+const CLOSE_EPOCH: i32 = -1;
+
+#[derive(Debug)]
+pub(super) struct ShareSession {
+    pub node: i32,
+    client: Client,
+    config: Arc<ConsumerConfig>,
+    member: Member,
+    topic: String,
+    /// `None` before the first fetch and after a failure.
+    open: Option<Open>,
+}
+
+#[derive(Debug)]
+struct Open {
+    connection: Session,
+    /// Of the next request.
+    epoch: i32,
+    /// Those that the broker has in the session.
+    partitions: Assignment,
+    /// What the last fetch has brought, by partition.
+    acquired: BTreeMap<i32, Acquired>,
+}
+
+impl ShareSession {
+    pub fn new(client: &Client, config: &Arc<ConsumerConfig>, member: &Member, topic: &str, node: i32) -> ShareSession {
+        let (client, config, member) = (client.clone(), Arc::clone(config), member.clone());
+        ShareSession { node, client, config, member, topic: topic.to_owned(), open: None }
+    }
+
+    pub fn has_partitions(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| !open.partitions.is_empty() || !open.acquired.is_empty())
+    }
+
+    /// Sends the acknowledgements, and acquires records of `partitions`. Precondition: everything is read.
+    pub async fn fetch(&mut self, partitions: Assignment) -> Result<()> {
+        let mut open = match self.open.take() {
+            Some(open) => open,
+            None => {
+                let connection = self.client.session(To::Node(self.node), self.client.deadline()).await?;
+                Open { connection, epoch: OPEN_EPOCH, partitions: Assignment::new(), acquired: BTreeMap::new() }
+            }
+        };
+        let acknowledgements = open.take_acknowledgements();
+        let request = self.fetch_request(&open, &partitions, &acknowledgements);
+        let answer = self.send(&mut open, &request).await;
+        let answer = answer.and_then(|it| Error::check(it.error_code, it.error_message.as_deref()).map(|()| it));
+        let answer = answer.inspect_err(|error| {
+            if !acknowledgements.is_empty() {
+                self.warn_of_acknowledgements(error);
+            }
+        })?;
+        (open.epoch, open.partitions) = (open.epoch.checked_add(1).unwrap_or(1), partitions);
+        let outcome = self.keep_records(&mut open, answer);
+        self.open = Some(open);
+        outcome
+    }
+
+    /// Hands over records until `visit` has enough, and returns how many.
+    pub fn read(&mut self, visit: Visit) -> Result<usize> {
+        let mut count = 0;
+        for acquired in self.open.iter_mut().flat_map(|open| open.acquired.values_mut()) {
+            let flow = acquired.read(&mut |record| {
+                count += 1;
+                visit(record)
+            })?;
+            if flow.is_break() {
+                break;
+            }
+        }
+        Ok(count)
+    }
+
+    pub fn acknowledge(&mut self, partition: i32, offset: i64, kind: AcknowledgeType) {
+        if let Some(acquired) = self.open.as_mut().and_then(|open| open.acquired.get_mut(&partition)) {
+            acquired.acknowledgements.add(offset, offset, kind);
+        }
+    }
+
+    /// Sends the acknowledgements. The broker releases the other records.
+    pub async fn close(mut self) {
+        let Some(mut open) = self.open.take() else { return };
+        let partitions = open.take_acknowledgements().into_iter().map(|((topic_id, partition_index), it)| {
+            let batches = it.ranges().map(|(first_offset, last_offset, kind)| {
+                let acknowledge_types = vec![kind as i8];
+                share_acknowledge_request::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
+            });
+            (topic_id, AcknowledgePartition { partition_index, acknowledgement_batches: batches.collect() })
+        });
+        let request = ShareAcknowledgeRequest {
+            group_id: Some(self.member.group_id.clone()),
+            member_id: Some(self.member.id.clone()),
+            share_session_epoch: CLOSE_EPOCH,
+            is_renew_ack: false,
+            topics: by_id(partitions).map(|(topic_id, partitions)| AcknowledgeTopic { topic_id, partitions }).collect(),
+        };
+        let outcome = self.send(&mut open, &request).await.and_then(|answer| {
+            Error::check(answer.error_code, answer.error_message.as_deref())?;
+            let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
+            partitions.try_for_each(|it| Error::check(it.error_code, it.error_message.as_deref()))
+        });
+        if let Some(error) = outcome.err().filter(|_| !request.topics.is_empty()) {
+            self.warn_of_acknowledgements(&error);
+        }
+    }
+
+    async fn send<R: Request>(&self, open: &mut Open, request: &R) -> Result<R::Response> {
+        let version = open.connection.version(R::KEY, &ALL_VERSIONS)?;
+        open.connection.ask(request, version, self.config.client.request_timeout + self.config.fetch_max_wait).await
+    }
+
+    fn fetch_request(
+        &self,
+        open: &Open,
+        wanted: &Assignment,
+        acknowledgements: &BTreeMap<(Uuid, i32), Acknowledgements>,
+    ) -> ShareFetchRequest {
+        let named = Assignment::from_iter(wanted.iter().chain(acknowledgements.keys()).copied());
+        let partitions = named.iter().map(|id @ &(topic_id, partition_index)| {
+            let ranges = acknowledgements.get(id).into_iter().flat_map(Acknowledgements::ranges);
+            let batches = ranges.map(|(first_offset, last_offset, kind)| {
+                let acknowledge_types = vec![kind as i8];
+                share_fetch_request::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
+            });
+            (topic_id, FetchPartition { partition_index, acknowledgement_batches: batches.collect() })
+        });
+        let forgotten = open.partitions.union(&named).filter(|id| !wanted.contains(id)).copied();
+        let max_records = i32::try_from(self.config.max_poll_records).unwrap_or(i32::MAX);
+        ShareFetchRequest {
+            group_id: Some(self.member.group_id.clone()),
+            member_id: Some(self.member.id.clone()),
+            share_session_epoch: open.epoch,
+            max_wait_ms: millis(self.config.fetch_max_wait),
+            min_bytes: self.config.fetch_min_bytes,
+            max_bytes: self.config.fetch_max_bytes,
+            max_records,
+            batch_size: max_records,
+            share_acquire_mode: self.config.has_record_limit.into(),
+            is_renew_ack: false,
+            topics: by_id(partitions).map(|(topic_id, partitions)| FetchTopic { topic_id, partitions }).collect(),
+            forgotten_topics_data: by_id(forgotten)
+                .map(|(topic_id, partitions)| ForgottenTopic { topic_id, partitions })
+                .collect(),
+        }
+    }
+
+    /// Fails with the error of a partition: one that is final, if there is one.
+    fn keep_records(&self, open: &mut Open, answer: ShareFetchResponse) -> Result<()> {
+        let mut errors = Vec::new();
+        for topic in answer.responses {
+            for data in topic.partitions {
+                if let Err(error) = Error::check(data.acknowledge_error_code, data.acknowledge_error_message.as_deref())
+                {
+                    self.warn_of_acknowledgements(&error);
+                }
+                let partition = TopicPartition::new(&self.topic, data.partition_index);
+                errors.extend(error_of(&partition, &data));
+                if data.error_code == codes::NONE && !data.acquired_records.is_empty() {
+                    let index = data.partition_index;
+                    open.acquired.insert(index, Acquired::new(topic.topic_id, partition, data, &self.config));
+                }
+            }
+        }
+        errors.into_iter().min_by_key(Error::is_retriable).map_or(Ok(()), Err)
+    }
+
+    fn warn_of_acknowledgements(&self, error: &Error) {
+        let warning = format!("Acknowledging failed, so records may be delivered again: {}", error.message);
+        self.client.config().warning("consumer.internals.ShareConsumeRequestManager", &warning);
+    }
+}
+
+impl Open {
+    fn take_acknowledgements(&mut self) -> BTreeMap<(Uuid, i32), Acknowledgements> {
+        let all = std::mem::take(&mut self.acquired).into_iter();
+        let all = all.map(|(index, it)| ((it.topic_id, index), it.acknowledgements));
+        all.filter(|(_, it)| it.ranges().next().is_some()).collect()
+    }
+}
+
+fn error_of(partition: &TopicPartition, data: &PartitionData) -> Option<Error> {
+    match data.error_code {
+        // Retriable for a producer, but a log does not heal.
+        codes::CORRUPT_MESSAGE => {
+            Some(Error::kafka(format!("Encountered corrupt message when fetching topic-partition {partition}")))
+        }
+        // Java's consumer asks again here too.
+        codes::UNKNOWN_SERVER_ERROR => Some(Error::of(codes::REPLICA_NOT_AVAILABLE)),
+        code => Error::check(code, data.error_message.as_deref()).err(),
+    }
+}
+
+fn by_id<P>(partitions: impl Iterator<Item = (Uuid, P)>) -> impl Iterator<Item = (Uuid, Vec<P>)> {
+    let mut topics = BTreeMap::<Uuid, Vec<P>>::new();
+    partitions.for_each(|(topic_id, entry)| topics.entry(topic_id).or_default().push(entry));
+    topics.into_iter()
+}
