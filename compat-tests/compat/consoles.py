@@ -5,6 +5,7 @@ What they print for each option is a matter of the suite `native`.
 
 import contextlib
 import itertools
+import os
 import re
 import signal
 import subprocess
@@ -107,6 +108,45 @@ def closed_pipe(console: Console, report: summary.Report) -> None:
         report.check("a consumer ends when nobody reads", consumer.wait() == 0 and "Unable to write to standard out" in said, said)
 
 
+def reader_like_head(console: Console, report: summary.Report) -> None:
+    """All records fit into the pipe, so no write fails."""
+    console.topic("headed", records=100)
+    with console.started("kafka-console-consumer --topic headed --group headed --from-beginning") as consumer:
+        assert consumer.stdout and consumer.stderr
+        read = os.read(consumer.stdout.fileno(), len(numbers(5))).decode()
+        consumer.stdout.close()
+        ending = (read, "Unable to write to standard out" in consumer.stderr.read(), consumer.wait())
+    report.check("a consumer that waits for records ends when its reader has gone", ending == (numbers(5), True, 0), ending)
+    rest = console.run("kafka-console-consumer --topic headed --group headed --max-messages 1")
+    report.check("its group goes on with the first record that was left in the pipe", rest == "5\n", rest)
+
+
+def full_disk(console: Console, report: summary.Report, tool: str, reset: str) -> None:
+    console.topic(tool, records=3)
+    console.run(f"{reset} --reset-offsets --group {tool} --topic {tool} --to-earliest --execute")
+    line = f"{tool} --topic {tool} --group {tool} --max-messages 3"
+    with open("/dev/full", "w") as full:
+        said = subprocess.run([console.program, *console.words(line)], stdout=full, stderr=subprocess.PIPE, text=True, timeout=SECONDS,
+                              check=True).stderr
+    ending = ("Unable to write to standard out" in said, console.run(line))
+    report.check(f"{tool}: what could not be written stays for the group", ending == (True, numbers(3)), ending)
+
+
+def stopped_share_consumer(console: Console, report: summary.Report) -> None:
+    console.topic("shared", records=3)
+    console.run("kafka-share-groups --reset-offsets --group shared --topic shared --to-earliest --execute")
+    with console.started("kafka-console-share-consumer --topic shared --group shared") as consumer:
+        assert consumer.stdout
+        read = "".join(itertools.islice(consumer.stdout, 3))
+        consumer.terminate()
+        ending = (read, consumer.communicate()[1].splitlines()[-1], consumer.returncode)
+    report.check("a share consumer ends as Java's", ending == (numbers(3), "Processed a total of 3 messages", 143), ending)
+    state = console.run("kafka-share-groups --describe --group shared --state")
+    console.produce("shared", 1)
+    after = console.run("kafka-console-share-consumer --topic shared --group shared --max-messages 1 --formatter-property print.offset=true")
+    report.check("it has acknowledged and left", "Empty" in state and after == "Offset:3\t0\n", state + after)
+
+
 def classic(assignor: str) -> list[str]:
     return ["heartbeat.interval.ms=100", f"partition.assignment.strategy=org.apache.kafka.clients.consumer.{assignor}Assignor"]
 
@@ -136,24 +176,35 @@ def killed_leader(program: Path, target: str, report: summary.Report) -> None:
     with nodes.Cluster(target) as cluster:
         console = Console(program, ",".join(node.bootstrap for node in cluster.nodes))
         console.run("kafka-topics --create --topic moved --replica-assignment 2:1:3 --config min.insync.replicas=2")
+        console.run("kafka-share-groups --reset-offsets --group moved --topic moved --to-earliest --execute")
         with console.started(f"kafka-console-consumer --topic moved --partition 0 --offset 0 --max-messages {count}") as consumer, \
+                console.started("kafka-console-share-consumer --topic moved --group moved") as sharer, \
                 console.started(f"kafka-producer-perf-test --topic moved --payload-monotonic --num-records {count} --throughput 1000"):
-            assert consumer.stdout
+            assert consumer.stdout and sharer.stdout
             first = consumer.stdout.readline()
+            shared = {sharer.stdout.readline()}
             cluster.node(2).kill()
             read = first + consumer.stdout.read()
+            while len(shared) < count and (line := sharer.stdout.readline()):
+                shared.add(line)
+        report.check("a share consumer follows to the new leader", shared == set(numbers(count).splitlines(True)), f"{len(shared)} were read")
         report.check("a killed leader costs no record and repeats none", read == numbers(count), f"{len(read.split())} were read")
 
 
 def main(target: str, program: Path | None) -> int:
     program, report = (program or nodes.ottla_binary()).absolute(), summary.Report("consoles")
     quick = {"group.consumer.heartbeat.interval.ms": 100, "group.consumer.min.heartbeat.interval.ms": 100, "group.consumer.assignment.interval.ms": 0}
+    quick |= {f"share.coordinator.state.topic.{key}": 1 for key in ("num.partitions", "replication.factor", "min.isr")}
     with nodes.node(target, settings=quick) as node, tools.ToolJvm() as jvm:
         console = Console(program, node.bootstrap)
         for how in (signal.SIGINT, signal.SIGTERM):
             stopped_consumer(console, report, how)
             stopped_producer(console, report, how)
         closed_pipe(console, report)
+        reader_like_head(console, report)
+        full_disk(console, report, "kafka-console-consumer", "kafka-consumer-groups")
+        full_disk(console, report, "kafka-console-share-consumer", "kafka-share-groups")
+        stopped_share_consumer(console, report)
         for kind, leader in itertools.product(["Range", "CooperativeSticky", "new", "mixed"], ["java", "ottla"]):
             shared_group(console, jvm, report, kind, leader)
     killed_leader(program, target, report)

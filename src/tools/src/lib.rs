@@ -27,6 +27,7 @@ mod delete_records;
 mod dump_log;
 mod features;
 mod get_offsets;
+mod groups;
 mod json;
 mod leader_election;
 mod librdkafka;
@@ -35,6 +36,8 @@ mod metadata_quorum;
 mod operations;
 mod perf;
 mod reassign_partitions;
+mod share_groups;
+mod streams_groups;
 mod text_file;
 mod topics;
 mod transactions;
@@ -62,11 +65,14 @@ const TOOLS: &[(&str, Main)] = &[
     ("kafka-dump-log", |args| Box::pin(dump_log::main(args))),
     ("kafka-features", |args| Box::pin(features::main(args))),
     ("kafka-get-offsets", |args| Box::pin(get_offsets::main(args))),
+    ("kafka-groups", |args| Box::pin(groups::all::main(args))),
     ("kafka-leader-election", |args| Box::pin(leader_election::main(args))),
     ("kafka-log-dirs", |args| Box::pin(log_dirs::main(args))),
     ("kafka-metadata-quorum", |args| Box::pin(metadata_quorum::main(args))),
     ("kafka-producer-perf-test", |args| Box::pin(perf::producer::main(args))),
     ("kafka-reassign-partitions", |args| Box::pin(reassign_partitions::main(args))),
+    ("kafka-share-groups", |args| Box::pin(share_groups::main(args))),
+    ("kafka-streams-groups", |args| Box::pin(streams_groups::main(args))),
     ("kafka-topics", |args| Box::pin(topics::main(args))),
     ("kafka-transactions", |args| Box::pin(transactions::main(args))),
 ];

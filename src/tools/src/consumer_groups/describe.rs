@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 
 use ottla_client::admin::groups::{GroupDescription, MemberDescription};
-use ottla_client::{Client, Error, Node, TopicPartition, by_topic};
+use ottla_client::{Client, Error, Node, TopicPartition};
 
-use super::partitions::{LATEST, leaders, offsets_at};
-use super::table::Width::{AtLeast, Fixed};
-use super::table::{cell, table};
 use crate::failure::{Outcome, executed, rethrown};
-use crate::java;
+use crate::groups::partitions::{LATEST, assignment, leaders, offsets_at};
+use crate::groups::table::Width::{AtLeast, Fixed};
+use crate::groups::table::{cell, table};
 use crate::jopt::Options;
 
 pub(super) async fn print(client: &Client, options: &Options, ids: Vec<String>) -> Outcome {
@@ -131,21 +130,13 @@ fn members(group: &GroupDescription, options: &Options) -> String {
             member.client_id.clone(),
             member.assignment.len().to_string(),
             cell(member.epoch),
-            assignment(&member.assignment),
+            cell(assignment(&member.assignment)),
             cell(group.target_epoch),
-            assignment(&member.target_assignment),
+            cell(assignment(&member.target_assignment)),
             cell(member.upgraded),
         ]
     });
     table(&columns, &Vec::from_iter(rows))
-}
-
-/// `a:0,1;b:0`.
-fn assignment(partitions: &[TopicPartition]) -> String {
-    let topics = by_topic(BTreeSet::from_iter(partitions).into_iter().map(|it| (it, it.partition)));
-    let mut topics: Vec<_> = topics.map(|(topic, numbers)| format!("{topic}:{}", java::join(numbers, ","))).collect();
-    topics.sort();
-    cell((!topics.is_empty()).then(|| topics.join(";")))
 }
 
 fn state(group: &GroupDescription, options: &Options) -> String {

@@ -3,10 +3,10 @@
 use ottla_client::Client;
 use ottla_client::admin::groups::GroupListing;
 
-use super::table::Width::Fixed;
-use super::table::{length, table};
-use crate::failure::{Exception, Outcome, executed, rethrown};
-use crate::java;
+use crate::failure::{Outcome, executed, rethrown};
+use crate::groups::list::{filter, listings, spelled};
+use crate::groups::table::Width::Fixed;
+use crate::groups::table::{length, table};
 use crate::jopt::Options;
 
 const TYPES: [&str; 2] = ["Consumer", "Classic"];
@@ -39,21 +39,7 @@ pub(super) async fn ids(client: &Client) -> Outcome<Vec<String>> {
 }
 
 async fn consumer_groups(client: &Client, types: &[&str], states: &[&str]) -> ottla_client::Result<Vec<GroupListing>> {
-    let mut groups = client.list_groups(types, states).await?;
-    groups.retain(|group| group.consumes());
-    java::hash_order(&mut groups, |group| java::string_hash(&group.id));
+    let mut groups = listings(client, types, states).await?;
+    groups.retain(GroupListing::consumes);
     Ok(groups)
-}
-
-fn filter(list: &str, known: &[&'static str], title: &str, plural: &str) -> Result<Vec<&'static str>, Exception> {
-    if list.is_empty() {
-        return Ok(Vec::new());
-    }
-    java::split(list, ',').iter().map(|word| spelled(word.trim(), known)).collect::<Option<_>>().ok_or_else(|| {
-        Exception::illegal_argument(format!("Invalid {title} list '{list}'. Valid {plural} are: {}", known.join(", ")))
-    })
-}
-
-fn spelled(word: &str, known: &[&'static str]) -> Option<&'static str> {
-    known.iter().copied().find(|name| name.eq_ignore_ascii_case(word))
 }

@@ -2,23 +2,15 @@
 //!
 //! As Kafka's tool, it ends with 0 after most failures.
 
-mod delete;
 mod describe;
 mod list;
 mod options;
-mod partitions;
-mod plan_file;
 mod reset;
-mod table;
-mod times;
 
-use std::time::Duration;
-
-use ottla_client::Client;
-
-use crate::failure::{Exception, Failure, Outcome};
+use crate::failure::Outcome;
+use crate::groups::delete::{self, Deletion};
+use crate::groups::{self, partitions};
 use crate::jopt::Options;
-use crate::{connect, java};
 
 pub(crate) async fn main(args: Vec<String>) -> Outcome {
     let options = options::read(&args)?;
@@ -26,46 +18,28 @@ pub(crate) async fn main(args: Vec<String>) -> Outcome {
         validate_regex(expression);
         return Ok(());
     }
-    match act(&options).await {
-        Err(Failure::Thrown(thrown)) if thrown.class.ends_with(".IllegalArgumentException") => {
-            Err(options.usage(thrown.message))
-        }
-        Err(Failure::Thrown(thrown)) => {
-            outln!("\nError: Executing consumer group command failed due to {}", thrown.message);
-            err!("{}", thrown.trace());
-            Ok(())
-        }
-        outcome => outcome,
-    }
+    groups::report(act(&options).await, &options, "consumer", 0)
 }
 
 async fn act(options: &Options) -> Outcome {
-    let mut config = connect::admin_config(&connect::properties_of(options).map_err(Exception::unchecked)?)?;
-    let timeout_ms = options.number::<i64>("timeout")?.unwrap_or_default().clamp(0, i32::MAX.into());
-    config.api_timeout = Duration::from_millis(timeout_ms.unsigned_abs());
-    let client = &connect::with_config(config).await?;
+    let client = &groups::client(options).await?;
     if options.has("list") {
         return list::print(client, options).await;
     }
     if options.has("delete-offsets") {
-        return delete::offsets(client, options).await;
+        return delete::offsets(client, options.text("group")?, partitions::named(options, "topic")?).await;
     }
-    let groups = chosen(client, options).await?;
+    let groups = if options.has("all-groups") { list::ids(client).await? } else { groups::list::named(options) };
     if options.has("describe") {
         describe::print(client, options, groups).await
     } else if options.has("reset-offsets") {
         reset::offsets(client, options, groups).await
     } else {
-        delete::groups(client, groups).await;
+        let mut deletion = Deletion::default();
+        deletion.delete(client, groups).await;
+        deletion.print("consumer", &deletion.quoted(), "");
         Ok(())
     }
-}
-
-async fn chosen(client: &Client, options: &Options) -> Outcome<Vec<String>> {
-    if options.has("all-groups") {
-        return list::ids(client).await;
-    }
-    Ok(java::hash_set(options.values("group").into_iter().map(str::to_owned).collect()))
 }
 
 fn validate_regex(expression: &str) {

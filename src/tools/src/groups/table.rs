@@ -3,10 +3,10 @@
 use std::fmt::Display;
 
 /// What a cell shows that has no value.
-pub(super) const MISSING: &str = "-";
+pub(crate) const MISSING: &str = "-";
 
 #[derive(Clone, Copy)]
-pub(super) enum Width {
+pub(crate) enum Width {
     /// A longer cell pushes the rest of its row to the right.
     Fixed(usize),
     /// Or that of the longest cell.
@@ -21,7 +21,7 @@ impl Width {
 }
 
 /// The titles and the rows, without the last line's end. Each row has a cell for each column.
-pub(super) fn table(columns: &[(&str, Width)], rows: &[Vec<String>]) -> String {
+pub(crate) fn table(columns: &[(&str, Width)], rows: &[Vec<String>]) -> String {
     let mut lines = vec![Vec::new(); rows.len() + 1];
     for (index, (title, width)) in columns.iter().enumerate() {
         let cells = rows.iter().map(|row| row[index].as_str());
@@ -38,10 +38,10 @@ pub(super) fn table(columns: &[(&str, Width)], rows: &[Vec<String>]) -> String {
 }
 
 /// As Java counts.
-pub(super) fn length(text: &str) -> usize {
+pub(crate) fn length(text: &str) -> usize {
     text.encode_utf16().count()
 }
 
-pub(super) fn cell(value: Option<impl Display>) -> String {
+pub(crate) fn cell(value: Option<impl Display>) -> String {
     value.map_or(MISSING.to_owned(), |value| value.to_string())
 }

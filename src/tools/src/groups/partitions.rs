@@ -1,23 +1,23 @@
 //! What the actions need to know of partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_client::{Client, Isolation, TopicPartition};
+use ottla_client::{Client, Isolation, TopicPartition, by_topic};
 
 use crate::failure::{Exception, Outcome, rethrown};
 use crate::java;
 use crate::jopt::Options;
 
 /// In place of a time.
-pub(super) const LATEST: i64 = -1;
-pub(super) const EARLIEST: i64 = -2;
+pub(crate) const LATEST: i64 = -1;
+pub(crate) const EARLIEST: i64 = -2;
 
-pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
+pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
-/// The partitions of each `--topic t:0,1`, and the topics that are named without any.
-pub(super) fn named(options: &Options) -> Result<(Vec<TopicPartition>, Vec<String>), Exception> {
+/// The partitions of each value `t:0,1` of `option`, and the topics that are named without any.
+pub(crate) fn named(options: &Options, option: &str) -> Result<(Vec<TopicPartition>, Vec<String>), Exception> {
     let (mut partitions, mut topics) = (Vec::new(), Vec::new());
-    for word in options.values("topic") {
+    for word in options.values(option) {
         if !word.contains(':') {
             topics.push(word.to_owned());
             continue;
@@ -38,7 +38,7 @@ pub(super) fn named(options: &Options) -> Result<(Vec<TopicPartition>, Vec<Strin
 }
 
 /// Of every partition of the topics that `partitions` belong to.
-pub(super) async fn leaders(
+pub(crate) async fn leaders(
     client: &Client,
     partitions: &[TopicPartition],
 ) -> Outcome<BTreeMap<TopicPartition, Option<i32>>> {
@@ -53,7 +53,7 @@ pub(super) async fn leaders(
 }
 
 /// -1 where no record is as young as `time`.
-pub(super) async fn offsets_at(client: &Client, partitions: &[TopicPartition], time: i64) -> Outcome<Offsets> {
+pub(crate) async fn offsets_at(client: &Client, partitions: &[TopicPartition], time: i64) -> Outcome<Offsets> {
     let mut offsets = all_at(partitions, time);
     for (partition, listed) in client.list_offsets(&offsets, Isolation::ReadUncommitted).await {
         offsets.insert(partition, listed.map_err(rethrown)?.offset);
@@ -61,11 +61,19 @@ pub(super) async fn offsets_at(client: &Client, partitions: &[TopicPartition], t
     Ok(offsets)
 }
 
-pub(super) fn all_at(partitions: &[TopicPartition], value: i64) -> Offsets {
+pub(crate) fn all_at(partitions: &[TopicPartition], value: i64) -> Offsets {
     partitions.iter().map(|partition| (partition.clone(), value)).collect()
 }
 
 /// The partitions in the order of Java's map.
-pub(super) fn in_hash_order(offsets: &Offsets) -> Vec<TopicPartition> {
+pub(crate) fn in_hash_order(offsets: &Offsets) -> Vec<TopicPartition> {
     java::hash_set(offsets.keys().cloned().collect())
+}
+
+/// `a:0,1;b:0`, unless there are none.
+pub(crate) fn assignment(partitions: &[TopicPartition]) -> Option<String> {
+    let topics = by_topic(BTreeSet::from_iter(partitions).into_iter().map(|it| (it, it.partition)));
+    let mut topics: Vec<_> = topics.map(|(topic, numbers)| format!("{topic}:{}", java::join(numbers, ","))).collect();
+    topics.sort();
+    (!topics.is_empty()).then(|| topics.join(";"))
 }
