@@ -9,7 +9,7 @@ use std::time::Duration;
 fn nothing_but_one_api_versions_is_served_before_the_login() {
     with_guarded(&["allow.everyone.if.no.acl.found=true"], |broker, _| {
         for api in APIS.iter().filter(|api| ![17, 18].contains(&api.key)) {
-            for has_shaken_hands in [false, true].into_iter().filter(|has| !has || api.key != 36) {
+            for has_shaken_hands in [false, true].into_iter().filter(|has| !has || ![10, 36].contains(&api.key)) {
                 let mut client = broker.connect();
                 if has_shaken_hands {
                     handshake(&mut client, "PLAIN", 1);
@@ -24,6 +24,27 @@ fn nothing_but_one_api_versions_is_served_before_the_login() {
         client.send(&ApiVersionsRequest::default(), 0);
         assert!(client.is_closed());
         assert!(!is_served(&mut broker.connect()) && is_served(&mut connect_as(broker, "alice")));
+    });
+}
+
+#[test]
+fn a_request_in_the_middle_of_a_login_is_told_so_and_ends_it() {
+    with_guarded(&[], |broker, _| {
+        let requests: [fn(&mut Client) -> i16; 5] = [
+            |client| client.call(&ApiVersionsRequest::default(), 0).error_code,
+            |client| client.call(&ApiVersionsRequest::default(), 3).error_code,
+            |client| handshake(client, "PLAIN", 1).error_code,
+            |client| client.call(&FindCoordinatorRequest::default().with_key(s("g")), 0).error_code,
+            |client| {
+                let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![s("g")]);
+                client.call(&request, 4).coordinators[0].error_code
+            },
+        ];
+        for request in requests {
+            let mut client = broker.connect();
+            handshake(&mut client, "PLAIN", 1);
+            assert_eq!((request(&mut client), client.is_closed()), (34, true));
+        }
     });
 }
 

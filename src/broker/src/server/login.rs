@@ -12,13 +12,16 @@ use super::registry::{API_VERSIONS_KEY, Reply};
 use crate::security::authorization::Caller;
 use crate::time::Instant;
 use bytes::{BufMut, Bytes};
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{
-    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    BrokerId, FindCoordinatorRequest, FindCoordinatorResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
+    SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::{Message, Request, StrBytes};
 use ottla_core::acl::Principal;
 use ottla_core::errors::KafkaError;
 use ottla_protocol::audit::audit_request;
+use ottla_protocol::generated::{ApiVersionsRequest, ApiVersionsResponse};
 use ottla_protocol::header::parse_header;
 use ottla_security::sasl::{self, Exchange, Identity, Refusal, Step};
 use std::sync::Arc;
@@ -28,7 +31,7 @@ use std::time::Duration;
 const REPEAT_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Thirty years, for a token that claims more than a clock can count.
 const SESSION_MS_MAX: u64 = 1 << 40;
-/// Neither request has a list; this leaves room for tagged fields.
+/// Room for tagged fields, and for a few keys of FindCoordinator.
 const DECODED_BYTES_MAX: usize = 16 * 1024;
 
 /// What becomes of a frame.
@@ -66,8 +69,33 @@ enum Stage {
     Done,
 }
 
+const UNEXPECTED: &str = "Unexpected Kafka request during SASL authentication";
+
 fn unexpected() -> Taken {
-    Taken::Failure(Reply::Nothing, "Unexpected Kafka request during SASL authentication".into())
+    Taken::Failure(Reply::Nothing, UNEXPECTED.into())
+}
+
+/// ILLEGAL_SASL_STATE for a request in the middle of a login. Kafka answers every API so. Here only those with which
+/// clients begin are decoded for somebody who has not logged in.
+fn out_of_turn(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<Reply> {
+    let error_code = KafkaError::IllegalSaslState.code();
+    if let Some((context, _)) = request::<ApiVersionsRequest>(frame, info) {
+        return Some(context.reply(&ApiVersionsResponse { error_code, ..Default::default() }));
+    }
+    if let Some((context, _)) = request::<SaslHandshakeRequest>(frame, info) {
+        return Some(context.reply(&SaslHandshakeResponse::default().with_error_code(error_code)));
+    }
+    let (context, asked) = request::<FindCoordinatorRequest>(frame, info)?;
+    let (nobody, response) = (BrokerId(-1), FindCoordinatorResponse::default());
+    let message = Some(StrBytes::from_static_str("Request is not valid given the current SASL state."));
+    let refused = |key| {
+        let coordinator = Coordinator::default().with_key(key).with_node_id(nobody).with_port(-1);
+        coordinator.with_error_code(error_code).with_error_message(message.clone())
+    };
+    Some(context.reply(&match context.version() {
+        ..4 => response.with_node_id(nobody).with_port(-1).with_error_code(error_code).with_error_message(message),
+        _ => response.with_coordinators(asked.coordinator_keys.into_iter().map(refused).collect()),
+    }))
 }
 
 /// The request of a frame, if it is one of this kind.
@@ -76,9 +104,8 @@ fn request<R: Request>(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<(Req
     let (version, mut body) = (header.api_version, frame.slice(body_at..));
     let is_known =
         header.api_key == R::KEY && (<R as Message>::VERSIONS.min..=<R as Message>::VERSIONS.max).contains(&version);
-    audit_request(header.api_key, version, &body)
-        .ok()
-        .filter(|bytes| is_known && *bytes <= frame.len() + DECODED_BYTES_MAX)?;
+    let decoded_bytes = is_known.then(|| audit_request(header.api_key, version, &body))?;
+    decoded_bytes.ok().filter(|bytes| *bytes <= frame.len() + DECODED_BYTES_MAX)?;
     Some((RequestContext::new(info, header, frame.len()), R::decode(&mut body, version).ok()?))
 }
 
@@ -130,7 +157,8 @@ impl Login {
             },
             Stage::Messages { .. } => {
                 let Some((context, asked)) = request::<SaslAuthenticateRequest>(frame, info) else {
-                    return unexpected();
+                    return out_of_turn(frame, info)
+                        .map_or_else(unexpected, |reply| Taken::Failure(reply, UNEXPECTED.into()));
                 };
                 let response = SaslAuthenticateResponse::default();
                 match self.step(&asked.auth_bytes, info) {
