@@ -2,6 +2,7 @@
 
 mod logins;
 mod oracle;
+mod provider;
 mod rights;
 mod tokens;
 

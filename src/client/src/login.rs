@@ -12,9 +12,14 @@ use std::time::Duration;
 /// Of both requests. Every Kafka since 2.2 has it.
 const VERSION: i16 = 1;
 const ANSWER_BYTES_MAX: usize = 512 * 1024;
+const TOKEN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Returns when to log in again, if ever.
 pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client) -> Result<Option<Instant>> {
+    // Asked at intervals, so that a login that is given up leaves no thread behind that waits for the identity provider.
+    while !sasl.is_ready(SystemClock::new().now().wall_ms) {
+        crate::time::sleep(TOKEN_POLL_INTERVAL).await;
+    }
     let mechanism = sasl.mechanism();
     let answer = ask(connection, &SaslHandshakeRequest::default().with_mechanism(text(mechanism))).await?;
     if answer.error_code != codes::NONE {
@@ -27,7 +32,7 @@ pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client) -> 
     }
     let (mut attempt, mut heard, mut again) = (sasl.begin(), bytes::Bytes::new(), None);
     loop {
-        // Hashing a password and fetching a token take their time.
+        // Hashing a password takes its time.
         let stepping =
             tokio::task::spawn_blocking(move || (attempt.step(&heard, SystemClock::new().now().wall_ms), attempt));
         let (step, stepped) = stepping.await.map_err(std::io::Error::other)?;

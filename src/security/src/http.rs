@@ -1,23 +1,45 @@
-//! An address of an identity provider: a file, or one request of HTTP. It blocks.
+//! An address of an identity provider: a file, or one request of HTTP by ureq. It blocks.
 //!
-//! Invariant: only addresses that `org.apache.kafka.sasl.oauthbearer.allowed.urls` lists are read (CVE-2025-27817), and no redirect is
-//! followed.
+//! Invariant: only addresses that `org.apache.kafka.sasl.oauthbearer.allowed.urls` lists are read (CVE-2025-27817), and
+//! no redirect is followed.
 
 use crate::jaas::Module;
 use crate::{Keys, Result, tls};
+use rustls::{ClientConnection, StreamOwned};
+use serde_json::Value;
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use ureq::Agent;
+use ureq::http::Uri;
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{
+    Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, TcpConnector, Transport, TransportAdapter,
+};
 
 const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
-const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// For connecting, for each read, and for all reads together.
+const ANSWER_BYTES_MAX: u64 = 1 << 20;
+/// For one request, from the look-up of its host to the end of its answer.
 const TIME_MAX: Duration = Duration::from_secs(10);
+/// Of a provider's reason for a refusal.
+const REASON_CHARS_MAX: usize = 500;
 
-#[derive(Debug)]
 pub enum Url {
     File(String),
-    Http { host: String, port: u16, authority: String, path: String, tls: Option<tls::Client> },
+    Http(Agent, Uri),
+}
+
+/// What is posted.
+pub struct Form {
+    pub authorization: String,
+    pub fields: String,
+}
+
+/// Why an address could not be read.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    pub why: String,
+    /// Asking again at once would not help.
+    pub is_final: bool,
 }
 
 impl Url {
@@ -32,112 +54,127 @@ impl Url {
         }
         let malformed = || keys.invalid(key, "it is a URL of http, https or file");
         let (scheme, rest) = url.split_once(':').ok_or_else(malformed)?;
-        let (tls, default_port) = match scheme.to_lowercase().as_str() {
+        let config = Agent::config_builder()
+            .timeout_global(Some(TIME_MAX))
+            .max_redirects(0)
+            .max_idle_connections(0)
+            .proxy(None)
+            .http_status_as_error(false)
+            .user_agent(concat!("ottla/", env!("CARGO_PKG_VERSION")))
+            .accept("application/json")
+            .build();
+        let (tcp, resolver) = (TcpConnector::default(), DefaultResolver::default());
+        let agent = match scheme.to_lowercase().as_str() {
             "file" => return Ok(Url::File(rest.strip_prefix("//").unwrap_or(rest).to_owned())),
-            "http" => (None, 80),
-            "https" => (Some(tls::Client::new(&Keys::new(module.options.clone(), keys.java.clone()))?), 443),
+            "http" => Agent::with_parts(config, tcp, resolver),
+            "https" => {
+                let tls = Tls(tls::Client::new(&Keys::new(module.options.clone(), keys.java.clone()))?);
+                Agent::with_parts(config, Connector::<()>::chain(tcp, tls), resolver)
+            }
             _ => return Err(malformed()),
         };
-        let rest = rest.strip_prefix("//").ok_or_else(malformed)?;
-        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().map_err(|_| malformed())?),
-            None => (authority, default_port),
-        };
-        Ok(Url::Http {
-            host: host.trim_matches(['[', ']']).into(),
-            port,
-            authority: authority.into(),
-            path: path.into(),
-            tls,
-        })
+        Ok(Url::Http(agent, url.parse::<Uri>().ok().filter(|uri| uri.host().is_some()).ok_or_else(malformed)?))
     }
 
-    /// What is there; with `form` (its authorization and its fields), what a POST is answered with.
-    pub fn read(&self, form: Option<(&str, &str)>) -> io::Result<Vec<u8>> {
-        let (host, port, authority, path, tls) = match self {
-            Url::File(path) => return crate::read_file(path),
-            Url::Http { host, port, authority, path, tls } => (host, port, authority, path, tls),
+    /// What is there; with `form`, what a POST is answered with.
+    pub fn read(&self, form: Option<&Form>) -> std::result::Result<Vec<u8>, Failure> {
+        let (agent, uri) = match self {
+            Url::File(path) => {
+                return crate::read_file(path).map_err(|error| Failure { why: error.to_string(), is_final: true });
+            }
+            Url::Http(agent, uri) => (agent, uri),
         };
-        let mut connected = Err(io::ErrorKind::AddrNotAvailable.into());
-        for address in (host.as_str(), *port).to_socket_addrs()? {
-            connected = connected.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIME_MAX));
+        let answer = match form {
+            None => agent.get(uri).call(),
+            Some(Form { authorization, fields }) => agent
+                .post(uri)
+                .header("Authorization", authorization)
+                .header("Cache-Control", "no-cache")
+                .content_type("application/x-www-form-urlencoded")
+                .send(fields),
+        };
+        let mut answer = answer.map_err(failure)?;
+        let body = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
+        match answer.status().as_u16() {
+            200..300 => body.map_err(failure),
+            status => Err(Failure {
+                why: format!("it answers with the status {status}{}", reason(&body.unwrap_or_default())),
+                is_final: !matches!(status, 408 | 429 | 500 | 502..=504 | 506..),
+            }),
         }
-        let mut socket = connected?;
-        socket.set_read_timeout(Some(TIME_MAX))?;
-        let head =
-            format!("/{path} HTTP/1.1\r\nHost: {authority}\r\nAccept: application/json\r\nConnection: close\r\n");
-        let request = match form {
-            None => format!("GET {head}\r\n"),
-            Some((authorization, fields)) => format!(
-                "POST {head}Authorization: {authorization}\r\nContent-Type: application/x-www-form-urlencoded\r\n\
-                 Content-Length: {}\r\n\r\n{fields}",
-                fields.len()
-            ),
-        };
-        let Some(tls) = tls else { return exchange(&mut socket, &request) };
-        let mut session =
-            rustls::ClientConnection::new(tls.config(), tls::server_name(host)?).map_err(io::Error::other)?;
-        exchange(&mut rustls::Stream::new(&mut session, &mut socket), &request)
     }
 }
 
-fn exchange(stream: &mut (impl Read + Write), request: &str) -> io::Result<Vec<u8>> {
-    stream.write_all(request.as_bytes())?;
-    let (begun, mut answer, mut piece) = (Instant::now(), Vec::new(), [0; 8192]);
-    while answer.len() <= ANSWER_BYTES_MAX && begun.elapsed() < TIME_MAX {
-        let count = stream.read(&mut piece)?;
-        answer.extend(&piece[..count]);
-        match body(&answer, count == 0)? {
-            Some(body) => return Ok(body),
-            None if count == 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            None => {}
-        }
-    }
-    Err(io::Error::other("its answer is above 1 MiB, or takes more than 10 s"))
+fn failure(error: ureq::Error) -> Failure {
+    let (why, is_final) = match error {
+        ureq::Error::Timeout(_) => (format!("it does not answer within {} s", TIME_MAX.as_secs()), false),
+        ureq::Error::BodyExceedsLimit(_) => ("its answer is above 1 MiB".to_owned(), true),
+        ureq::Error::Io(error) => (error.to_string(), error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>())),
+        other => (other.to_string(), false),
+    };
+    Failure { why, is_final }
 }
 
-/// `None` while the answer is not whole.
-fn body(answer: &[u8], has_ended: bool) -> io::Result<Option<Vec<u8>>> {
-    let mut headers = [httparse::EMPTY_HEADER; 128];
-    let mut response = httparse::Response::new(&mut headers);
-    let httparse::Status::Complete(at) = response.parse(answer).map_err(io::Error::other)? else { return Ok(None) };
-    if let Some(code) = response.code.filter(|code| !(200..300).contains(code)) {
-        return Err(io::Error::other(format!("it answers with the status {code}")));
-    }
-    let header = |name: &str| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-    let (mut rest, mut body) = (&answer[at..], Vec::new());
-    if header("Transfer-Encoding").is_none() {
-        let len = header("Content-Length").and_then(|header| std::str::from_utf8(header.value).ok()?.parse().ok());
-        return Ok(len.or(has_ended.then_some(rest.len())).and_then(|len| rest.get(..len)).map(<[u8]>::to_vec));
-    }
-    loop {
-        let chunk = httparse::parse_chunk_size(rest).map_err(|_| io::ErrorKind::InvalidData)?;
-        let httparse::Status::Complete((at, len)) = chunk else { return Ok(None) };
-        let Some((bytes, after)) = usize::try_from(len).ok().and_then(|len| rest[at..].split_at_checked(len)) else {
-            return Ok(None);
-        };
-        if bytes.is_empty() {
-            return Ok(Some(body));
-        }
-        body.extend(bytes);
-        rest = after.get(2..).unwrap_or_default();
+/// What a provider says of a refusal, in the fields of RFC 6749, 5.2, or in Okta's. These hold no secret.
+fn reason(body: &[u8]) -> String {
+    let answer = serde_json::from_slice::<Value>(body).unwrap_or_default();
+    let fields = ["error", "error_description", "errorCode", "errorSummary"];
+    let said: String = fields.iter().filter_map(|field| Some(format!(": {}", answer[field].as_str()?))).collect();
+    said.chars().take(REASON_CHARS_MAX).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
+
+/// TLS for ureq by the same rules as for all other connections. Its own TLS takes no verifier of certificates.
+#[derive(Debug)]
+struct Tls(tls::Client);
+
+struct Secured {
+    buffers: LazyBuffers,
+    stream: StreamOwned<ClientConnection, TransportAdapter>,
+}
+
+opaque!(Secured);
+
+impl<In: Transport> Connector<In> for Tls {
+    type Out = Secured;
+
+    fn connect(
+        &self,
+        details: &ConnectionDetails<'_>,
+        tcp: Option<In>,
+    ) -> std::result::Result<Option<Secured>, ureq::Error> {
+        let Some(tcp) = tcp else { return Ok(None) };
+        let name = tls::server_name(details.uri.host().unwrap_or_default().trim_matches(['[', ']']))?;
+        let session = ClientConnection::new(self.0.config(), name).map_err(io::Error::other)?;
+        // The handshake is made by the first write, within its time.
+        let socket = TransportAdapter::new(Box::new(tcp) as Box<dyn Transport>, details.current_time.clone());
+        let buffers = LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
+        Ok(Some(Secured { buffers, stream: StreamOwned::new(session, socket) }))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::body;
+impl Transport for Secured {
+    fn buffers(&mut self) -> &mut dyn Buffers {
+        &mut self.buffers
+    }
 
-    #[test]
-    fn a_body_is_taken_when_it_is_whole() {
-        for answer in [
-            "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello",
-            "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nhe\r\n3\r\nllo\r\n0\r\n",
-        ] {
-            assert_eq!(body(answer.as_bytes(), false).unwrap().unwrap(), b"hello");
-            assert!((0..answer.len()).all(|len| body(&answer.as_bytes()[..len], true).unwrap().is_none()));
-        }
-        assert!(body(b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n", true).is_err());
+    fn transmit_output(&mut self, amount: usize, timeout: NextTimeout) -> std::result::Result<(), ureq::Error> {
+        self.stream.sock.set_timeout(timeout);
+        self.stream.write_all(&self.buffers.output()[..amount])?;
+        Ok(self.stream.flush()?)
+    }
+
+    fn await_input(&mut self, timeout: NextTimeout) -> std::result::Result<bool, ureq::Error> {
+        self.stream.sock.set_timeout(timeout);
+        let amount = self.stream.read(self.buffers.input_append_buf())?;
+        self.buffers.input_appended(amount);
+        Ok(amount > 0)
+    }
+
+    fn is_open(&mut self) -> bool {
+        self.stream.sock.get_mut().is_open()
+    }
+
+    fn is_tls(&self) -> bool {
+        true
     }
 }

@@ -1,6 +1,6 @@
 //! JAAS: the value of `sasl.jaas.config`, or a section of the file that `java.security.auth.login.config` names.
 
-use crate::{Keys, Result};
+use crate::{JavaOptions, Keys, Result};
 use ottla_base::config::ConfigError;
 use std::collections::BTreeMap;
 
@@ -47,16 +47,22 @@ pub fn modules(keys: &Keys) -> Result<Vec<Module>> {
             let place = format!("The JAAS file {path}");
             let bytes = crate::read_file(path.strip_prefix("file:").unwrap_or(path));
             let bytes = bytes.map_err(|error| ConfigError(format!("{place} cannot be read: {error}")))?;
-            let found = of_file(&String::from_utf8_lossy(&bytes), keys).map(|mut sections| {
+            let found = of_file(&String::from_utf8_lossy(&bytes)).map(|mut sections| {
                 own.iter()
                     .map(String::as_str)
                     .chain([shared])
                     .find_map(|name| sections.remove(name).filter(|all| !all.is_empty()))
             });
-            (place, found.transpose().ok_or_else(|| missing(path))?)
+            let expanded = |mut modules: Vec<Module>| {
+                let mut values = modules.iter_mut().flat_map(|module| module.options.values_mut());
+                values.try_for_each(|value| expand(value, keys))?;
+                Ok(modules)
+            };
+            (place, found.transpose().ok_or_else(|| missing(path))?.and_then(expanded))
         }
     };
     let modules = modules.map_err(|why| ConfigError(format!("{place} is no JAAS configuration: {why}")))?;
+    modules.iter().try_for_each(|module| check_allowed(&module.class, &keys.java))?;
     match modules.iter().find(|module| !MODULES.contains(&module.class.as_str())) {
         None => Ok(modules),
         Some(other) => Err(ConfigError(format!(
@@ -65,6 +71,17 @@ pub fn modules(keys: &Keys) -> Result<Vec<Module>> {
             MODULES.join(", ")
         ))),
     }
+}
+
+/// `JaasContext.throwIfLoginModuleIsNotAllowed`.
+fn check_allowed(class: &str, java: &JavaOptions) -> Result<()> {
+    const ALLOWED: &str = "org.apache.kafka.allowed.login.modules";
+    const DISALLOWED: &str = "org.apache.kafka.disallowed.login.modules";
+    let names_it = |option| java.get(option).map(|list| list.split(',').any(|name| name.trim() == class));
+    if names_it(ALLOWED).unwrap_or_else(|| names_it(DISALLOWED) != Some(true)) {
+        return Ok(());
+    }
+    Err(ConfigError(format!("{class} is not allowed. Update System property '{ALLOWED}' to allow {class}")))
 }
 
 type Parsed<T> = std::result::Result<T, String>;
@@ -78,16 +95,14 @@ fn of_property(text: &str) -> Parsed<Vec<Module>> {
     }
 }
 
-fn of_file(text: &str, keys: &Keys) -> Parsed<BTreeMap<String, Vec<Module>>> {
+fn of_file(text: &str) -> Parsed<BTreeMap<String, Vec<Module>>> {
     let (mut words, mut sections) = (Words::new(text.trim_start_matches('\u{feff}')), BTreeMap::new());
     while words.clone().next()?.is_some() {
         let name = words.text("the name of a section")?;
         words.sign('{')?;
         let mut modules = Vec::new();
         while words.clone().sign('}').is_err() {
-            let mut module = words.module()?;
-            module.options.values_mut().try_for_each(|value| expand(value, keys))?;
-            modules.push(module);
+            modules.push(words.module()?);
         }
         words.sign('}').and_then(|()| words.sign(';'))?;
         if sections.insert(name.clone(), modules).is_some() {
@@ -220,7 +235,7 @@ mod tests {
     fn a_file_has_sections_comments_and_escapes() {
         let text =
             "/* all */ KafkaServer {\r\n a.B required // ours\r\n user_x-y=\"a\\\"b;\\101\" k=v; c.D OPTIONAL; };";
-        let sections = of_file(text, &keys(&[])).unwrap();
+        let sections = of_file(text).unwrap();
         let [first, second] = &sections["KafkaServer"][..] else { panic!() };
         assert_eq!((first.get("user_x-y"), first.get("k"), &*second.class), (Some("a\"b;A"), Some("v"), "c.D"));
     }

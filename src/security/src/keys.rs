@@ -1,32 +1,13 @@
 //! The keys of a client, or of one listener: its own (`listener.name.<listener>.<key>`), then the node's, then Kafka's defaults.
 
-use crate::Result;
+use crate::java::REVOCATION;
+use crate::{JavaOptions, Result};
 use ottla_base::config::value::{java_trim, split_list};
 use ottla_base::config::{ConfigError, Scope, def};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
-
-/// The `-Dname=value` that Kafka's scripts would hand to Java.
-#[derive(Clone, Default)]
-pub struct JavaOptions(BTreeMap<String, String>);
-
-impl JavaOptions {
-    /// From the variables that `variable` finds.
-    pub fn of(variable: impl Fn(&str) -> Option<String>) -> JavaOptions {
-        let texts = ["JAVA_TOOL_OPTIONS", "KAFKA_OPTS"].map(|name| variable(name).unwrap_or_default());
-        // Compose files keep the quotes around a value.
-        let words = texts.iter().flat_map(|text| text.split_whitespace()).map(|word| word.replace(['"', '\''], ""));
-        let pair =
-            |word: String| word.strip_prefix("-D")?.split_once('=').map(|(name, value)| (name.into(), value.into()));
-        JavaOptions(words.filter_map(pair).collect())
-    }
-
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
-    }
-}
 
 /// See the module.
 #[derive(Clone)]
@@ -40,7 +21,7 @@ pub struct Keys {
     pub(crate) stores: Arc<crate::tls::Opened>,
 }
 
-opaque!(JavaOptions, Keys);
+opaque!(Keys);
 
 impl Keys {
     pub fn new(set: BTreeMap<String, String>, java: JavaOptions) -> Keys {
@@ -87,6 +68,11 @@ impl Keys {
         set.or_else(|| def::find(Scope::Broker, key)?.default_text()).filter(|value| !value.is_empty())
     }
 
+    /// As [`Keys::get`], for a password: that may be empty.
+    pub(crate) fn password(&self, key: &str) -> Option<&str> {
+        self.set.get(&self.name(key)).map(|value| java_trim(value))
+    }
+
     pub(crate) fn list(&self, key: &str) -> Vec<String> {
         self.get(key).map(split_list).unwrap_or_default()
     }
@@ -113,6 +99,34 @@ impl Keys {
         found.map(|found| Some(*found)).ok_or_else(|| self.invalid(key, why()))
     }
 
+    /// As [`Keys::class`], for the callback handler of a mechanism. Kafka reads a listener's only under the mechanism's
+    /// own name, so one of Kafka's that is set for all mechanisms and belongs to another one is passed over.
+    pub(crate) fn handler(&self, key: &str, known: &[&'static str]) -> Result<Option<&'static str>> {
+        let is_kafkas = self.get(key).is_some_and(|class| class.starts_with("org.apache.kafka."));
+        match self.class(key, known) {
+            Err(_) if is_kafkas && self.own(key).is_none() => Ok(None),
+            found => found,
+        }
+    }
+
+    /// Refuses what would make Java judge certificates in a way that Ottla does not have.
+    pub(crate) fn check_trust(&self) -> Result<()> {
+        const ALGORITHM: &str = "ssl.trustmanager.algorithm";
+        const KNOWN: [&str; 5] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX509"];
+        if self.java.get(REVOCATION).is_some_and(|flag| flag.eq_ignore_ascii_case("true")) {
+            return Err(ConfigError(format!(
+                "-D{REVOCATION}=true is set, but Ottla cannot check the revocation of certificates. \
+                 Without that option a revoked certificate is taken until it expires"
+            )));
+        }
+        match self.get(ALGORITHM) {
+            Some(name) if !KNOWN.iter().any(|known| known.eq_ignore_ascii_case(name)) => {
+                Err(self.invalid(ALGORITHM, "Ottla cannot load Java's trust managers, and has PKIX and SunX509"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Not for a key that has a secret.
     pub(crate) fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
         ConfigError::invalid(&self.name(key), self.get(key).unwrap_or("null"), why)
@@ -131,10 +145,18 @@ impl Keys {
         hash.finish().as_ref().to_vec()
     }
 
-    /// The same of the keys of logins.
+    /// A hash of the keys of logins that count for this listener, and for its mechanism if it has one.
     pub fn sasl_fingerprint(&self) -> Vec<u8> {
-        let is_of_logins = |key: &str| key.contains("sasl.") || key.contains("reauth");
-        let all: Vec<_> = self.set.iter().filter(|(key, _)| is_of_logins(key)).collect();
+        let of_listener = format!("listener.name.{}.", self.listener().unwrap_or_default());
+        let is_of_logins = |key: &str| key.starts_with("sasl.") || key == "connections.max.reauth.ms";
+        let counts = |key: &str| match (key.strip_prefix(&of_listener).unwrap_or(key), &self.mechanism) {
+            ("sasl.enabled.mechanisms", Some(_)) => false,
+            (key, _) if is_of_logins(key) => true,
+            (key, own) => key
+                .split_once('.')
+                .is_some_and(|(mechanism, key)| is_of_logins(key) && own.as_ref().is_none_or(|own| own == mechanism)),
+        };
+        let all: Vec<_> = self.set.iter().filter(|(key, _)| counts(key)).collect();
         ring::digest::digest(&ring::digest::SHA256, format!("{all:?}").as_bytes()).as_ref().to_vec()
     }
 }
@@ -142,4 +164,41 @@ impl Keys {
 #[cfg(test)]
 pub(crate) fn keys(pairs: &[(&str, &str)]) -> Keys {
     Keys::new(pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect(), JavaOptions::default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::keys;
+    use base64::Engine;
+
+    /// By `openssl pkcs12 -export -iter 2 -passout pass:`, with a key that is used nowhere else.
+    const STORE: &str = "\
+        MIID+QIBAzCCA7AGCSqGSIb3DQEHAaCCA6EEggOdMIIDmTCCAlEGCSqGSIb3DQEHBqCCAkIwggI+AgEAMIICNwYJKoZIhvcNAQcBMFYGCSqGSI\
+        b3DQEFDTBJMCgGCSqGSIb3DQEFDDAbBAiM50W6KFOGLwIBAjAMBggqhkiG9w0CCQUAMB0GCWCGSAFlAwQBKgQQ7G4BUVqaBhh18H2i6dJ6YICC\
+        AdAzycoc4FHmbQYSL8uONALgRdX+3+sjKO6CwqrZ4WiqBPV8Y8UUe87Q7aCtV2e3HZwyOalFr4HJYVzWQeYUigLAXqu19JniaH30mwcIpIzX3C\
+        DYOkLLJgryRepdXxkA/eZCK0z1m1J/mxu0qfVM1uBY7DV/PKhrKUFD0pM9MM0wHH1sCsE+pApEz60COx7IwsJgpqXD7uZEwAenrfF1tStDulyI\
+        EYwOQ/T8gCPiWwlupxbhaXsUm3zqx0/kU9uYlGmJpPdIpza1H0kceZVHr2vRiZ13P6rfm8ysQFUu8IuoeCcLA4LewF7FFRScx9Bt2oyRqgVwdZ\
+        EcRKrqklO2HNJC2jKsCucL58aO9RA7Qtej2lYPhYEtRoxZFwtxl26DLg0WNymKzroXnEc85rpEj6ZeFcL+Z/Oe6GAhb2npHyyGpwS31qj9Rrq5\
+        odBeBaJMQ5tJlcC3EC2UZb/vIoeLBOdQs/Kwn7w6pXGgb3ysR2eCnukhYLX+6+doNTPlfPrfj8thYFSTYtGU5FkSK9WyrqGspA0Jz8cLhpAfPJ\
+        F2LkaJOcBJHXfx0NfRMD3sl+qBvCw5oDKgZnuwfXHwtu8ACfIcN6IUpOHUM7gByiOe23MfLzCCAUAGCSqGSIb3DQEHAaCCATEEggEtMIIBKTCC\
+        ASUGCyqGSIb3DQEMCgECoIHuMIHrMFYGCSqGSIb3DQEFDTBJMCgGCSqGSIb3DQEFDDAbBAi0EQiLXEoJoQIBAjAMBggqhkiG9w0CCQUAMB0GCW\
+        CGSAFlAwQBKgQQoa+u7jLKbnchVTHL/p9IkwSBkDvidNZgvCuXZPa5Z0bueOvcPJZ4cfyc3+ZVAMYPL1376IJLtUu4KWQdSzRXZLkMEk0XgLip\
+        bHk4C7ZjRzrQPLfZf+LfsbW0DBFv5FA7ize31XtYwD6vtwbolkNAPlRcP3/lCEnsEfNQJV/UTv4C6fXNqr5A2Y7B4ZNwJMbRptc/KjUJyYgP5e\
+        IOc6kfjK9FUDElMCMGCSqGSIb3DQEJFTEWBBTyGqzd5jlv5oI+pf49KyrFS6pGYjBAMDEwDQYJYIZIAWUDBAIBBQAEILVCm99EPliHdxBkZwoK\
+        AUZSG85Dvl7QJ/AQlSmBJhT5BAi5x+uNNwp1gwIBAg==";
+
+    #[test]
+    fn a_password_that_is_set_may_be_empty() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, base64::engine::general_purpose::STANDARD.decode(STORE).unwrap()).unwrap();
+        let path = file.path().to_str().unwrap();
+        let set = [
+            ("ssl.keystore.location", path),
+            ("ssl.truststore.location", path),
+            ("ssl.truststore.password", ""),
+            ("ssl.keystore.password", ""),
+        ];
+        crate::tls::Client::new(&keys(&set)).unwrap();
+        assert!(crate::tls::Client::new(&keys(&set[..3])).unwrap_err().0.contains("ssl.keystore.password is not"));
+    }
 }

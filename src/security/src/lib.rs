@@ -1,6 +1,6 @@
 //! TLS and SASL as Kafka's keys configure them, for listeners and for whoever connects.
 //!
-//! In reading order: [`keys`] (what is configured), [`jaas`], [`tls`] (stores, trust, names), [`sasl`] (the mechanisms), `http` (where
+//! In reading order: [`keys`] and `java` (what is configured), [`jaas`], [`tls`] (stores, trust, names), [`sasl`] (the mechanisms), `http` (where
 //! tokens and their keys come from). Frames and sockets are the callers' matter.
 //!
 //! Whatever reads a configuration may block: it reads files, and perhaps an address.
@@ -23,15 +23,18 @@ macro_rules! opaque {
 
 mod http;
 pub mod jaas;
+mod java;
 pub mod keys;
 pub mod sasl;
 pub mod tls;
 
-pub use keys::{JavaOptions, Keys};
+pub use java::JavaOptions;
+pub use keys::Keys;
 
 use ottla_base::config::{ConfigError, SecurityProtocol};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::io::{self, Read};
+use std::sync::Arc;
 
 type Result<T> = std::result::Result<T, ConfigError>;
 
@@ -41,7 +44,7 @@ const FILE_BYTES_MAX: u64 = 32 << 20;
 /// What a connection to a listener has to do before its first request.
 #[derive(Debug, Default)]
 pub struct Credentials {
-    pub tls: Option<tls::Client>,
+    pub tls: Option<Arc<tls::Client>>,
     pub sasl: Option<sasl::Client>,
 }
 
@@ -49,14 +52,14 @@ impl Credentials {
     /// `mechanism_key` names the key that has the SASL mechanism.
     pub fn new(keys: &Keys, protocol: SecurityProtocol, mechanism_key: &str) -> Result<Credentials> {
         Ok(Credentials {
-            tls: protocol.has_tls().then(|| tls::Client::new(keys)).transpose()?,
+            tls: protocol.has_tls().then(|| tls::Client::new(keys).map(Arc::new)).transpose()?,
             sasl: protocol.has_sasl().then(|| sasl::Client::new(keys, mechanism_key)).transpose()?,
         })
     }
 }
 
 /// Only a regular file: a path may come from the network, and name a device or a pipe.
-fn read_file(path: &str) -> io::Result<Vec<u8>> {
+pub fn read_file(path: &str) -> io::Result<Vec<u8>> {
     let metadata = std::fs::metadata(path)?;
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it is no file of at most 32 MiB"));

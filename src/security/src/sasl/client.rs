@@ -12,6 +12,8 @@ use std::sync::Arc;
 pub struct Client {
     mechanism: Mechanism,
     secret: Arc<Secret>,
+    /// Of the keys that it was made of.
+    fingerprint: Arc<[u8]>,
 }
 
 enum Secret {
@@ -48,17 +50,28 @@ opaque!(Client, Attempt);
 
 impl Client {
     pub fn new(keys: &Keys, mechanism_key: &str) -> Result<Client> {
+        Client::after(None, keys, mechanism_key)
+    }
+
+    /// `before` itself, with its token, if the keys of its mechanism are the same.
+    pub fn after(before: Option<&Client>, keys: &Keys, mechanism_key: &str) -> Result<Client> {
         let mechanism = Mechanism::named(keys.get(mechanism_key).unwrap_or("GSSAPI"), keys, mechanism_key)?;
         let keys = &keys.of_mechanism(mechanism.name());
-        let module = mechanism.login_module(keys)?;
+        let fingerprint: Arc<[u8]> = keys.sasl_fingerprint().into();
+        if let Some(same) = before.filter(|before| before.mechanism == mechanism && before.fingerprint == fingerprint) {
+            return Ok(same.clone());
+        }
+        let modules = mechanism.login_modules(keys)?;
         keys.class(
             "sasl.client.callback.handler.class",
             &["SaslClientCallbackHandler", "OAuthBearerSaslClientCallbackHandler"],
         )?;
-        let secret = match (mechanism, module.get("username"), module.get("password")) {
-            (Mechanism::OAuthBearer, ..) => Secret::Tokens(oauthbearer::Source::new(keys, &module)?),
-            (_, Some(user), Some(password)) => {
-                keys.class("sasl.login.callback.handler.class", &["AbstractLogin$DefaultLoginCallbackHandler"])?;
+        // In Java all modules of a section add to the same credentials.
+        let named = modules.iter().find_map(|module| Some((module, module.get("username")?, module.get("password")?)));
+        let secret = match (mechanism, named) {
+            (Mechanism::OAuthBearer, _) => Secret::Tokens(oauthbearer::Source::new(keys, &modules[0])?),
+            (_, Some((module, user, password))) => {
+                keys.handler("sasl.login.callback.handler.class", &["AbstractLogin$DefaultLoginCallbackHandler"])?;
                 let is_token = module.get("tokenauth").is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
                 Secret::Password(Password {
                     user: user.into(),
@@ -74,20 +87,29 @@ impl Client {
                 )));
             }
         };
-        Ok(Client { mechanism, secret: Arc::new(secret) })
+        Ok(Client { mechanism, secret: Arc::new(secret), fingerprint })
     }
 
     pub fn mechanism(&self) -> &'static str {
         self.mechanism.name()
     }
 
+    /// Whether a login can begin. If not, its token is being fetched: ask again in a moment. It does not block.
+    pub fn is_ready(&self, wall_ms: i64) -> bool {
+        match &*self.secret {
+            Secret::Password(_) => true,
+            Secret::Tokens(source) => source.is_ready(wall_ms),
+        }
+    }
+
+    /// Precondition: [`Client::is_ready`].
     pub fn begin(&self) -> Attempt {
         Attempt { client: self.clone(), state: State::First }
     }
 }
 
 impl Attempt {
-    /// The next message, given the server's last one (at first: none). `None` when the login has succeeded. It may block.
+    /// The next message, given the server's last one (at first: none). `None` when the login has succeeded. It may hash a password.
     pub fn step(&mut self, answer: &[u8], wall_ms: i64) -> std::result::Result<Option<Vec<u8>>, String> {
         let state = std::mem::replace(&mut self.state, State::Last(String::new()));
         let message = match (state, &*self.client.secret, self.client.mechanism) {

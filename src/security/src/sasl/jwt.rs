@@ -28,15 +28,36 @@ pub struct Jwt<'a> {
     pub signature: Vec<u8>,
 }
 
-pub fn decoded(text: &str) -> Option<Vec<u8>> {
+fn decoded(text: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()
+}
+
+/// Puts U+FFFD in the place of half a surrogate pair, as a name has that was cut. Java's strings can hold one, ours cannot.
+fn without_half_pairs(mut json: String) -> String {
+    let unit = |json: &str, at: usize| u16::from_str_radix(json.get(at..at + 6)?.strip_prefix("\\u")?, 16).ok();
+    let mut at = 0;
+    while let Some(next) = json.as_bytes().iter().skip(at).position(|byte| *byte == b'\\') {
+        at += next;
+        at += match (unit(&json, at), unit(&json, at + 6)) {
+            (Some(0xD800..=0xDBFF), Some(0xDC00..=0xDFFF)) => 12,
+            (Some(0xD800..=0xDFFF), _) => {
+                json.replace_range(at..at + 6, "\\uFFFD");
+                6
+            }
+            _ => 2,
+        };
+    }
+    json
 }
 
 impl Jwt<'_> {
     pub fn parse(token: &str) -> Option<Jwt<'_>> {
         let (signed, signature) = token.rsplit_once('.').filter(|_| token.len() <= TOKEN_BYTES_MAX)?;
         let (header, claims) = signed.split_once('.')?;
-        let object = |text| serde_json::from_slice::<Value>(&decoded(text)?).ok().filter(Value::is_object);
+        let object = |text| {
+            let json = without_half_pairs(String::from_utf8(decoded(text)?).ok()?);
+            serde_json::from_str::<Value>(&json).ok().filter(Value::is_object)
+        };
         Some(Jwt { header: object(header)?, claims: object(claims)?, signed, signature: decoded(signature)? })
     }
 
@@ -72,7 +93,7 @@ enum Kind {
 
 impl Validator {
     pub fn new(keys: &Keys, module: &Module) -> Result<Validator> {
-        match (keys.class(HANDLER, &[SIGNED, UNSECURED])?, keys.get(JWKS)) {
+        match (keys.handler(HANDLER, &[SIGNED, UNSECURED])?, keys.get(JWKS)) {
             (Some(SIGNED), _) => Validator::signed(keys, module),
             (None, Some(_)) => Err(ConfigError(format!(
                 "{} is set, but no token would be checked against it: set {} to org.apache.kafka.common.security.oauthbearer.{SIGNED}",
@@ -162,7 +183,8 @@ impl Validator {
         let user = jwt.claims[&self.user_claim]
             .as_str()
             .map(str::trim)
-            .filter(|user| !user.is_empty())
+            // Two names that were cut must not become one user.
+            .filter(|user| !user.is_empty() && !user.contains(char::REPLACEMENT_CHARACTER))
             .ok_or("it names no user")?;
         Ok(Identity { expiry_ms: Some(expiry_ms), ..Identity::of(user) })
     }

@@ -1,7 +1,7 @@
 //! SASL: PLAIN, SCRAM and OAUTHBEARER, as bytes in and bytes out.
 //!
 //! `server` is the side of a listener and `client` the other one. `scram` and `oauthbearer` have the messages of both. `jwt` judges
-//! tokens, with the keys of `jwks`.
+//! tokens, with the keys of `jwks`. `tokens` keeps a client's own token fresh.
 
 mod client;
 mod jwks;
@@ -11,6 +11,7 @@ mod scram;
 mod server;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 pub use client::{Attempt, Client};
 pub use scram::Credential;
@@ -65,10 +66,11 @@ impl Mechanism {
         }
     }
 
-    /// Its own login module, or else the first one.
-    fn login_module(self, keys: &Keys) -> Result<crate::jaas::Module> {
+    /// The login modules, with its own ones first. There is at least one.
+    fn login_modules(self, keys: &Keys) -> Result<Vec<crate::jaas::Module>> {
         keys.class("sasl.login.class", &["DefaultLogin", "OAuthBearerRefreshingLogin"])?;
         let mut modules = crate::jaas::modules(keys)?;
-        Ok(modules.swap_remove(modules.iter().position(|module| module.class.ends_with(self.module())).unwrap_or(0)))
+        modules.sort_by_key(|module| !module.class.ends_with(self.module()));
+        Ok(modules)
     }
 }

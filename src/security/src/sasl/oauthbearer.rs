@@ -1,12 +1,11 @@
 //! The message of OAUTHBEARER (RFC 7628), and where a client gets its token.
 
-use super::jwt::Jwt;
-use crate::http::Url;
+use super::tokens::Tokens;
+use crate::http::{Form, Url};
 use crate::jaas::Module;
 use crate::{Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 
 const SEPARATOR: char = '\x01';
@@ -30,14 +29,13 @@ pub struct Source {
 enum Kind {
     /// Kafka's tokens for tests, with these claims and for so many seconds.
     Unsecured(Map<String, Value>, f64),
-    /// With the authorization and the fields of the request; the last token, and until when it is used.
-    Provider(Url, (String, String), Mutex<(String, i64)>),
+    Provider(Tokens),
 }
 
 impl Source {
     pub fn new(keys: &Keys, module: &Module) -> Result<Source> {
         let handlers = ["OAuthBearerUnsecuredLoginCallbackHandler", "OAuthBearerLoginCallbackHandler"];
-        let (kind, prefix) = match keys.class("sasl.login.callback.handler.class", &handlers)? {
+        let (kind, prefix) = match keys.handler("sasl.login.callback.handler.class", &handlers)? {
             Some("OAuthBearerLoginCallbackHandler") => (provider(keys, module)?, "extension_"),
             _ => (unsecured(keys, module)?, "unsecuredLoginExtension_"),
         };
@@ -46,7 +44,15 @@ impl Source {
         Ok(Source { kind, extensions: module.options.iter().filter_map(extension).collect() })
     }
 
-    /// The client's message. It may block.
+    /// Whether there is a token, or a reason why there is none.
+    pub fn is_ready(&self, wall_ms: i64) -> bool {
+        match &self.kind {
+            Kind::Unsecured(..) => true,
+            Kind::Provider(tokens) => tokens.is_ready(wall_ms),
+        }
+    }
+
+    /// The client's message.
     pub fn first(&self, wall_ms: i64) -> std::result::Result<String, String> {
         let token = match &self.kind {
             Kind::Unsecured(claims, lifetime_s) => {
@@ -59,26 +65,7 @@ impl Source {
                     URL_SAFE_NO_PAD.encode(Value::Object(claims).to_string())
                 )
             }
-            Kind::Provider(url, (authorization, fields), last) => {
-                let mut last = last.lock();
-                if last.1 <= wall_ms {
-                    let answer = url
-                        .read(Some((authorization, fields)))
-                        .map_err(|why| format!("No token could be fetched: {why}"))?;
-                    let token = match url {
-                        Url::File(_) => Some(String::from_utf8_lossy(&answer).trim().to_owned()),
-                        Url::Http { .. } => serde_json::from_slice::<Value>(&answer)
-                            .ok()
-                            .and_then(|it| it["access_token"].as_str().map(str::to_owned)),
-                    };
-                    let token = token.ok_or("The answer of the token endpoint has no access_token")?;
-                    let left_ms = Jwt::parse(&token)
-                        .and_then(|jwt| jwt.time_ms("exp"))
-                        .map_or(0, |end| end.saturating_sub(wall_ms));
-                    *last = (token, wall_ms.saturating_add(left_ms / 2));
-                }
-                last.0.clone()
-            }
+            Kind::Provider(tokens) => tokens.current(wall_ms)?,
         };
         Ok(format!("n,,{SEPARATOR}auth=Bearer {token}{}{SEPARATOR}{SEPARATOR}", self.extensions))
     }
@@ -135,10 +122,9 @@ fn provider(keys: &Keys, module: &Module) -> Result<Kind> {
         (.., Url::File(_)) => String::new(),
         _ => return Err(keys.invalid(ID, "tokens are fetched with an id and a secret; assertions are not supported")),
     };
-    let scope =
-        keys.get("sasl.oauthbearer.scope").or(module.get("scope")).map(|scope| format!("&scope={}", encoded(scope)));
+    let scope = part("sasl.oauthbearer.scope", "scope").map(|scope| format!("&scope={}", scope.trim()));
     let fields = format!("grant_type=client_credentials{}", scope.unwrap_or_default());
-    Ok(Kind::Provider(url, (format!("Basic {basic}"), fields), Mutex::default()))
+    Ok(Kind::Provider(Tokens::new(url, Form { authorization: format!("Basic {basic}"), fields })))
 }
 
 fn encoded(text: &str) -> String {

@@ -76,6 +76,8 @@ struct Enabled {
     check: Check,
     /// `connections.max.reauth.ms`; 0 and less is no limit.
     session_ms_max: i64,
+    /// Of the keys that it was made of.
+    fingerprint: Vec<u8>,
 }
 
 enum Check {
@@ -90,6 +92,12 @@ opaque!(Enabled, Exchange);
 
 impl Server {
     pub fn new(keys: &Keys) -> Result<Server> {
+        Server::after(None, keys)
+    }
+
+    /// Mechanisms whose keys are the same as in `before` are taken from there, so that no identity provider is needed
+    /// for a change of another mechanism.
+    pub fn after(before: Option<&Server>, keys: &Keys) -> Result<Server> {
         const KEY: &str = "sasl.enabled.mechanisms";
         let named: Vec<_> =
             keys.list(KEY).iter().map(|name| Mechanism::named(name, keys, KEY)).collect::<Result<_>>()?;
@@ -97,8 +105,15 @@ impl Server {
             return Err(keys.invalid(KEY, "No SASL mechanisms are enabled"));
         }
         let mechanisms = Mechanism::ALL.into_iter().filter(|mechanism| named.contains(mechanism));
-        let enabled =
-            mechanisms.map(|mechanism| Enabled::new(mechanism, &keys.of_mechanism(mechanism.name())).map(Arc::new));
+        let enabled = mechanisms.map(|mechanism| {
+            let keys = keys.of_mechanism(mechanism.name());
+            let fingerprint = keys.sasl_fingerprint();
+            let mut known = before.into_iter().flat_map(|before| &before.enabled);
+            match known.find(|known| known.mechanism == mechanism && known.fingerprint == fingerprint) {
+                Some(known) => Ok(Arc::clone(known)),
+                None => Enabled::new(mechanism, &keys).map(Arc::new),
+            }
+        });
         Ok(Server {
             enabled: enabled.collect::<Result<_>>()?,
             frame_bytes_max: keys.number("sasl.server.max.receive.size")?,
@@ -119,23 +134,26 @@ impl Server {
 impl Enabled {
     fn new(mechanism: Mechanism, keys: &Keys) -> Result<Enabled> {
         const HANDLER: &str = "sasl.server.callback.handler.class";
-        let module = mechanism.login_module(keys)?;
+        let modules = mechanism.login_modules(keys)?;
         let check = match mechanism {
             Mechanism::Plain => {
-                keys.class(HANDLER, &["PlainServerCallbackHandler"])?;
-                let options = module.options.iter().filter(|_| module.class.ends_with(mechanism.module()));
+                keys.handler(HANDLER, &["PlainServerCallbackHandler"])?;
+                // From the last to the first: of two passwords for a user, that of the first module counts.
+                let own = modules.iter().rev().filter(|module| module.class.ends_with(mechanism.module()));
+                let options = own.flat_map(|module| &module.options);
                 let user = |(option, password): (&String, &String)| {
                     Some((option.strip_prefix("user_")?.to_owned(), hashed(password)))
                 };
                 Check::Passwords(options.filter_map(user).collect())
             }
             Mechanism::Scram(hash) => {
-                keys.class(HANDLER, &["ScramServerCallbackHandler"])?;
+                keys.handler(HANDLER, &["ScramServerCallbackHandler"])?;
                 Check::Scram(hash, crate::random())
             }
-            Mechanism::OAuthBearer => Check::Tokens(Validator::new(keys, &module)?),
+            Mechanism::OAuthBearer => Check::Tokens(Validator::new(keys, &modules[0])?),
         };
-        Ok(Enabled { mechanism, check, session_ms_max: keys.number("connections.max.reauth.ms")? })
+        let session_ms_max = keys.number("connections.max.reauth.ms")?;
+        Ok(Enabled { mechanism, check, session_ms_max, fingerprint: keys.sasl_fingerprint() })
     }
 }
 

@@ -226,3 +226,83 @@ fn what_cannot_be_honoured_is_refused() {
         assert!(error.contains(why), "{error}");
     }
 }
+
+/// With the JAAS file that has `text`, and more of Java's options.
+fn with_file(text: &str, options: &str, test: impl FnOnce(Keys)) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+    let mut keys = keys(&[("sasl.enabled.mechanisms", "PLAIN"), ("sasl.mechanism", SCRAM)]).of_listener("X");
+    keys.java =
+        JavaOptions::of(|_| Some(format!("-Djava.security.auth.login.config={} {options}", file.path().display())));
+    test(keys);
+}
+
+#[test]
+fn all_modules_of_a_section_count_and_no_other_section_does() {
+    let modules = [
+        module("PLAIN", "username=node password=x user_a=first"),
+        module("PLAIN", "user_a=second user_b=\"${secret}\""),
+        module(SCRAM, ""),
+    ];
+    let text = format!("KafkaServer {{ {} }}; Client {{ a.B required name=\"${{user.name}}\"; }};", modules.join(" "));
+    with_file(&text, "-Dsecret=y", |keys| {
+        let server = Server::new(&keys).unwrap();
+        let is_taken = |message: &str| server.begin("PLAIN").unwrap().step(message.as_bytes(), &Known, NOW_MS).is_ok();
+        assert_eq!(["\0a\0first", "\0a\0second", "\0b\0y"].map(is_taken), [true, false, true]);
+        let first = Client::new(&keys, "sasl.mechanism").unwrap().begin().step(&[], NOW_MS).unwrap().unwrap();
+        assert!(first.starts_with(b"n,,n=node,"));
+    });
+}
+
+#[test]
+fn javas_lists_of_login_modules_count() {
+    const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+    for (options, is_allowed) in [
+        (format!("-Dorg.apache.kafka.allowed.login.modules=a.B,{PLAIN}"), true),
+        ("-Dorg.apache.kafka.allowed.login.modules=a.B".to_owned(), false),
+        (format!("-Dorg.apache.kafka.disallowed.login.modules={PLAIN}"), false),
+    ] {
+        with_file(&format!("KafkaServer {{ {} }};", module("PLAIN", "")), &options, |keys| {
+            assert_eq!(
+                Server::new(&keys).map(drop).map_err(|why| why.0.contains("is not allowed")),
+                is_allowed.then_some(()).ok_or(true)
+            );
+        });
+    }
+}
+
+#[test]
+fn keys_and_claims_are_read_as_leniently_as_kafka_reads_them() {
+    let (random, encode) = (ring::rand::SystemRandom::new(), |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes));
+    let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
+    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.as_ref(), &random).unwrap();
+    let (x, y) = key.public_key().as_ref()[1..].split_at(32);
+    let with_sign = base64::engine::general_purpose::STANDARD.encode([&[0, 0], x].concat());
+    for (field, value, claims, is_taken) in [
+        ("x", json!(with_sign), r#""sub":"carol""#, true),
+        ("alg", json!("EC"), r#""sub":"carol""#, true),
+        ("key_ops", json!(["verify"]), r#""sub":"carol","name":"\ud83d \\ud83d \ud83d\ude00 \ude00""#, true),
+        ("key_ops", json!(["verify"]), r#""sub":"carol\ud83d""#, false),
+        ("key_ops", json!(["encrypt"]), r#""sub":"carol""#, false),
+        ("use", json!("enc"), r#""sub":"carol""#, false),
+    ] {
+        let (file, mut public) =
+            (tempfile::NamedTempFile::new().unwrap(), json!({"kty": "EC", "x": encode(x), "y": encode(y)}));
+        public[field] = value;
+        std::fs::write(&file, json!({"keys": [{"kty": "oct"}, public]}).to_string()).unwrap();
+        let url = format!("file://{}", file.path().display());
+        let handler = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
+        let mut keys = keys(&[
+            ("sasl.oauthbearer.jwks.endpoint.url", &url),
+            ("sasl.server.callback.handler.class", handler),
+            ("sasl.oauthbearer.allow.unverified.audience", "true"),
+            ("sasl.oauthbearer.allow.unverified.issuer", "true"),
+        ]);
+        keys.java = JavaOptions::of(|_| Some(format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")));
+        let claims = format!(r#"{{"iat":0,"exp":{NOW_MS},{claims}}}"#);
+        let signed = format!("{}.{}", encode(br#"{"alg":"ES256"}"#), encode(claims.as_bytes()));
+        let token = format!("{signed}.{}", encode(key.sign(&random, signed.as_bytes()).unwrap().as_ref()));
+        let validator = jwt::Validator::new(&keys, &crate::jaas::Module::default()).unwrap();
+        assert_eq!(validator.validate(&token, NOW_MS).is_ok(), is_taken, "{field} {claims}");
+    }
+}

@@ -106,6 +106,7 @@ pub fn identities_beside_trust(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
 
 /// Without a trust store: the one of Java's options, or the machine's.
 pub fn trusted(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
+    keys.check_trust()?;
     if let Some(trusted) = configured_as_trusted(keys)? {
         return Ok(trusted);
     }
@@ -149,11 +150,15 @@ fn load(
                 .map_err(|error| ConfigError(format!("Failed to load SSL {kind} {place}: {error}")))?;
             let read = match format.as_str() {
                 "PEM" => pem::read(&String::from_utf8_lossy(&bytes), key_password).map(Arc::new),
-                _ if key_password.is_some() && password.is_none() => {
+                _ if key_password.is_some() && keys.password(&password_key).is_none() => {
                     return Err(ConfigError(format!("{} is set, but {password_key} is not", keys.name(&location_key))));
                 }
                 _ if bytes.starts_with(jks::MAGIC) => jks::read(&bytes, password, key_password).map(Arc::new),
-                _ => keys.stores.pkcs12(&bytes, password, key_password),
+                // An empty value is the empty password, or else it stands for none.
+                _ => (keys.stores.pkcs12(&bytes, keys.password(&password_key), key_password)).or_else(|why| {
+                    let is_unset = password.is_none() && key_password.is_none();
+                    if is_unset { keys.stores.pkcs12(&bytes, None, None) } else { Err(why) }
+                }),
             };
             (place, read)
         }
