@@ -4,10 +4,12 @@
 
 use crate::{Error, Node, Result};
 use ottla_base::config::def::{Number, Validator};
+use ottla_base::config::providers::{self, Machine};
 use ottla_base::config::value::{java_trim, parse_host_port, parse_type, split_list, validate};
 use ottla_base::config::{ConfigError, SecurityProtocol, Type, Value};
 use ottla_security::{Credentials, JavaOptions};
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +46,7 @@ pub struct Config {
 impl Config {
     /// As `AdminClientConfig` reads them.
     pub fn admin(properties: &Properties) -> Result<Config> {
-        let keys = Keys(properties);
+        let keys = Keys(&resolved(properties)?);
         let mut config = Config::common(keys, "AdminClient", "adminclient-1")?;
         config.bootstrap = keys.nodes("bootstrap.servers")?;
         config.retries = keys.count("retries", i32::MAX, 0)?;
@@ -70,7 +72,7 @@ impl Config {
         let protocols = &["SASL_SSL", "PLAINTEXT", "SSL", "SASL_PLAINTEXT"];
         let protocol = keys.valid("security.protocol", "PLAINTEXT", Validator::OneOfIgnoreCase(protocols))?;
         let protocol = SecurityProtocol::for_name(protocol).unwrap_or(SecurityProtocol::Plaintext);
-        let of_security = ottla_security::Keys::new(keys.0.clone(), JavaOptions::of(|name| std::env::var(name).ok()));
+        let of_security = ottla_security::Keys::new(keys.0.clone(), java_options());
         let credentials = Arc::new(Credentials::new(&of_security, protocol, "sasl.mechanism")?);
         let client_id = keys.text("client.id").filter(|id| !id.is_empty()).unwrap_or(default_id);
         Ok(Config {
@@ -106,6 +108,21 @@ impl Config {
     fn log(&self, to: fn(&str, &str), class: &str, text: &str) {
         to(&format!("org.apache.kafka.clients.{class}"), &format!("[{}] {text}", self.log_context));
     }
+}
+
+/// The properties with what their `${provider:…}` stand for, as each of Java's clients has them before it reads a key.
+pub(crate) fn resolved(properties: &Properties) -> Result<Properties> {
+    // The file may be shared with programs that have other providers. Those do no harm while no value needs one.
+    if !properties.values().any(|value| value.contains("${")) {
+        return Ok(properties.clone());
+    }
+    let text = |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
+    let environment: Vec<_> = std::env::vars_os().filter_map(text).collect();
+    Ok(providers::resolve_of_client(properties, java_options().get(providers::AUTOMATIC), &Machine(&environment))?)
+}
+
+fn java_options() -> JavaOptions {
+    JavaOptions::of_tool(|name| std::env::var(name).ok())
 }
 
 /// Reads values by their types.

@@ -1,18 +1,19 @@
-//! Values that stand in other places: `${provider:path:key}` in a setting, looked up at the start (KIP-297, `ConfigTransformer`).
+//! Values that stand in other places: `${provider:path:key}` in a setting (KIP-297, `ConfigTransformer`).
 //!
 //! The providers are those that come with Kafka: `FileConfigProvider` (a properties file), `DirectoryConfigProvider` (a file
 //! per key) and `EnvVarConfigProvider`. They are declared by `config.providers` and `config.providers.<name>.class`, and their
 //! parameters by `config.providers.<name>.param.*`: `allowed.paths`, `allowlist.pattern`.
 //!
-//! Pure: what is outside is asked through [`Places`]. A variable that nobody knows is left as it stands.
-//! Deliberately absent: other providers (they are Java classes), and looking up again while the node runs.
+//! What is outside is asked through [`Places`]. In a file, a variable that nobody knows is left as it stands.
+//! Deliberately absent: other providers (they are Java classes).
 
-use super::layers::Settings;
+use super::layers::{Origin, Settings};
 use super::properties;
 use super::value::ConfigError;
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
 use std::sync::LazyLock;
 
@@ -25,6 +26,34 @@ pub trait Places {
     /// An environment variable.
     fn variable(&self, name: &str) -> Option<String>;
 }
+
+/// This machine's files, and these variables of the environment.
+pub struct Machine<'a>(pub &'a [(String, String)]);
+
+impl std::fmt::Debug for Machine<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Machine")
+    }
+}
+
+impl Places for Machine<'_> {
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        std::fs::read(path)
+    }
+
+    fn real_path(&self, path: &Path) -> Option<PathBuf> {
+        path.canonicalize().ok()
+    }
+
+    fn variable(&self, name: &str) -> Option<String> {
+        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone())
+    }
+}
+
+/// Java's option that lists the classes which a client's properties, or dynamic values, may declare as providers.
+pub const AUTOMATIC: &str = "org.apache.kafka.automatic.config.providers";
+/// What the variables of one dynamic value may stand for together. It can have thousands of them.
+const FOUND_BYTES_MAX: usize = 32 << 20;
 
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
     // A literal; a test runs it.
@@ -57,6 +86,107 @@ pub fn resolve(settings: &mut Settings, places: &dyn Places) -> Result<(), Confi
         settings.set(&key, &value, origin);
     }
     Ok(())
+}
+
+/// The properties of a client with their variables replaced. `automatic` is the value of [`AUTOMATIC`].
+pub fn resolve_of_client(
+    properties: &BTreeMap<String, String>,
+    automatic: Option<&str>,
+    places: &dyn Places,
+) -> Result<BTreeMap<String, String>, ConfigError> {
+    let mut settings = Settings::from_pairs(properties.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+    if let Some(automatic) = automatic {
+        classes(&settings).try_for_each(|(_, class)| check_automatic(class, automatic))?;
+    }
+    resolve(&mut settings, places)?;
+    Ok(settings.iter().map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
+}
+
+/// A variable of a dynamic value, and what it stands for.
+pub struct Found {
+    pub variable: String,
+    pub value: String,
+}
+
+impl std::fmt::Debug for Found {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.variable)
+    }
+}
+
+/// Replaces the variables of a value that was set while the node ran. One that stands for nothing is an error: its
+/// text is no secret, and must not become a password.
+///
+/// Whoever may alter configurations must not choose what the node reads. So a provider of the node's `file` counts as
+/// it is declared there, and one that only the values `in_force` declare counts if `automatic` lists its class.
+pub fn resolve_dynamic(
+    value: &mut String,
+    file: &Settings,
+    in_force: &Settings,
+    automatic: Option<&str>,
+    places: &dyn Places,
+) -> Result<Vec<Found>, ConfigError> {
+    let (mut all, mut out, mut rest) = (Vec::new(), String::new(), 0);
+    for (whole, [name, path, key]) in variables(value) {
+        let variable = &value[whole.clone()];
+        let class_in = |settings| classes(settings).find(|(own, _)| *own == name).map(|(_, class)| class);
+        let mut declaration = match (class_in(file), class_in(in_force)) {
+            (Some(_), _) => declarations(file),
+            (None, Some(class)) => {
+                let advice = |error| ConfigError(format!("{error}, or declare {name} in the node's own configuration"));
+                check_automatic(class, automatic.unwrap_or_default()).map_err(advice)?;
+                declarations(in_force)
+            }
+            (None, None) => return Err(ConfigError(format!("config.providers has no provider for {variable}"))),
+        };
+        declaration.set("config.providers", name, Origin::Dynamic);
+        let found = declared(&declaration, places)?.get(name).map(|provider| provider.look_up(path, key, places));
+        let found = found.transpose()?.flatten();
+        let found = found.ok_or_else(|| ConfigError(format!("{variable} does not exist, or may not be read")))?;
+        out.extend([&value[rest..whole.start], &found]);
+        if out.len() > FOUND_BYTES_MAX {
+            return Err(ConfigError("its variables stand for more than 32 MiB".into()));
+        }
+        all.push(Found { variable: variable.to_owned(), value: found });
+        rest = whole.end;
+    }
+    *value = out + &value[rest..];
+    Ok(all)
+}
+
+/// Whether a value has a variable with a provider's name in it.
+pub fn has_variable(value: &str) -> bool {
+    value.contains("${") && variables(value).next().is_some()
+}
+
+/// Where they stand, with their providers, paths and keys.
+fn variables(value: &str) -> impl Iterator<Item = (Range<usize>, [&str; 3])> {
+    // A password may happen to have `${`, `:` and `}`, but hardly a name behind the first.
+    static NAMED: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"\$\{([A-Za-z0-9._-]+):(?:([^}]*?):)?([^}]*?)\}").unwrap_or_else(|error| panic!("{error}"))
+    });
+    NAMED.captures_iter(value).filter_map(|found| {
+        Some((found.get(0)?.range(), [1, 2, 3].map(|group| found.get(group).map_or("", |part| part.as_str()))))
+    })
+}
+
+/// The settings that declare providers.
+pub fn declarations(settings: &Settings) -> Settings {
+    let own = settings.iter().filter(|(key, _)| key.starts_with("config.providers"));
+    Settings::from_pairs(own.map(|(key, setting)| (key, setting.value.as_str())))
+}
+
+/// The providers' names, with their classes.
+fn classes(settings: &Settings) -> impl Iterator<Item = (&str, &str)> {
+    let names = settings.get("config.providers").map_or("", |setting| &setting.value).split(',');
+    names.filter_map(|name| Some((name, settings.get(&format!("config.providers.{name}.class"))?.value.as_str())))
+}
+
+fn check_automatic(class: &str, automatic: &str) -> Result<(), ConfigError> {
+    if automatic.split(',').any(|allowed| allowed.trim() == class) {
+        return Ok(());
+    }
+    Err(ConfigError(format!("{class} is not allowed. Update System property '{AUTOMATIC}' to allow {class}")))
 }
 
 fn declared(settings: &Settings, places: &dyn Places) -> Result<BTreeMap<String, Provider>, ConfigError> {
@@ -220,7 +350,7 @@ mod tests {
             ("a.key", value),
         ]);
         for (key, value) in more {
-            settings.set(key, value, super::super::layers::Origin::Default);
+            settings.set(key, value, Origin::Default);
         }
         resolve(&mut settings, &Outside).map_err(|error| error.0)?;
         Ok(settings.get("a.key").unwrap().value.clone())
@@ -253,6 +383,49 @@ mod tests {
         }
         let names = [("config.providers.env.param.allowlist.pattern", "MY_A.*")];
         assert_eq!(resolved("${env:MY_AGE} ${env:MY_NAME}", &names).unwrap(), "from environment ${env:MY_NAME}");
+    }
+
+    #[test]
+    fn a_dynamic_value_reads_only_what_the_node_allows() {
+        const FILE: &str = "org.apache.kafka.common.config.provider.FileConfigProvider";
+        let file = Settings::from_pairs([
+            ("config.providers", "file"),
+            ("config.providers.file.class", FILE),
+            ("config.providers.file.param.allowed.paths", "/secrets"),
+        ]);
+        let in_force = Settings::from_pairs([
+            ("config.providers", "file,own"),
+            ("config.providers.file.class", FILE),
+            ("config.providers.file.param.allowed.paths", ""),
+            ("config.providers.own.class", FILE),
+        ]);
+        for (value, automatic, expected) in [
+            ("<${file:/secrets/db.properties:key}> ${ :}", None, Ok("<from file> ${ :}")),
+            ("${file:/other:key}", Some(FILE), Err("does not exist, or may not be read")),
+            ("${file:/secrets/db.properties:absent}", None, Err("does not exist, or may not be read")),
+            ("${own:/other:key}", None, Err("FileConfigProvider is not allowed")),
+            ("${own:/other:key}", Some("none"), Err("FileConfigProvider is not allowed")),
+            ("${own:/other:key}", Some(FILE), Ok("from outside")),
+            ("${env:MY_NAME}", Some(FILE), Err("has no provider for ${env:MY_NAME}")),
+        ] {
+            let mut text = value.to_owned();
+            match (resolve_dynamic(&mut text, &file, &in_force, automatic, &Outside), expected) {
+                (Ok(_), Ok(expected)) => assert_eq!(text, expected),
+                (Err(error), Err(expected)) => assert!(error.0.contains(expected), "{error}"),
+                (other, _) => panic!("{value}: {other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_client_may_declare_any_provider_unless_java_is_told_otherwise() {
+        const ENV: &str = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+        let set = [("config.providers", "env"), ("config.providers.env.class", ENV), ("group.id", "${env:MY_GROUP}")];
+        let set = set.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        for automatic in [None, Some(ENV)] {
+            assert_eq!(resolve_of_client(&set, automatic, &Outside).unwrap()["group.id"], "from environment");
+        }
+        assert!(resolve_of_client(&set, Some("none"), &Outside).unwrap_err().0.contains("is not allowed"));
     }
 
     #[test]

@@ -57,6 +57,7 @@ const NOT_FOR_SHARE_GROUPS: [&str; 10] = [
 
 impl ConsumerConfig {
     pub fn new(properties: &Properties) -> Result<ConsumerConfig> {
+        let properties = &crate::config::resolved(properties)?;
         ConsumerConfig::read(Keys(properties), has_new_protocol, "Consumer")?
             .with_addresses(properties)
             .map_err(unconstructed)
@@ -65,6 +66,7 @@ impl ConsumerConfig {
     /// As `ShareConsumerConfig` reads them.
     pub fn for_share_group(properties: &Properties) -> Result<ConsumerConfig> {
         const MODE: &str = "share.acquire.mode";
+        let properties = &crate::config::resolved(properties)?;
         let keys = Keys(properties);
         let set = Vec::from_iter(NOT_FOR_SHARE_GROUPS.into_iter().filter(|key| keys.text(key).is_some()));
         if !set.is_empty() {

@@ -34,7 +34,7 @@ pub struct ProducerConfig {
 
 impl ProducerConfig {
     pub fn new(properties: &Properties) -> Result<ProducerConfig> {
-        let keys = Keys(properties);
+        let keys = Keys(&crate::config::resolved(properties)?);
         keys.require("bootstrap.servers")?;
         keys.refuse("interceptor.classes", "Ottla's tools cannot load Java classes.")?;
         let mut config = ProducerConfig {

@@ -43,6 +43,19 @@ fn what_is_wrong_or_absent_is_refused_with_a_sentence() {
     }
 }
 
+#[test]
+fn every_kind_of_client_looks_up_variables() {
+    let with = properties(
+        "bootstrap.servers=localhost:1 config.providers=env client.id=${env:PATH} \
+         config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+    );
+    let (producer, consumer) = (ProducerConfig::new(&with).unwrap(), ConsumerConfig::new(&with).unwrap());
+    let sharing = ConsumerConfig::for_share_group(&with).unwrap();
+    for config in [Config::admin(&with).unwrap(), producer.client, consumer.client, sharing.client] {
+        assert_eq!(config.client_id, std::env::var("PATH").unwrap().trim());
+    }
+}
+
 #[tokio::test]
 async fn a_broker_that_does_not_listen_yet_is_waited_for_up_to_the_deadline() {
     static REFUSED: Notify = Notify::const_new();
