@@ -4,6 +4,7 @@ mod logins;
 mod oracle;
 mod provider;
 mod rights;
+mod stored;
 mod tokens;
 
 use crate::client::Client;

@@ -90,3 +90,36 @@ fn what_nodes_tell_each_other_needs_cluster_action() {
         assert!(ask());
     });
 }
+
+#[test]
+fn a_controller_without_metadata_takes_messages_of_raft_from_super_users_only() {
+    use ottla_base::config::{BrokerConfig, Settings};
+    use ottla_broker::security::Security;
+    use ottla_broker::security::authorization::{Audit, Caller};
+    use ottla_core::acl::{Principal, Resource};
+    let guarded = |super_users| {
+        let settings = Settings::from_pairs([
+            ("process.roles", "controller"),
+            ("node.id", "1"),
+            ("listeners", "CONTROLLER://localhost:9093"),
+            ("controller.listener.names", "CONTROLLER"),
+            ("controller.quorum.voters", "1@localhost:9093"),
+            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("allow.everyone.if.no.acl.found", "true"),
+            ("super.users", super_users),
+        ]);
+        let security = Security::new(&BrokerConfig::new(settings).unwrap(), &[]).unwrap();
+        security.follow(&Default::default(), false);
+        security
+    };
+    let serves = |security: &Security, user| {
+        let (principal, address) = (Principal::user(user), [127, 0, 0, 1].into());
+        let (caller, api) = (Caller { principal, address, has_delegation_token: false }, ottla_protocol::api::PEER);
+        let authorization = security.authorization.as_ref().unwrap();
+        authorization.authorize(&caller, api, Operation::ClusterAction, Resource::Cluster, Audit::Quiet).is_ok()
+    };
+    let controller = guarded("User:node");
+    assert_eq!(["node", "alice", "ANONYMOUS"].map(|user| serves(&controller, user)), [true, false, true]);
+    controller.follow(&Default::default(), true);
+    assert!(serves(&controller, "alice") && serves(&guarded(""), "alice"));
+}

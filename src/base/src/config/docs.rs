@@ -34,7 +34,7 @@ A later one wins:
    with `--port 0` always.
 
 A value may name another place, as in Kafka: `${provider:path:key}`, with `config.providers` and Kafka's own three providers
-(files, directories, environment variables). It is looked up at the start.
+(files, directories, environment variables). It is looked up at the start. For dynamic values see [security.md](security.md#secrets-in-other-places).
 
 `ottla config`, with the same arguments, prints every value that a start would use and where it was set.
 

@@ -61,6 +61,13 @@ pub fn usable(props: &BTreeMap<String, String>, resource: BrokerResource) -> BTr
     props.iter().filter(|(k, v)| check_one(k, v, resource).is_ok()).map(|(k, v)| (k.clone(), v.clone())).collect()
 }
 
+/// Whether a broker has a value of its own for this key when one is stored for `resource`, if the value is valid.
+pub fn is_settable(name: &str, resource: BrokerResource) -> bool {
+    resource == BrokerResource::Own
+        && !PER_LISTENER_ONLY.contains(&name)
+        && def::find(Scope::Broker, name).is_none_or(|def| def.dynamic != DynamicMode::ReadOnly)
+}
+
 fn check_one(name: &str, value: &str, resource: BrokerResource) -> Result<(), ConfigError> {
     validate(&BTreeMap::from([(name.to_owned(), value.to_owned())]), resource)
 }

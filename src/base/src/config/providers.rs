@@ -386,49 +386,6 @@ mod tests {
     }
 
     #[test]
-    fn a_dynamic_value_reads_only_what_the_node_allows() {
-        const FILE: &str = "org.apache.kafka.common.config.provider.FileConfigProvider";
-        let file = Settings::from_pairs([
-            ("config.providers", "file"),
-            ("config.providers.file.class", FILE),
-            ("config.providers.file.param.allowed.paths", "/secrets"),
-        ]);
-        let in_force = Settings::from_pairs([
-            ("config.providers", "file,own"),
-            ("config.providers.file.class", FILE),
-            ("config.providers.file.param.allowed.paths", ""),
-            ("config.providers.own.class", FILE),
-        ]);
-        for (value, automatic, expected) in [
-            ("<${file:/secrets/db.properties:key}> ${ :}", None, Ok("<from file> ${ :}")),
-            ("${file:/other:key}", Some(FILE), Err("does not exist, or may not be read")),
-            ("${file:/secrets/db.properties:absent}", None, Err("does not exist, or may not be read")),
-            ("${own:/other:key}", None, Err("FileConfigProvider is not allowed")),
-            ("${own:/other:key}", Some("none"), Err("FileConfigProvider is not allowed")),
-            ("${own:/other:key}", Some(FILE), Ok("from outside")),
-            ("${env:MY_NAME}", Some(FILE), Err("has no provider for ${env:MY_NAME}")),
-        ] {
-            let mut text = value.to_owned();
-            match (resolve_dynamic(&mut text, &file, &in_force, automatic, &Outside), expected) {
-                (Ok(_), Ok(expected)) => assert_eq!(text, expected),
-                (Err(error), Err(expected)) => assert!(error.0.contains(expected), "{error}"),
-                (other, _) => panic!("{value}: {other:?}"),
-            }
-        }
-    }
-
-    #[test]
-    fn a_client_may_declare_any_provider_unless_java_is_told_otherwise() {
-        const ENV: &str = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
-        let set = [("config.providers", "env"), ("config.providers.env.class", ENV), ("group.id", "${env:MY_GROUP}")];
-        let set = set.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        for automatic in [None, Some(ENV)] {
-            assert_eq!(resolve_of_client(&set, automatic, &Outside).unwrap()["group.id"], "from environment");
-        }
-        assert!(resolve_of_client(&set, Some("none"), &Outside).unwrap_err().0.contains("is not allowed"));
-    }
-
-    #[test]
     fn refusals_are_kafkas() {
         for (value, more, text) in [
             ("${file:/gone:key}", None, "Could not read properties from file /gone"),

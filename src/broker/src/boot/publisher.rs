@@ -65,10 +65,13 @@ impl Publisher {
     /// Applies what comes until the controller is gone.
     pub fn run(mut self, incoming: &Receiver<Notice>) {
         let mut committed: Option<Published> = None;
+        // A controller has begun with the values of its own log, and the first image may have none any more.
+        let mut may_have_new_guards = self.config.roles.controller;
         while let Ok(first) = incoming.recv() {
             let mut room_again = false;
             // Several that wait are applied as one.
             for notice in std::iter::once(first).chain(incoming.try_iter()) {
+                may_have_new_guards |= matches!(&notice, Notice::Committed(new) if is_broker_wide(&new.changes));
                 match (notice, &mut committed) {
                     (Notice::RoomAgain, _) => room_again = true,
                     (Notice::Committed(later), Some(published)) => {
@@ -80,6 +83,10 @@ impl Publisher {
                 }
             }
             if let Some(Published { image, .. }) = &committed {
+                // A controller's listener is open while the node catches up, so its guards do not wait for that.
+                if (self.config.roles.controller || self.may_apply(image)) && std::mem::take(&mut may_have_new_guards) {
+                    self.security.reconfigure(&self.config, DynamicMaps::of(self.node_id, image).configs());
+                }
                 self.security.follow(image, self.is_recent(image));
             }
             if room_again {
@@ -166,9 +173,6 @@ impl Publisher {
         }
         self.controller_connections.reconfigure(limits.clone());
         self.connections.reconfigure(limits);
-        if let Err(error) = self.security.reconfigure(&config, !self.started) {
-            tracing::error!(target: "kafka.server.DynamicBrokerConfig", "TLS and SASL stay as they were: {error}");
-        }
         self.listeners.reconfigure(&config);
         self.replicas.reconfigure_defaults(&config);
         self.fetchers.reconfigure(&config);
@@ -199,7 +203,7 @@ impl Publisher {
         for (_, topic, index) in &local.deletes {
             self.unload(topic, *index);
         }
-        let broker_wide = changes.configs.iter().any(|r| r.resource_type == ConfigResource::BROKER);
+        let broker_wide = is_broker_wide(changes);
         if broker_wide {
             self.reconfigure(image);
         }
@@ -240,4 +244,9 @@ impl Publisher {
             self.groups.topics_deleted(deleted);
         }
     }
+}
+
+/// Whether the dynamic configuration of a broker, or of all, has changed.
+fn is_broker_wide(changes: &Changes) -> bool {
+    changes.configs.iter().any(|resource| resource.resource_type == ConfigResource::BROKER)
 }

@@ -25,6 +25,7 @@ use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
 use crate::node::Node;
 use crate::node::config::NodeConfig;
+use crate::node::configs::DynamicMaps;
 use crate::node::life::Life;
 use crate::replica::ReplicaManager;
 use crate::replica::effects::EffectRunner;
@@ -39,7 +40,7 @@ use crate::time::{self, MovableClock};
 use ottla_base::clock::Clock;
 use ottla_base::config::explain::{self, Explained, explain};
 use ottla_base::config::notices::Notice;
-use ottla_base::config::providers::{self, Places};
+use ottla_base::config::providers::{self, Machine};
 use ottla_base::config::{BrokerConfig, Endpoint, Settings, Sources, keys};
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
@@ -50,7 +51,6 @@ use ottla_core::fetch_session::FetchSessions;
 use ottla_core::metadata::features::KAFKA_VERSION;
 use ottla_core::metadata::registration::Endpoint as MetadataEndpoint;
 use ottla_peer::QuorumLeader;
-use ottla_security::JavaOptions;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -295,27 +295,8 @@ fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Broker
         default_log_dir: default_log_dir.display().to_string(),
     })
     .map_err(failed)?;
-    providers::resolve(&mut settings, &Outside { environment: &options.environment }).map_err(failed)?;
+    providers::resolve(&mut settings, &Machine(&options.environment)).map_err(failed)?;
     BrokerConfig::new(settings).map_err(failed)
-}
-
-/// Where `config.providers` look.
-struct Outside<'a> {
-    environment: &'a [(String, String)],
-}
-
-impl Places for Outside<'_> {
-    fn read(&self, path: &Path) -> std::io::Result<Vec<u8>> {
-        std::fs::read(path)
-    }
-
-    fn real_path(&self, path: &Path) -> Option<PathBuf> {
-        path.canonicalize().ok()
-    }
-
-    fn variable(&self, name: &str) -> Option<String> {
-        self.environment.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone())
-    }
 }
 
 fn load_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<NodeConfig, StartError> {
@@ -381,8 +362,7 @@ fn start_with(
     if !settings.is_empty() {
         info!(target: "kafka.server.KafkaConfig", "Set are {settings}");
     }
-    let security = Security::new(&config, JavaOptions::of(|name| options.variable(name).map(str::to_owned)));
-    let security = Arc::new(security.map_err(failed)?);
+    let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
     let data = Builder::new_multi_thread()
         .thread_name("data")
@@ -444,6 +424,7 @@ fn start_with(
         });
         let (thread, known) = thread.map_err(failed)?;
         // Before its listener opens.
+        security.reconfigure(&config, DynamicMaps::of(id, &known).configs());
         security.follow(&known, false);
         MetadataSource::Own(thread)
     } else {

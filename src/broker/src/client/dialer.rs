@@ -7,6 +7,7 @@ use ottla_security::Credentials;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Between two lines of the log: callers try again many times a second.
@@ -16,17 +17,23 @@ const COMPLAINT_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub struct Dialer {
     credentials: ArcSwap<Credentials>,
+    is_closed: AtomicBool,
     complained: Mutex<Option<Instant>>,
 }
 
 impl Dialer {
-    /// For connections that are opened from here on.
-    pub fn set(&self, credentials: Arc<Credentials>) {
-        self.credentials.store(credentials);
+    /// For connections that are opened from here on. With `None` none is.
+    pub fn set(&self, credentials: Option<Credentials>) {
+        let Some(credentials) = credentials else { return self.is_closed.store(true, Ordering::Release) };
+        self.credentials.store(Arc::new(credentials));
+        self.is_closed.store(false, Ordering::Release);
     }
 
     /// As [`Connection::open`].
     pub async fn open(&self, host: &str, port: u16, client_id: &str, timeout: Duration) -> io::Result<Connection> {
+        if self.is_closed.load(Ordering::Acquire) {
+            return Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be honoured"));
+        }
         let opened = Connection::open(host, port, client_id, &self.credentials.load_full(), timeout).await;
         let failure = opened.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref::<ottla_client::Error>());
         if let Some(refusal) = failure.filter(|failure| failure.is_of_authentication()) {

@@ -4,6 +4,7 @@
 //!
 //! Controller listeners are open before the node has caught up with the metadata. Until then only super users are served, as in Kafka.
 //! What nodes tell each other is judged by the ACLs of the node's own log meanwhile: that is how it catches up.
+//! An empty log does not show that there are no ACLs, so `allow.everyone.if.no.acl.found` does not count then.
 
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_core::acl::host::java_text;
@@ -42,6 +43,9 @@ pub struct Authorization(RwLock<State>);
 struct State {
     authorizer: Authorizer,
     is_recent: bool,
+    /// Whether the node began without metadata. `None` before it has looked.
+    began_empty: Option<bool>,
+    has_super_users: bool,
 }
 
 impl Authorization {
@@ -62,15 +66,17 @@ impl Authorization {
             .filter(|name| !name.is_empty())
             .map(user)
             .collect::<Result<_, _>>()?;
+        let has_super_users = !super_users.is_empty();
         let authorizer =
             Authorizer::new(super_users, text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"));
-        Ok(Some(Authorization(RwLock::new(State { authorizer, is_recent: false }))))
+        Ok(Some(Authorization(RwLock::new(State { authorizer, is_recent: false, began_empty: None, has_super_users }))))
     }
 
     pub(super) fn follow(&self, image: &MetadataImage, is_recent: bool) {
         let mut state = self.0.write();
         state.authorizer.follow(image);
         state.is_recent |= is_recent;
+        state.began_empty.get_or_insert(image.metadata_version().is_none());
     }
 
     /// The error is the one of the resource's type.
@@ -86,6 +92,13 @@ impl Authorization {
         let rule = state.authorizer.decide(&caller.principal, caller.address, operation, resource);
         if !state.is_recent && rule != Rule::SuperUser && api_key != PEER {
             // `AuthorizerNotReadyException`.
+            return Err(KafkaError::NotController);
+        }
+        // Without super users, or without logins, nothing tells the other nodes from anybody, and no quorum could begin.
+        let could_be_super_user = state.has_super_users && !caller.principal.is_anonymous();
+        if !state.is_recent && rule == Rule::DefaultAllow && state.began_empty != Some(false) && could_be_super_user {
+            let principal = caller.principal.to_string();
+            info!(target: LOGGER, "{} is no super user, and this controller serves only those until it has the ACLs", OneLine(&principal));
             return Err(KafkaError::NotController);
         }
         let line = Line { caller, api_key, operation, resource, rule };

@@ -1,7 +1,11 @@
 //! TLS and SASL of each listener, and of the connections to other nodes, as one configuration has them.
+//!
+//! Invariant: a part that cannot be made never gives way to the node's file. While the node runs it stays as it was.
+//! At a start, when that would be the file's, the listener takes nobody.
 
-use ottla_base::config::{BrokerConfig, ConfigError, SecurityProtocol, keys};
-use ottla_security::{Credentials, JavaOptions, Keys, sasl, tls};
+use super::wanted::{Part, Reason, Texts, Wanted};
+use ottla_base::config::{ConfigError, SecurityProtocol, keys};
+use ottla_security::{Credentials, Keys, sasl, tls};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,132 +18,257 @@ pub struct Guard {
     pub sasl: Option<Arc<sasl::Server>>,
     /// `connection.failed.authentication.delay.ms`.
     pub failure_delay: Duration,
-    source: Source,
 }
 
-/// What something was made of. While that stays the same it is kept, with its sessions and its keys.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Source {
-    tls: Vec<u8>,
-    sasl: Vec<u8>,
+/// When a configuration is taken over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Moment {
+    /// Until the node has caught up with the metadata. Stored values count whatever their certificates are called.
+    Start,
+    Running,
 }
 
-impl Source {
-    fn of(keys: &Keys, protocol: SecurityProtocol) -> Source {
-        Source {
-            tls: if protocol.has_tls() { keys.tls_fingerprint() } else { Vec::new() },
-            sasl: if protocol.has_sasl() { keys.sasl_fingerprint() } else { Vec::new() },
-        }
+/// A part that is not as it is wanted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Fault {
+    pub listener: String,
+    pub part: Part,
+    pub reason: Reason,
+    pub outcome: Outcome,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// Its values are in force. What is wrong is in the files that they name.
+    InForce,
+    /// Its former values are in force.
+    Stays,
+    Closed,
+}
+
+/// The state of one part.
+#[derive(Clone, Debug, Default)]
+enum Slot<T> {
+    /// The protocol has no such part.
+    Unused,
+    Made(T, Texts),
+    #[default]
+    Closed,
+}
+
+impl<T: Clone> Slot<T> {
+    fn made(&self) -> Option<&T> {
+        if let Slot::Made(made, _) = self { Some(made) } else { None }
+    }
+
+    /// `None` if it is closed.
+    fn open(&self) -> Option<Option<T>> {
+        (!matches!(self, Slot::Closed)).then(|| self.made().cloned())
+    }
+
+    fn texts(&self) -> Option<&Texts> {
+        if let Slot::Made(_, texts) = self { Some(texts) } else { None }
     }
 }
 
-/// For connections to the listener of that name on other nodes.
-#[derive(Debug, Default)]
+/// One side of TLS with a hash of its keys and files. While that stays the same it is kept, with its sessions.
+type Stores<T> = (Arc<T>, Vec<u8>);
+
+#[derive(Clone, Debug, Default)]
+struct Inbound {
+    protocol: Option<SecurityProtocol>,
+    tls: Slot<Stores<tls::Server>>,
+    sasl: Slot<Arc<sasl::Server>>,
+    failure_delay: Slot<Duration>,
+}
+
+/// For connections to the listener of one name on other nodes.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Outbound {
-    pub credentials: Arc<Credentials>,
-    source: Source,
+    tls: Slot<Stores<tls::Client>>,
+    sasl: Slot<sasl::Client>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Guards {
-    pub listeners: HashMap<String, Arc<Guard>>,
+    listeners: HashMap<String, Inbound>,
     pub to_brokers: Outbound,
     pub to_controllers: Outbound,
-    /// Of the whole node, and the name of the listener that brokers connect to.
-    made_of: Option<(Keys, String)>,
-}
-
-fn at(listener: &str) -> impl Fn(ConfigError) -> ConfigError {
-    move |error| ConfigError(format!("Listener {listener}: {error}"))
 }
 
 impl Guards {
-    /// Those of `config`. What has not changed is taken from these.
-    pub fn next(&self, config: &BrokerConfig, java: &JavaOptions) -> Result<Guards, ConfigError> {
-        let set = config.settings.iter().map(|(key, setting)| (key.to_owned(), setting.value.clone()));
-        let keys = Keys::new(set.collect(), java.clone());
-        let has_authorizer = !config.values.of(keys::AUTHORIZER_CLASS_NAME).is_empty();
-        let mut next =
-            Guards { made_of: Some((keys.clone(), config.inter_broker_listener.clone())), ..Guards::default() };
+    /// Those that are wanted, as far as they can be made. What has not changed is taken from these. It blocks.
+    pub fn next(&self, wanted: &Wanted<'_>, moment: Moment) -> (Guards, Vec<Fault>) {
+        let (config, mut change) = (wanted.config, Change { wanted, moment, faults: Vec::new() });
+        let clear = Outbound { tls: Slot::Unused, sasl: Slot::Unused };
+        let mut next = Guards { listeners: HashMap::new(), to_brokers: clear.clone(), to_controllers: clear };
         for endpoint in &config.listeners {
-            let (name, keys) = (&endpoint.listener, keys.of_listener(&endpoint.listener));
-            // Elsewhere nothing depends on who somebody is.
-            if has_authorizer || endpoint.protocol != SecurityProtocol::Plaintext {
-                keys.class("principal.builder.class", &["DefaultKafkaPrincipalBuilder"])?;
-            }
-            let guard = Guard::new(&keys, endpoint.protocol, self.listeners.get(name)).map_err(at(name))?;
-            next.listeners.insert(name.clone(), Arc::new(guard));
+            let (name, protocol) = (&endpoint.listener, endpoint.protocol);
+            let before = self.listeners.get(name).filter(|before| before.protocol == Some(protocol));
+            next.listeners.insert(name.clone(), change.inbound(name, protocol, &before.cloned().unwrap_or_default()));
         }
-        let outbound = |now: &Outbound, name: &str, mechanism_key| {
-            let protocol =
-                config.protocol_map.get(&name.to_uppercase()).copied().unwrap_or(SecurityProtocol::Plaintext);
-            let keys = keys.of_listener(name);
-            let source = Source::of(&keys, protocol);
-            let credentials = match source == now.source {
-                true => Arc::clone(&now.credentials),
-                false => Arc::new(Credentials::new(&keys, protocol, mechanism_key).map_err(at(name))?),
-            };
-            Ok::<_, ConfigError>(Outbound { credentials, source })
-        };
         if let Some(name) = config.controller_listener_names.first() {
-            next.to_controllers = outbound(&self.to_controllers, name, keys::SASL_MECHANISM_CONTROLLER_PROTOCOL.name)?;
+            let mechanism = keys::SASL_MECHANISM_CONTROLLER_PROTOCOL.name;
+            next.to_controllers = change.outbound(name, mechanism, &self.to_controllers);
         }
         if config.roles.broker {
-            let name = &config.inter_broker_listener;
-            next.to_brokers = outbound(&self.to_brokers, name, keys::SASL_MECHANISM_INTER_BROKER_PROTOCOL.name)?;
-            next.check_meets(&next)?;
-        }
-        Ok(next)
-    }
-
-    /// Whether a broker with `other` could connect to one with these.
-    fn check_meets(&self, other: &Guards) -> Result<(), ConfigError> {
-        let Some((name, guard)) = self.made_of.as_ref().and_then(|(_, name)| self.listeners.get_key_value(name)) else {
-            return Ok(());
-        };
-        let Credentials { tls, sasl } = &*other.to_brokers.credentials;
-        if let (Some(server), Some(client)) = (&guard.sasl, sasl)
-            && !server.mechanisms().any(|enabled| enabled == client.mechanism())
-        {
-            let text = "sasl.mechanism.inter.broker.protocol must be included in sasl.enabled.mechanisms when SASL is used for inter-broker communication";
-            return Err(at(name)(ConfigError(text.into())));
-        }
-        guard
-            .tls
-            .as_ref()
-            .zip(tls.as_ref())
-            .map_or(Ok(()), |(server, client)| server.check_meets(client).map_err(at(name)))
-    }
-
-    /// Whether clients and other brokers would get along with `next` as they do with these.
-    pub fn check_successor(&self, next: &Guards) -> Result<(), ConfigError> {
-        let Some((keys, _)) = &next.made_of else { return Ok(()) };
-        for (name, guard) in &self.listeners {
-            if let (Some(now), Some(then)) = (&guard.tls, next.listeners.get(name).and_then(|guard| guard.tls.as_ref()))
-            {
-                now.check_successor(then, &keys.of_listener(name)).map_err(at(name))?;
+            let (name, mechanism) = (&config.inter_broker_listener, keys::SASL_MECHANISM_INTER_BROKER_PROTOCOL.name);
+            next.to_brokers = change.outbound(name, mechanism, &self.to_brokers);
+            for part in [Part::Sasl, Part::Tls] {
+                change.between_brokers(name, part, self, &mut next);
             }
         }
-        // One whose certificate has expired gets along with nobody, and has to be replaced all the more.
-        if self.check_meets(self).is_err() {
-            return Ok(());
+        (next, change.faults)
+    }
+
+    pub fn has_listener(&self, name: &str) -> bool {
+        self.listeners.contains_key(name)
+    }
+
+    /// Those of the listeners that take connections.
+    pub fn open(&self) -> HashMap<String, Arc<Guard>> {
+        let guard = |inbound: &Inbound| {
+            Some(Arc::new(Guard {
+                protocol: inbound.protocol?,
+                tls: inbound.tls.open()?.map(|(server, _)| server),
+                sasl: inbound.sasl.open()?,
+                failure_delay: *inbound.failure_delay.made()?,
+            }))
+        };
+        self.listeners.iter().filter_map(|(name, inbound)| Some((name.clone(), guard(inbound)?))).collect()
+    }
+
+    /// Whether a broker with `other` could connect to the listener `name` of one with these.
+    fn check_meets(&self, name: &str, part: Part, other: &Guards) -> Result<(), ConfigError> {
+        let (Some(own), theirs) = (self.listeners.get(name), &other.to_brokers) else { return Ok(()) };
+        match (part, own.tls.made().zip(theirs.tls.made()), own.sasl.made().zip(theirs.sasl.made())) {
+            (Part::Tls, Some(((server, _), (client, _))), _) => server.check_meets(client),
+            (Part::Sasl, _, Some((server, client))) if !server.mechanisms().any(|one| one == client.mechanism()) => {
+                let text = "sasl.mechanism.inter.broker.protocol must be included in sasl.enabled.mechanisms when SASL is used for inter-broker communication";
+                Err(ConfigError(text.into()))
+            }
+            _ => Ok(()),
         }
-        self.check_meets(next).and(next.check_meets(self))
     }
 }
 
-impl Guard {
-    fn new(keys: &Keys, protocol: SecurityProtocol, before: Option<&Arc<Guard>>) -> Result<Guard, ConfigError> {
-        let source = Source::of(keys, protocol);
-        let tls = match before.filter(|before| before.source.tls == source.tls) {
-            Some(before) => before.tls.clone(),
-            None => protocol.has_tls().then(|| tls::Server::new(keys, protocol).map(Arc::new)).transpose()?,
+impl Outbound {
+    /// `None` if no connection may be opened.
+    pub fn credentials(&self) -> Option<Credentials> {
+        Some(Credentials { tls: self.tls.open()?.map(|(client, _)| client), sasl: self.sasl.open()? })
+    }
+}
+
+/// From one configuration to the next.
+struct Change<'a> {
+    wanted: &'a Wanted<'a>,
+    moment: Moment,
+    faults: Vec<Fault>,
+}
+
+impl Change<'_> {
+    fn inbound(&mut self, name: &str, protocol: SecurityProtocol, before: &Inbound) -> Inbound {
+        let has_authorizer = !self.wanted.config.values.of(keys::AUTHORIZER_CLASS_NAME).is_empty();
+        let failure_delay = self.slot(name, Part::Rest, protocol, &before.failure_delay, |keys| {
+            // Elsewhere nothing depends on who somebody is.
+            if has_authorizer || protocol != SecurityProtocol::Plaintext {
+                keys.class("principal.builder.class", &["DefaultKafkaPrincipalBuilder"])?;
+            }
+            Ok(Duration::from_millis(keys.number::<u32>(keys::CONNECTION_FAILED_AUTHENTICATION_DELAY_MS.name)?.into()))
+        });
+        let predecessor = before.tls.made().filter(|_| self.moment == Moment::Running);
+        let tls = self.slot(name, Part::Tls, protocol, &before.tls, |keys| {
+            stores(keys, before.tls.made(), || {
+                let server = tls::Server::new(keys, protocol)?;
+                predecessor.map_or(Ok(()), |(now, _)| now.check_successor(&server, keys)).map(|()| server)
+            })
+        });
+        let sasl = self.slot(name, Part::Sasl, protocol, &before.sasl, |keys| {
+            sasl::Server::after(before.sasl.made().map(|server| &**server), keys).map(Arc::new)
+        });
+        Inbound { protocol: Some(protocol), tls, sasl, failure_delay }
+    }
+
+    fn outbound(&mut self, name: &str, mechanism_key: &str, before: &Outbound) -> Outbound {
+        let protocol = self.wanted.config.protocol_map.get(&name.to_uppercase()).copied();
+        let protocol = protocol.unwrap_or(SecurityProtocol::Plaintext);
+        Outbound {
+            tls: self.slot(name, Part::Tls, protocol, &before.tls, |keys| {
+                stores(keys, before.tls.made(), || tls::Client::new(keys))
+            }),
+            sasl: self.slot(name, Part::Sasl, protocol, &before.sasl, |keys| {
+                sasl::Client::after(before.sasl.made(), keys, mechanism_key)
+            }),
+        }
+    }
+
+    fn slot<T: Clone>(
+        &mut self,
+        listener: &str,
+        part: Part,
+        protocol: SecurityProtocol,
+        before: &Slot<T>,
+        make: impl FnOnce(&Keys) -> Result<T, ConfigError>,
+    ) -> Slot<T> {
+        if part == Part::Tls && !protocol.has_tls() || part == Part::Sasl && !protocol.has_sasl() {
+            return Slot::Unused;
+        }
+        match self.wanted.make(listener, part, make) {
+            Ok(made) => Slot::Made(made, self.wanted.texts(listener, part)),
+            Err(reason) => match self.fault(listener, part, reason, before.texts()) {
+                Outcome::Closed => Slot::Closed,
+                Outcome::InForce | Outcome::Stays => before.clone(),
+            },
+        }
+    }
+
+    /// `before` has the values that the part in force was made of.
+    fn fault(&mut self, listener: &str, part: Part, reason: Reason, before: Option<&Texts>) -> Outcome {
+        let outcome = match before {
+            Some(texts) if *texts == self.wanted.texts(listener, part) => Outcome::InForce,
+            Some(_) if self.moment == Moment::Running => Outcome::Stays,
+            _ => Outcome::Closed,
         };
-        let sasl = match before.filter(|before| before.source.sasl == source.sasl) {
-            Some(before) => before.sasl.clone(),
-            None => protocol.has_sasl().then(|| sasl::Server::new(keys).map(Arc::new)).transpose()?,
+        let fault = Fault { listener: listener.to_owned(), part, reason, outcome };
+        // Both directions have the same stores.
+        if !self.faults.contains(&fault) {
+            self.faults.push(fault);
+        }
+        outcome
+    }
+
+    /// Brokers with `next` have to get along with each other, and with those that still have `now`.
+    fn between_brokers(&mut self, name: &str, part: Part, now: &Guards, next: &mut Guards) {
+        let mut checked = next.check_meets(name, part, next);
+        // One whose certificate has expired gets along with nobody, and has to be replaced all the more.
+        if self.moment == Moment::Running && now.check_meets(name, part, now).is_ok() {
+            checked = checked.and(now.check_meets(name, part, next)).and(next.check_meets(name, part, now));
+        }
+        let Err(error) = checked else { return };
+        let both = now.listeners.get(name).zip(next.listeners.get_mut(name));
+        let Some((before, after)) = both.filter(|_| self.moment == Moment::Running) else {
+            let (listener, reason) = (name.to_owned(), error.into());
+            return self.faults.push(Fault { listener, part, reason, outcome: Outcome::InForce });
         };
-        let delay_ms = keys.number::<u32>(keys::CONNECTION_FAILED_AUTHENTICATION_DELAY_MS.name)?;
-        Ok(Guard { protocol, tls, sasl, failure_delay: Duration::from_millis(delay_ms.into()), source })
+        let texts = if part == Part::Tls {
+            (after.tls, next.to_brokers.tls) = (before.tls.clone(), now.to_brokers.tls.clone());
+            before.tls.texts()
+        } else {
+            (after.sasl, next.to_brokers.sasl) = (before.sasl.clone(), now.to_brokers.sasl.clone());
+            before.sasl.texts()
+        };
+        self.fault(name, part, error.into(), texts);
+    }
+}
+
+fn stores<T>(
+    keys: &Keys,
+    before: Option<&Stores<T>>,
+    make: impl FnOnce() -> Result<T, ConfigError>,
+) -> Result<Stores<T>, ConfigError> {
+    let fingerprint = keys.tls_fingerprint();
+    match before.filter(|(_, before)| *before == fingerprint) {
+        Some((same, _)) => Ok((Arc::clone(same), fingerprint)),
+        None => Ok((Arc::new(make()?), fingerprint)),
     }
 }

@@ -1,27 +1,44 @@
-//! What guards a node: TLS and logins of its listeners ([`listeners`]), the users that may log in ([`accounts`]), and what they may do
-//! ([`authorization`]).
+//! What guards a node: TLS and logins of its listeners ([`listeners`], made of what `wanted` has), the users that may
+//! log in ([`accounts`]), and what they may do ([`authorization`]).
 //!
-//! Owner: the metadata publisher changes it; connections read it.
+//! Owner: the metadata publisher changes it; connections read it. While stored values cannot be honoured, a thread
+//! tries them again.
 
 pub mod accounts;
 pub mod authorization;
 pub mod listeners;
+mod wanted;
 
 use crate::client::Dialer;
 use accounts::Accounts;
 use arc_swap::ArcSwap;
 use authorization::Authorization;
-use listeners::{Guard, Guards};
-use ottla_base::config::{BrokerConfig, ConfigError};
+use listeners::{Fault, Guard, Guards, Moment, Outcome};
+use ottla_base::config::{BrokerConfig, ConfigError, Origin, dynamic, providers};
 use ottla_core::metadata::MetadataImage;
 use ottla_security::JavaOptions;
-use std::sync::Arc;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tracing::{error, info, warn};
+use wanted::{Part, Surroundings, Wanted, is_of_guards};
+
+const LOGGER: &str = "kafka.server.DynamicBrokerConfig";
+/// Between two tries of stored values that could not be honoured.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// See the module.
 #[derive(Debug)]
 pub struct Security {
-    java: JavaOptions,
+    around: Surroundings,
     guards: ArcSwap<Guards>,
+    /// Of the listeners that take connections.
+    open: ArcSwap<HashMap<String, Arc<Guard>>>,
+    /// Held while the guards are changed.
+    backlog: Mutex<Backlog>,
+    has_caught_up: AtomicBool,
     /// The way to other brokers.
     pub brokers: Arc<Dialer>,
     /// The way to controllers.
@@ -31,18 +48,43 @@ pub struct Security {
     pub authorization: Option<Authorization>,
 }
 
+#[derive(Debug, Default)]
+struct Backlog {
+    /// The last configuration, while some of its values are not in force.
+    config: Option<Box<BrokerConfig>>,
+    /// What the log has been told of it.
+    faults: Vec<Fault>,
+    has_thread: bool,
+}
+
 impl Security {
     /// Reads all that the configuration names. It blocks.
-    pub fn new(config: &BrokerConfig, java: JavaOptions) -> Result<Security, ConfigError> {
-        let guards = Guards::default().next(config, &java)?;
-        let (accounts, authorization) = (Accounts::new(config), Authorization::new(config)?);
+    pub fn new(config: &BrokerConfig, environment: &[(String, String)]) -> Result<Security, ConfigError> {
+        let variable = |name: &str| environment.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
+        let (java, providers) = (JavaOptions::of(variable), providers::declarations(&config.settings));
+        let around = Surroundings { java, environment: environment.to_vec(), providers };
+        for option in around.java.passed_over() {
+            warn!(target: "kafka.server.KafkaConfig", "Java's option {option} has no effect: Ottla has no JVM");
+        }
+        for (key, setting) in config.settings.iter() {
+            if providers::has_variable(&setting.value) && is_of_guards(config, key) {
+                warn!(target: "kafka.server.KafkaConfig", "{key} has a variable that no provider knows. Its text is taken as it stands");
+            }
+        }
+        let (guards, faults) = Guards::default().next(&Wanted::new(config, &around), Moment::Start);
+        if let Some(Fault { listener, reason, .. }) = faults.first() {
+            return Err(ConfigError(format!("Listener {listener}: {}", reason.for_log)));
+        }
         let security = Security {
-            java,
+            around,
             guards: ArcSwap::default(),
+            open: ArcSwap::default(),
+            backlog: Mutex::default(),
+            has_caught_up: AtomicBool::new(false),
             brokers: Arc::default(),
             controllers: Arc::default(),
-            accounts,
-            authorization,
+            accounts: Accounts::new(config),
+            authorization: Authorization::new(config)?,
         };
         security.put_in_force(guards);
         Ok(security)
@@ -50,38 +92,101 @@ impl Security {
 
     /// `None` for a listener that cannot be guarded as it is configured: it takes nobody.
     pub fn of_listener(&self, name: &str) -> Option<Arc<Guard>> {
-        self.guards.load().listeners.get(name).cloned()
+        self.open.load().get(name).cloned()
     }
 
-    /// Whether the node could go on with `config`. It blocks.
-    pub fn check(&self, config: &BrokerConfig) -> Result<(), ConfigError> {
-        let now = self.guards.load_full();
-        now.check_successor(&now.next(config, &self.java)?)
-    }
-
-    /// Takes over `config`, and key stores that have changed, for the connections to come. After an error all stays as it was.
-    /// At the start, stored configuration takes the place of the file's whatever its certificates are called. It blocks.
-    pub fn reconfigure(&self, config: &BrokerConfig, is_start: bool) -> Result<(), ConfigError> {
-        let now = self.guards.load_full();
-        let next = now.next(config, &self.java)?;
-        if !is_start {
-            now.check_successor(&next)?;
+    /// Whether the node could go on with `config`, which a request makes by setting or removing the keys `named`. What
+    /// is wrong with parts that it does not name does not count: a store may have been replaced or removed. It blocks.
+    pub fn check(&self, config: &BrokerConfig, named: &[String]) -> Result<(), ConfigError> {
+        let names_listeners = named.iter().any(|key| key == "listeners" || key == "listener.security.protocol.map");
+        let names_providers = named.iter().any(|key| key.starts_with("config.providers"));
+        if !names_listeners && !names_providers && !named.iter().any(|key| is_of_guards(config, key)) {
+            return Ok(());
         }
-        self.put_in_force(next);
-        Ok(())
+        let (now, wanted) = (self.guards.load_full(), Wanted::new(config, &self.around));
+        let is_named = |Fault { listener, part, .. }: &&Fault| {
+            named.iter().any(|key| Part::of(listener, key) == Some(*part))
+                || names_listeners && !now.has_listener(listener)
+                || names_providers && wanted.has_variables(listener, *part)
+        };
+        let Some(Fault { listener, reason, .. }) = now.next(&wanted, Moment::Running).1.iter().find(is_named).cloned()
+        else {
+            return Ok(());
+        };
+        if reason.for_log != reason.for_client {
+            warn!(target: LOGGER, "A change of listener {listener} is refused: {}", reason.for_log);
+        }
+        Err(ConfigError(format!("Listener {listener}: {}", reason.for_client)))
+    }
+
+    /// Lays `stored` over `started_with`, and takes over key stores that have changed, for the
+    /// connections to come. To be called before [`Security::follow`] with their image. It blocks.
+    pub fn reconfigure(self: &Arc<Self>, started_with: &BrokerConfig, stored: dynamic::DynamicConfigs<'_>) {
+        let (mut config, left_out) = dynamic::effective_config(started_with, stored);
+        // Elsewhere the file's value counts in the place of one that is not valid. Here it might guard less.
+        for left in left_out.iter().filter(|left| dynamic::is_settable(&left.key, left.resource)) {
+            if let Some(value) = stored.broker.get(&left.key).filter(|_| is_of_guards(&config, &left.key)) {
+                config.settings.set(&left.key, value, Origin::Dynamic);
+            }
+        }
+        let moment = if self.has_caught_up.load(Ordering::Acquire) { Moment::Running } else { Moment::Start };
+        let mut backlog = self.backlog.lock();
+        self.take_over(Box::new(config), moment, &mut backlog);
+        if backlog.config.is_some() && !backlog.has_thread {
+            let security = Arc::downgrade(self);
+            let thread = std::thread::Builder::new().name("guards".into()).spawn(move || retry(&security));
+            backlog.has_thread = thread.is_ok();
+        }
+    }
+
+    fn take_over(&self, config: Box<BrokerConfig>, moment: Moment, backlog: &mut Backlog) {
+        let (guards, faults) = self.guards.load_full().next(&Wanted::new(&config, &self.around), moment);
+        self.put_in_force(guards);
+        for Fault { listener, reason, outcome, .. } in faults.iter().filter(|fault| !backlog.faults.contains(fault)) {
+            let why = &reason.for_log;
+            match outcome {
+                Outcome::InForce => warn!(target: LOGGER, "Listener {listener} goes on with what it has read: {why}"),
+                Outcome::Stays => error!(target: LOGGER, "Listener {listener} keeps its former TLS or SASL: {why}"),
+                Outcome::Closed => error!(
+                    target: LOGGER,
+                    "Listener {listener} takes nobody until its dynamic values can be honoured, or are changed through another listener: {why}"
+                ),
+            }
+        }
+        let is_behind = faults.iter().any(|fault| fault.outcome != Outcome::InForce);
+        if !is_behind && backlog.config.is_some() {
+            info!(target: LOGGER, "All dynamic values of TLS and SASL are in force");
+        }
+        (backlog.config, backlog.faults) = (is_behind.then_some(config), faults);
     }
 
     fn put_in_force(&self, guards: Guards) {
-        self.brokers.set(Arc::clone(&guards.to_brokers.credentials));
-        self.controllers.set(Arc::clone(&guards.to_controllers.credentials));
+        self.brokers.set(guards.to_brokers.credentials());
+        self.controllers.set(guards.to_controllers.credentials());
+        self.open.store(Arc::new(guards.open()));
         self.guards.store(Arc::new(guards));
     }
 
     /// Takes over the users and ACLs of committed metadata. `is_recent`: it has all that was committed before this process began.
     pub fn follow(&self, image: &Arc<MetadataImage>, is_recent: bool) {
+        self.has_caught_up.fetch_or(is_recent, Ordering::Release);
         if let Some(authorization) = &self.authorization {
             authorization.follow(image, is_recent);
         }
         self.accounts.follow(image);
+    }
+}
+
+/// Until all values are in force, or the node is gone: a volume may be mounted later, an identity provider come back.
+fn retry(security: &Weak<Security>) {
+    loop {
+        std::thread::sleep(RETRY_INTERVAL);
+        let Some(security) = security.upgrade() else { return };
+        let mut backlog = security.backlog.lock();
+        let Some(config) = backlog.config.clone() else {
+            backlog.has_thread = false;
+            return;
+        };
+        security.take_over(config, Moment::Running, &mut backlog);
     }
 }

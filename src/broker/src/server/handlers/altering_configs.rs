@@ -192,8 +192,8 @@ async fn check(
         }
         ConfigResource::BROKER => {
             authorize(context, resource).map_err(|error| ApiError::bare(error.error))?;
-            let (config, security) = (check_broker(node, form, alteration)?, Arc::clone(&node.security));
-            let checked = tokio::task::spawn_blocking(move || security.check(&config)).await;
+            let ((config, named), security) = (check_broker(node, form, alteration)?, Arc::clone(&node.security));
+            let checked = tokio::task::spawn_blocking(move || security.check(&config, &named)).await;
             let checked = checked.map_err(|_| ApiError::bare(KafkaError::UnknownServerError))?;
             checked.map(|()| Next::Controller).map_err(|error| invalid(dynamic::refused_by_part(error).0))
         }
@@ -225,8 +225,9 @@ fn check_logger_owner(id: i32, name: &str) -> Result<(), ApiError> {
     }
 }
 
-/// Whether this broker takes the change: the name must be its own or empty. Returns what would be in force.
-fn check_broker(node: &Node, form: Form, alteration: &Alteration) -> Result<BrokerConfig, ApiError> {
+/// Whether this broker takes the change: the name must be its own or empty. Returns what would be in force, and
+/// the keys that are set or removed.
+fn check_broker(node: &Node, form: Form, alteration: &Alteration) -> Result<(BrokerConfig, Vec<String>), ApiError> {
     let name = alteration.resource.name.as_str();
     let resource = if name.is_empty() { BrokerResource::Cluster } else { BrokerResource::Own };
     if resource == BrokerResource::Own {
@@ -238,13 +239,15 @@ fn check_broker(node: &Node, form: Form, alteration: &Alteration) -> Result<Brok
     }
     let stored = DynamicMaps::of(node.id, &node.metadata.image());
     let value = |c: &'_ RequestedChange| c.value.clone().unwrap_or_default();
+    let current = match resource {
+        BrokerResource::Own => &stored.broker,
+        BrokerResource::Cluster => &stored.cluster,
+    };
+    let replaced = current.keys().filter(|_| form == Form::Whole);
+    let named = alteration.changes.iter().map(|c| &c.name).chain(replaced).cloned().collect();
     let props = match form {
         Form::Whole => alteration.changes.iter().map(|c| (c.name.clone(), value(c))).collect(),
         Form::Incremental => {
-            let current = match resource {
-                BrokerResource::Own => &stored.broker,
-                BrokerResource::Cluster => &stored.cluster,
-            };
             let mut props = dynamic::usable(current, resource);
             let mut changes = Vec::with_capacity(alteration.changes.len());
             for c in &alteration.changes {
@@ -265,7 +268,8 @@ fn check_broker(node: &Node, form: Form, alteration: &Alteration) -> Result<Brok
             props
         }
     };
-    dynamic::validate_change(&node.config.broker, stored.configs(), &props, resource).map_err(|error| invalid(error.0))
+    let config = dynamic::validate_change(&node.config.broker, stored.configs(), &props, resource);
+    Ok((config.map_err(|error| invalid(error.0))?, named))
 }
 
 /// What the controller is asked.

@@ -1,0 +1,154 @@
+//! The keys of TLS and SASL as a configuration wants them, with the `${provider:…}` in their dynamic values looked up.
+//!
+//! Invariant: what is looked up goes into TLS and logins, and nowhere else. The metadata, the node's configuration and
+//! so DescribeConfigs keep the variable's text, and no error that a client is told can have the value.
+
+use ottla_base::config::providers::{self, Found, Machine, Places};
+use ottla_base::config::{BrokerConfig, ConfigError, Origin, Settings};
+use ottla_security::{JavaOptions, Keys};
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// What is made of some of a listener's keys. One that fails leaves the others alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    Tls,
+    Sasl,
+    /// Who builds principals, and how long a failure is delayed.
+    Rest,
+}
+
+impl Part {
+    /// The part of `listener` that `key` counts for.
+    pub fn of(listener: &str, key: &str) -> Option<Part> {
+        let key = key.strip_prefix(&format!("listener.name.{}.", listener.to_lowercase())).unwrap_or(key);
+        let is_of_logins = |key: &str| key.starts_with("sasl.") || key == "connections.max.reauth.ms";
+        match key {
+            "principal.builder.class" | "connection.failed.authentication.delay.ms" => Some(Part::Rest),
+            _ if key.starts_with("ssl.") => Some(Part::Tls),
+            _ if is_of_logins(key) || key.split_once('.').is_some_and(|(_, key)| is_of_logins(key)) => Some(Part::Sasl),
+            _ => None,
+        }
+    }
+}
+
+/// Whether `key` counts for a part of any listener.
+pub(super) fn is_of_guards(config: &BrokerConfig, key: &str) -> bool {
+    config.protocol_map.keys().any(|listener| Part::of(listener, key).is_some())
+}
+
+/// What the node was started with.
+pub(super) struct Surroundings {
+    pub java: JavaOptions,
+    pub environment: Vec<(String, String)>,
+    /// The `config.providers` keys of its own configuration.
+    pub providers: Settings,
+}
+
+impl std::fmt::Debug for Surroundings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Surroundings")
+    }
+}
+
+impl Places for Surroundings {
+    /// The path comes from the network, and may name a device or a pipe.
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        ottla_security::read_file(&path.to_string_lossy())
+    }
+
+    fn real_path(&self, path: &Path) -> Option<PathBuf> {
+        Machine(&self.environment).real_path(path)
+    }
+
+    fn variable(&self, name: &str) -> Option<String> {
+        Machine(&self.environment).variable(name)
+    }
+}
+
+/// Why a part cannot be made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Reason {
+    pub for_log: String,
+    pub for_client: String,
+}
+
+impl From<ConfigError> for Reason {
+    fn from(ConfigError(text): ConfigError) -> Reason {
+        Reason { for_log: text.clone(), for_client: text }
+    }
+}
+
+/// The keys of one part with their values as they are written.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Texts(Vec<(String, String)>);
+
+impl std::fmt::Debug for Texts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.0.iter().map(|(key, _)| key)).finish()
+    }
+}
+
+/// See the module.
+pub(super) struct Wanted<'a> {
+    pub config: &'a BrokerConfig,
+    keys: Keys,
+    /// By the keys whose dynamic values have variables.
+    looked_up: BTreeMap<&'a str, Result<Vec<Found>, ConfigError>>,
+}
+
+impl<'a> Wanted<'a> {
+    /// It blocks.
+    pub fn new(config: &'a BrokerConfig, around: &Surroundings) -> Wanted<'a> {
+        let automatic = around.java.get(providers::AUTOMATIC);
+        let (mut set, mut looked_up) = (BTreeMap::new(), BTreeMap::new());
+        for (key, setting) in config.settings.iter() {
+            let mut value = setting.value.clone();
+            if setting.origin == Origin::Dynamic && providers::has_variable(&value) && is_of_guards(config, key) {
+                let found =
+                    providers::resolve_dynamic(&mut value, &around.providers, &config.settings, automatic, around);
+                looked_up.insert(key, found);
+            }
+            set.insert(key.to_owned(), value);
+        }
+        Wanted { config, keys: Keys::new(set, around.java.clone()), looked_up }
+    }
+
+    pub fn texts(&self, listener: &str, part: Part) -> Texts {
+        let own = self.config.settings.iter().filter(|(key, _)| Part::of(listener, key) == Some(part));
+        Texts(own.map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
+    }
+
+    pub fn has_variables(&self, listener: &str, part: Part) -> bool {
+        self.looked_up.keys().any(|key| Part::of(listener, key) == Some(part))
+    }
+
+    /// Calls `make` with the keys of a listener, unless a variable of the part stands for nothing.
+    pub fn make<T>(
+        &self,
+        listener: &str,
+        part: Part,
+        make: impl FnOnce(&Keys) -> Result<T, ConfigError>,
+    ) -> Result<T, Reason> {
+        let (mut names, mut found) = (Vec::new(), Vec::new());
+        for (key, looked_up) in self.looked_up.iter().filter(|(key, _)| Part::of(listener, key) == Some(part)) {
+            found.extend(looked_up.as_ref().map_err(|error| ConfigError(format!("{key}: {error}")))?);
+            names.push(*key);
+        }
+        make(&self.keys.of_listener(listener)).map_err(|error| {
+            if names.is_empty() {
+                return error.into();
+            }
+            // An error may quote a value, or a piece of it.
+            let secrets = found.iter().filter(|found| !found.value.trim().is_empty());
+            Reason {
+                for_log: secrets.fold(error.0, |text, found| text.replace(found.value.trim(), &found.variable)),
+                for_client: format!(
+                    "its keys cannot be honoured. The node's log says why, since variables stand in {}",
+                    names.join(", ")
+                ),
+            }
+        })
+    }
+}
