@@ -2,7 +2,11 @@
 //!
 //! `tests/released/NAME.tar.gz` holds directories that the binary of release NAME wrote: a single node's and those of a cluster of
 //! three, each stopped cleanly and killed. `scripts/keep-release` makes such an archive: it runs the ignored test below, which has the
-//! binary serve and fills it by [`fill`]. [`check`] knows what has to be there.
+//! binary serve and fills it by [`fill`]. [`check`] knows what has to be there. All releases but the first also have
+//! the directories of [`secured`]. [`peer`] holds the bytes between nodes.
+
+mod peer;
+mod secured;
 
 use crate::client::Client;
 use crate::fixture::*;
@@ -29,6 +33,10 @@ const CLUSTER_ID: &str = "k3pt_by_releases_00000";
 /// Records of fixed times, which retention must not take.
 const TIME: i64 = 1_700_000_000_000;
 const KEPT: (&str, &str) = ("retention.ms", "-1");
+/// It has no logins, transactions or groups other than classic ones.
+const FIRST_RELEASE: &str = "a032c6e.tar.gz";
+/// The last one that let a topic have `remote.storage.enable=true`. Its archive has the directory `tiered`.
+const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
 const NODES: [usize; 3] = [1, 2, 3];
 
 fn value(codec: CompressionType, index: usize) -> String {
@@ -320,17 +328,34 @@ fn a_node_of_every_release_opens_whole() {
     for archive in archives {
         let dir = unpack(&archive);
         for end in ["stopped", "killed"] {
-            // On the day of the archive: producers and offsets expire. What is produced now lies in its future.
-            let home = dir.path().join(end);
-            let written_ms = 1000 * std::fs::metadata(data(&home, "meta.properties")).unwrap().mtime();
+            // What is produced now lies in the future of the node's clock.
             let settings = [format!("log.message.timestamp.after.max.ms={}", i64::MAX)];
-            for round in 0..3 {
-                let clock = Some(Arc::new(MovableClock::starting_at(written_ms + 3_600_000)));
-                let broker = Broker::of(Options { clock, ..options(&home, &settings) });
-                check(&mut broker.connect(), round);
-                broker.stop();
-            }
+            start_three_times(&dir.path().join(end), &settings, |broker, round| check(&mut broker.connect(), round));
         }
+    }
+}
+
+#[test]
+fn transactions_groups_acls_and_tokens_of_a_release_go_on() {
+    let archives: Vec<_> = archives().into_iter().filter(|archive| !archive.ends_with(FIRST_RELEASE)).collect();
+    assert!(!archives.is_empty());
+    for archive in archives {
+        let dir = unpack(&archive);
+        for end in ["secured-stopped", "secured-killed"] {
+            let check = |broker: &Broker, round| secured::check(broker.address, round);
+            start_three_times(&dir.path().join(end), &secured::settings(), check);
+        }
+    }
+}
+
+/// Starts a node an hour after its directory was written, since producers, offsets and tokens expire.
+fn start_three_times(home: &Path, settings: &[String], check: impl Fn(&Broker, i32)) {
+    let written_ms = 1000 * std::fs::metadata(data(home, "meta.properties")).unwrap().mtime();
+    for round in 0..3 {
+        let clock = Some(Arc::new(MovableClock::starting_at(written_ms + 3_600_000)));
+        let broker = Broker::of(Options { clock, ..options(home, settings) });
+        check(&broker, round);
+        broker.stop();
     }
 }
 
@@ -392,6 +417,10 @@ fn keep_a_release() {
         fill(&mut Client::connect(node.address));
         node.end(signal);
 
+        let node = Released::start(&binary, &dir.path().join(format!("secured-{end}")), &secured::settings());
+        secured::fill(node.address);
+        node.end(signal);
+
         let ports = free_ports();
         let home = dir.path().join(format!("cluster-{end}"));
         let start = |id: usize| {
@@ -402,6 +431,16 @@ fn keep_a_release() {
         fill_cluster(&mut Client::connect(nodes[0].address));
         let ending = nodes.map(|node| std::thread::spawn(move || node.end(signal)));
         ending.into_iter().for_each(|thread| thread.join().unwrap());
+    }
+    if archive.ends_with(LAST_WITH_TIERED_TOPICS) {
+        let settings = ["remote.log.storage.system.enable=true".to_owned()];
+        let node = Released::start(&binary, &dir.path().join("tiered"), &settings);
+        let client = &mut Client::connect(node.address);
+        create(client, "tiered", 1, &[KEPT, ("remote.storage.enable", "true"), ("internal.segment.bytes", "100")]);
+        for value in ["a", "b", "c"] {
+            assert_eq!(produce(client, "tiered", batch_at(TIME, &[value])).error_code, 0);
+        }
+        node.end("-TERM");
     }
     // Sparse: the indexes of a killed node are mostly holes.
     let mut tar = Command::new("tar");

@@ -2,7 +2,8 @@
 was acknowledged and read). Nothing new is used meanwhile, so every release opens what this build has written. Then it moves for
 good, and its features are raised. Transactions among brokers that are not alike are in mixed.py.
 
-At gate size one of the three nodes moves back; with $OTTLA_UPGRADE=full all do. The binary of a release is built once, from the history.
+At gate size one of the three nodes moves back, and only the first release is tried, which differs most; with $OTTLA_UPGRADE=full all
+nodes and releases are. The binary of a release is built once, from the history.
 """
 
 import os
@@ -15,8 +16,10 @@ from pathlib import Path
 from . import cache, cluster, mixed, nodes, oracles, summary, tools
 
 # Commits that count as releases.
-RELEASES = ["a032c6e"]
+RELEASES = ["a032c6e", "18550c9"]
 WITHOUT_TRANSACTIONS = {"a032c6e"}
+# They have the feature levels of Kafka 4.3 at most.
+WITH_FORMER_LEVELS = {"a032c6e"}
 
 
 def is_known(commit: str) -> bool:
@@ -63,10 +66,11 @@ def move_for_good(run: cluster.Run, report: summary.Report, release: str, jvm: t
     *first, last = run.cluster.nodes
     today, at = nodes.ottla_binary(), first[0].bootstrap
     move(run, report, release, first, today, "of this build for good")
-    ran = tools.move_up(jvm, at)
-    report.check(f"{release}: one node of the release keeps the levels down", ran.exit != 0 and "only supports" in ran.out, ran)
-    ran = jvm.run("kafka-cluster", ["unregister-controller", "--id", "9", "--bootstrap-server", at])
-    report.check(f"{release}: what the release does not know is refused", "does not support" in ran.out, ran)
+    if release in WITH_FORMER_LEVELS:
+        ran = tools.move_up(jvm, at)
+        report.check(f"{release}: one node of the release keeps the levels down", ran.exit != 0 and "only supports" in ran.out, ran)
+        ran = jvm.run("kafka-cluster", ["unregister-controller", "--id", "9", "--bootstrap-server", at])
+        report.check(f"{release}: what the release does not know is refused", "does not support" in ran.out, ran)
     move(run, report, release, [last], today, "of this build for good")
     run.wait(lambda: tools.move_up(jvm, at).exit == 0, "the levels are not raised")
     level = tools.metadata_version(jvm, at)
@@ -97,15 +101,16 @@ def main():
     seed = int(os.environ.get("OTTLA_SEED", random.randrange(1 << 32)))
     print(f"seed {seed}", flush=True)
     today = nodes.ottla_binary()
-    releases = [release for release in RELEASES if is_known(release)]
-    for release in RELEASES:
+    full = os.environ.get("OTTLA_UPGRADE") == "full"
+    wanted = RELEASES if full else RELEASES[:1]
+    releases = [release for release in wanted if is_known(release)]
+    for release in wanted:
         if release not in releases:
             report.skip(release, "this checkout does not have its commit: it is no full clone")
     for release in releases:
         released = released_binary(release)
         with tools.ToolJvm() as jvm, cluster.under_load("ottla", report, release, random.Random(seed), binary=released) as run:
             run.goes_on()
-            full = os.environ.get("OTTLA_UPGRADE") == "full"
             moving = run.cluster.nodes if full else [run.any()]
             move(run, report, release, moving, today, "of this build")
             # A crash, too, leaves what the other opens.
@@ -117,8 +122,10 @@ def main():
             run.is_in_sync()
             move(run, report, release, [node for node in moving if node is not crashed], released, "of the release again")
             move_for_good(run, report, release, jvm)
-            replace_disk(run, report, release, jvm)
-            oracles.formatted(jvm, report, "ottla", "ottla", "standalone", tools.FORMER_LEVEL, binary=released)
+            if release in WITH_FORMER_LEVELS:
+                replace_disk(run, report, release, jvm)
+            level = tools.FORMER_LEVEL if release in WITH_FORMER_LEVELS else tools.LATEST_LEVEL
+            oracles.formatted(jvm, report, "ottla", "ottla", "standalone", level, binary=released)
         if release in WITHOUT_TRANSACTIONS:
             mixed.with_release(report, release, released)
     mixed.with_kafka(report)

@@ -19,7 +19,7 @@ use ottla_security::{JavaOptions, Keys, sasl};
 pub const PLAIN_USERS: &str = "listener.name.plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
     username=admin password=admin user_admin=admin user_alice=alice user_bob=bob;";
 
-const SETTINGS: &[&str] = &[
+pub const SETTINGS: &[&str] = &[
     PLAIN_USERS,
     "listener.name.plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
     "listener.name.plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
@@ -49,7 +49,7 @@ pub fn authenticate(client: &mut Client, message: impl Into<Vec<u8>>) -> SaslAut
 }
 
 /// The last answer of a login with these JAAS options.
-fn log_in(client: &mut Client, mechanism: &str, options: &str) -> SaslAuthenticateResponse {
+pub fn log_in(client: &mut Client, mechanism: &str, options: &str) -> SaslAuthenticateResponse {
     let jaas = format!("org.apache.kafka.common.security.plain.PlainLoginModule required {options};");
     let keys = Keys::new(
         [("sasl.mechanism".into(), mechanism.into()), ("sasl.jaas.config".into(), jaas)].into(),
@@ -71,13 +71,17 @@ fn plain(client: &mut Client, user: &str) -> SaslAuthenticateResponse {
 }
 
 fn connect_as(broker: &Broker, user: &str) -> Client {
-    let mut client = broker.connect();
+    connect_at(broker.address, user)
+}
+
+pub fn connect_at(address: std::net::SocketAddr, user: &str) -> Client {
+    let mut client = Client::connect(address);
     assert_eq!(plain(&mut client, user).error_code, 0);
     client
 }
 
 /// An entry for a literal name, from every host.
-fn acl(permission: Permission, user: &str, operation: Operation, on: ResourceType, name: &str) -> AclCreation {
+pub fn acl(permission: Permission, user: &str, operation: Operation, on: ResourceType, name: &str) -> AclCreation {
     let entry = AclCreation::default()
         .with_principal(s(&format!("User:{user}")))
         .with_host(s("*"))

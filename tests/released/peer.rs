@@ -1,0 +1,404 @@
+//! What nodes tell each other has the bytes that it had in the release: a cluster is upgraded node by node.
+//!
+//! The names of Rust's fields and variants are part of these bytes. `peer.txt` has a line for each message: a name, and the bytes in
+//! hexadecimal. `OTTLA_REGENERATE=1 cargo test -p ottla-tests released::peer` appends the lines of new samples, and changes no other.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use ottla_base::ids::Uuid;
+use ottla_broker::controlling::peers::FromPeer;
+use ottla_core::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use ottla_core::controller::requests::*;
+use ottla_core::controller::voters::{AddVoter, RemoveVoter};
+use ottla_core::errors::KafkaError;
+use ottla_core::metadata::{ConfigResource, Endpoint, VersionRange};
+use ottla_core::raft::checkpoint::SnapshotId;
+use ottla_core::raft::snapshot;
+use ottla_core::raft::voters::Voter;
+use ottla_core::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, Standing};
+use ottla_peer::{Answer, Greeting, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest};
+use raft::eraftpb::{Entry, EntryType};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+const TOPIC_ID: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
+const DIRECTORY: Uuid = Uuid::from_u128(0x2122_2324_2526_2728_292a_2b2c_2d2e_2f30);
+
+fn text(text: &str) -> String {
+    text.to_owned()
+}
+
+fn refusal() -> ApiError {
+    ApiError::new(KafkaError::InvalidRequest, "why")
+}
+
+fn endpoints() -> Vec<(String, String, u16)> {
+    vec![(text("CONTROLLER"), text("host"), 9093)]
+}
+
+fn resource() -> ConfigResource {
+    ConfigResource { resource_type: 2, name: text("topic") }
+}
+
+fn entity() -> BTreeMap<String, Option<String>> {
+    BTreeMap::from([(text("client-id"), None), (text("user"), Some(text("ann")))])
+}
+
+fn hmac() -> Hmac {
+    Hmac(Bytes::from_static(b"hmac"))
+}
+
+/// Every operation, resource type, pattern type and permission is in one of them.
+fn acls() -> Vec<Acl> {
+    let acl = |(n, operation): (usize, &Operation)| Acl {
+        resource_type: ResourceType::VALUES[n % 8],
+        name: text("name"),
+        pattern_type: PatternType::VALUES[n % 5],
+        principal: text("User:ann"),
+        host: text("*"),
+        operation: *operation,
+        permission: Permission::VALUES[n % 4],
+    };
+    Operation::VALUES[..16].iter().enumerate().map(acl).collect()
+}
+
+fn requests_of_nodes() -> Vec<(&'static str, Request)> {
+    let listeners = vec![(text("SSL"), Endpoint { host: text("host"), port: 9092, security_protocol: 1 })];
+    let features = vec![(text("metadata.version"), VersionRange { min: 7, max: 33 })];
+    let broker = RegisterBroker {
+        broker_id: 1,
+        cluster_id: text("cluster"),
+        incarnation_id: TOPIC_ID,
+        listeners: listeners.clone(),
+        features: features.clone(),
+        rack: Some(text("rack")),
+        log_dirs: vec![DIRECTORY],
+        previous_broker_epoch: Some(2),
+        same_process: true,
+    };
+    let controller = RegisterController { controller_id: 1, incarnation_id: TOPIC_ID, listeners, features };
+    let heartbeat = BrokerHeartbeat {
+        broker_id: 1,
+        broker_epoch: 2,
+        current_metadata_offset: 3,
+        want_fence: true,
+        want_shut_down: false,
+        offline_log_dirs: vec![DIRECTORY],
+        full_log_dirs: vec![TOPIC_ID],
+        cordoned_log_dirs: Some(vec![DIRECTORY, TOPIC_ID]),
+    };
+    let partitions = vec![AlterPartitionData {
+        topic_id: TOPIC_ID,
+        partition: 3,
+        leader_epoch: 4,
+        new_isr: vec![(5, 6)],
+        leader_recovery_state: 1,
+        partition_epoch: 7,
+    }];
+    let assignment = AssignReplicasToDirs {
+        broker_id: 1,
+        broker_epoch: 2,
+        directories: vec![(DIRECTORY, vec![(TOPIC_ID, vec![3])])],
+        made_anew: Some(BTreeSet::from([(TOPIC_ID, 3)])),
+    };
+    vec![
+        ("RegisterBroker", Request::RegisterBroker(broker)),
+        ("BrokerHeartbeat", Request::BrokerHeartbeat(heartbeat)),
+        ("FenceRefusingBroker", Request::FenceRefusingBroker { broker_id: 1, broker_epoch: 2 }),
+        ("RegisterController", Request::RegisterController(controller)),
+        ("AllocateProducerIds", Request::AllocateProducerIds { broker_id: 1, broker_epoch: 2 }),
+        ("AlterPartition", Request::AlterPartition(AlterPartition { broker_id: 1, broker_epoch: 2, partitions })),
+        ("AssignReplicasToDirs", Request::AssignReplicasToDirs(assignment)),
+    ]
+}
+
+fn requests_about_topics() -> Vec<(&'static str, Request)> {
+    let created = CreatableTopic {
+        assignments: vec![(0, vec![1, 2])],
+        configs: vec![(text("key"), Some(text("value")))],
+        ..CreatableTopic::new("topic", 3, 2)
+    };
+    let grown = CreatePartitionsTopic { name: text("topic"), count: 4, assignments: Some(vec![vec![1, 2]]) };
+    let elect = ElectLeaders { election_type: 1, topic_partitions: Some(vec![(text("topic"), vec![2])]) };
+    let reassign = AlterPartitionReassignments {
+        topics: vec![(text("topic"), vec![(0, Some(vec![1, 2])), (1, None)])],
+        allow_replication_factor_change: true,
+    };
+    vec![
+        ("CreateTopics", Request::CreateTopics(CreateTopics { topics: vec![created], validate_only: true })),
+        ("DeleteTopics", Request::DeleteTopics(DeleteTopics { topics: vec![(Some(text("topic")), TOPIC_ID)] })),
+        ("CreatePartitions", Request::CreatePartitions(CreatePartitions { topics: vec![grown], validate_only: true })),
+        ("ElectLeaders", Request::ElectLeaders(elect)),
+        ("AlterPartitionReassignments", Request::AlterPartitionReassignments(reassign)),
+    ]
+}
+
+fn requests_about_settings() -> Vec<(&'static str, Request)> {
+    let ops = [OpType::Set, OpType::Delete, OpType::Append, OpType::Subtract];
+    let ops = ops.map(|op| AlterConfigOp { name: text("key"), op, value: Some(text("value")) }).to_vec();
+    let incremental =
+        IncrementalAlterConfigs { resources: vec![(resource(), ops)], validate_only: true, via: Via::Broker };
+    let whole = AlterConfigs {
+        resources: vec![(resource(), BTreeMap::from([(text("key"), text("value"))]))],
+        validate_only: true,
+        via: Via::ControllerListener,
+    };
+    let quotas = AlterClientQuotas {
+        alterations: vec![ClientQuotaAlteration { entity: entity(), ops: vec![(text("key"), Some(1.5))] }],
+        unknown_hosts: BTreeSet::from([text("host")]),
+        validate_only: true,
+    };
+    let ways = [UpgradeType::Upgrade, UpgradeType::SafeDowngrade, UpgradeType::UnsafeDowngrade];
+    let updates =
+        ways.map(|way| FeatureUpdate { feature: text("feature"), level: 1, upgrade_type: Some(way) }).to_vec();
+    vec![
+        ("IncrementalAlterConfigs", Request::IncrementalAlterConfigs(incremental)),
+        ("AlterConfigs", Request::AlterConfigs(whole)),
+        ("AlterClientQuotas", Request::AlterClientQuotas(quotas)),
+        ("UpdateFeatures", Request::UpdateFeatures(UpdateFeatures { updates, validate_only: true })),
+        ("UnregisterBroker", Request::UnregisterBroker { broker_id: 1 }),
+        ("UnregisterController", Request::UnregisterController { controller_id: 1 }),
+    ]
+}
+
+fn requests_about_security() -> Vec<(&'static str, Request)> {
+    let upsertion = ScramUpsertion {
+        user: text("ann"),
+        mechanism: 1,
+        iterations: 4096,
+        salt: Bytes::from_static(b"salt"),
+        salted_password: Bytes::from_static(b"salted"),
+    };
+    let scram = AlterUserScramCredentials { deletions: vec![(text("bob"), 2)], upsertions: vec![upsertion] };
+    let filter = Acl::coded([2, 2, 3, 1], [Some(text("name")), None, Some(text("*"))]);
+    let token = CreateToken {
+        owner: text("User:ann"),
+        requester: text("User:bob"),
+        renewers: vec![text("User:eve")],
+        lifetime_ms_max: 1,
+    };
+    let change =
+        |change| Request::ChangeToken(ChangeToken { change, principal: text("User:ann"), hmac: hmac(), period_ms: 1 });
+    vec![
+        ("AlterUserScramCredentials", Request::AlterUserScramCredentials(scram)),
+        ("CreateAcls", Request::CreateAcls(acls())),
+        ("DeleteAcls", Request::DeleteAcls(vec![filter])),
+        ("CreateToken", Request::CreateToken(token)),
+        ("ChangeToken/Renew", change(TokenChange::Renew)),
+        ("ChangeToken/Expire", change(TokenChange::Expire)),
+    ]
+}
+
+fn questions() -> Vec<(String, Question)> {
+    let cluster_id = Some(text("cluster"));
+    let remove = RemoveVoter { cluster_id: cluster_id.clone(), voter_id: 1, directory_id: DIRECTORY };
+    let add =
+        AddVoter { cluster_id, voter_id: 1, directory_id: DIRECTORY, endpoints: endpoints(), ack_when_committed: true };
+    let voter = Voter { id: 1, directory_id: DIRECTORY, endpoints: endpoints(), kraft_versions: (0, 1) };
+    let requests = [requests_of_nodes(), requests_about_topics(), requests_about_settings(), requests_about_security()];
+    let decide = |(name, request)| (format!("Decide/{name}"), Question::Decide(request));
+    let mut all: Vec<_> = requests.into_iter().flatten().map(decide).collect();
+    all.extend([
+        (text("DescribeQuorum"), Question::DescribeQuorum),
+        (text("ChangeVoters/Add"), Question::ChangeVoters(VoterRequest::Add(add))),
+        (text("ChangeVoters/Remove"), Question::ChangeVoters(VoterRequest::Remove(remove))),
+        (text("Greet"), Question::Greet(Greeting { voter, joins: true })),
+    ]);
+    all
+}
+
+fn responses() -> Vec<(&'static str, Response)> {
+    let heartbeat = BrokerHeartbeatReply {
+        is_caught_up: true,
+        is_fenced: false,
+        in_controlled_shutdown: true,
+        should_shut_down: false,
+    };
+    let created = CreatableTopicResult {
+        name: text("topic"),
+        topic_id: TOPIC_ID,
+        error: ApiError::NONE,
+        num_partitions: 3,
+        replication_factor: 2,
+    };
+    let deleted = DeletableTopicResult { name: Some(text("topic")), topic_id: TOPIC_ID, error: refusal() };
+    let altered =
+        AlteredPartition { leader_id: 1, leader_epoch: 2, isr: vec![3], leader_recovery_state: 1, partition_epoch: 4 };
+    let altered = [Ok(altered), Err(KafkaError::FencedLeaderEpoch)];
+    let altered = altered.map(|result| AlterPartitionResult { topic_id: TOPIC_ID, partition: 5, result }).to_vec();
+    let by_partition = || vec![(text("topic"), vec![(1, refusal())])];
+    let assigned = vec![(DIRECTORY, vec![(TOPIC_ID, vec![(1, KafkaError::UnknownTopicId)])])];
+    let token = Response::TokenCreated { id: text("id"), hmac: hmac(), issue_ms: 1, expiry_ms: 2, max_ms: 3 };
+    vec![
+        ("Done", Response::Done),
+        ("BrokerRegistered", Response::BrokerRegistered { broker_epoch: 1 }),
+        ("BrokerHeartbeat", Response::BrokerHeartbeat(heartbeat)),
+        ("CreateTopics", Response::CreateTopics(vec![created])),
+        ("DeleteTopics", Response::DeleteTopics(vec![deleted])),
+        ("CreatePartitions", Response::CreatePartitions(vec![(text("topic"), refusal())])),
+        ("IncrementalAlterConfigs", Response::IncrementalAlterConfigs(vec![(resource(), refusal())])),
+        ("ProducerIds", Response::ProducerIds { first_producer_id: 1000, count: 500 }),
+        ("ElectLeaders", Response::ElectLeaders(by_partition())),
+        ("AlterPartitionReassignments", Response::AlterPartitionReassignments(by_partition())),
+        ("AlterPartition", Response::AlterPartition(altered)),
+        ("AssignReplicasToDirs", Response::AssignReplicasToDirs(assigned)),
+        ("AlterClientQuotas", Response::AlterClientQuotas(vec![(entity(), refusal())])),
+        ("AlterUserScramCredentials", Response::AlterUserScramCredentials(vec![(text("ann"), refusal())])),
+        ("CreateAcls", Response::CreateAcls(vec![ApiError::NONE, refusal()])),
+        ("DeleteAcls", Response::DeleteAcls(vec![Ok(acls()[3..4].to_vec()), Err(refusal())])),
+        ("TokenCreated", token),
+        ("TokenChanged", Response::TokenChanged { expiry_ms: 1 }),
+    ]
+}
+
+fn answers() -> Vec<(String, Answer)> {
+    let replica = |id| QuorumReplica {
+        id,
+        directory_id: DIRECTORY,
+        log_end_offset: 5,
+        last_fetch_timestamp: 6,
+        last_caught_up_timestamp: 7,
+    };
+    let quorum = QuorumDescription {
+        leader_id: 1,
+        leader_epoch: 2,
+        high_watermark: 3,
+        voters: vec![replica(1)],
+        observers: vec![replica(4)],
+        nodes: vec![(1, endpoints())],
+    };
+    let decided = |(name, response)| (format!("Decided/{name}"), Answer::Decided((Ok(response), 9)));
+    let mut all: Vec<_> = responses().into_iter().map(decided).collect();
+    all.extend([
+        (text("Decided/refusal"), Answer::Decided((Err(refusal()), -1))),
+        (text("Quorum"), Answer::Quorum(quorum)),
+        (text("VotersChanged"), Answer::VotersChanged(Ok(()))),
+        (text("VotersChanged/refusal"), Answer::VotersChanged(Err(refusal()))),
+        (text("Leader"), Answer::Leader(QuorumLeader { id: 1, epoch: 2, endpoints: endpoints() })),
+        (text("NoController"), Answer::NoController),
+    ]);
+    all
+}
+
+fn raft_messages() -> Vec<(String, PeerMessage)> {
+    use MessageKind::*;
+    let entry = |entry_type| Entry {
+        entry_type,
+        index: 301,
+        term: 4,
+        context: Bytes::from_static(b"context"),
+        data: Bytes::from_static(b"data"),
+        ..Entry::default()
+    };
+    let entries = [EntryType::EntryNormal, EntryType::EntryConfChange, EntryType::EntryConfChangeV2].map(entry);
+    let data = snapshot::pack(SnapshotId { end_offset: 8, epoch: 9 }, b"checkpoint");
+    let message = |(n, kind): (usize, MessageKind)| {
+        let message = PeerMessage {
+            from: 1,
+            to: 2,
+            to_directory: TOPIC_ID,
+            directory_id: DIRECTORY,
+            incarnation: 3,
+            standing: [Standing::Member, Standing::Joining, Standing::New][n % 3],
+            kind,
+            term: 4,
+            log_term: 5,
+            index: 300,
+            commit: 200,
+            commit_term: 6,
+            reject: kind == AppendResponse,
+            reject_hint: 7,
+            entries: if kind == Append { entries.to_vec() } else { Vec::new() },
+            snapshot: (kind == Snapshot).then(|| PeerSnapshot { index: 10, term: 11, data: data.clone() }),
+        };
+        (format!("{kind:?}"), message)
+    };
+    let requests = [Append, RequestVote, RequestPreVote, Heartbeat, Snapshot];
+    let responses = [AppendResponse, RequestVoteResponse, RequestPreVoteResponse, HeartbeatResponse];
+    requests.into_iter().chain(responses).enumerate().map(message).collect()
+}
+
+fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
+    let mut out = BytesMut::new();
+    write(&mut out);
+    out.freeze()
+}
+
+fn file() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released/peer.txt")
+}
+
+fn recorded() -> BTreeMap<String, Bytes> {
+    let line = |line: &str| {
+        let (name, hex) = line.split_once(' ').unwrap();
+        let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
+        (text(name), bytes.collect())
+    };
+    std::fs::read_to_string(file()).unwrap().lines().map(line).collect()
+}
+
+/// Every sample by its name, as this build writes it.
+fn written() -> BTreeMap<String, Bytes> {
+    let question = |(name, it): (String, Question)| (format!("question/{name}"), bytes_of(|to| it.encode(to).unwrap()));
+    let answer = |(name, it): (String, Answer)| (format!("answer/{name}"), bytes_of(|to| it.encode(to).unwrap()));
+    let raft = |(name, it): (String, PeerMessage)| (format!("raft/{name}"), bytes_of(|to| it.encode(to)));
+    let questions = questions().into_iter().map(question);
+    questions.chain(answers().into_iter().map(answer)).chain(raft_messages().into_iter().map(raft)).collect()
+}
+
+#[test]
+fn every_message_between_nodes_is_written_as_in_the_release() {
+    if std::env::var_os("OTTLA_REGENERATE").is_some() {
+        let (known, mut lines) = (recorded(), std::fs::read_to_string(file()).unwrap());
+        for (name, bytes) in written().into_iter().filter(|(name, _)| !known.contains_key(name)) {
+            lines += &format!("{name} {bytes:x}\n");
+        }
+        std::fs::write(file(), lines).unwrap();
+    }
+    let (recorded, written) = (recorded(), written());
+    assert_eq!(written.keys().collect::<Vec<_>>(), recorded.keys().collect::<Vec<_>>());
+    for (name, bytes) in written {
+        assert_eq!(bytes, recorded[&name], "{name}");
+    }
+}
+
+#[test]
+fn every_message_of_the_release_is_read_as_what_it_was() {
+    assert_eq!(ottla_protocol::api::PEER, 0x4f74);
+    let recorded = recorded();
+    // A request's body begins with its kind and the cluster's id.
+    let request = |kind: u8, name: String| {
+        let body = bytes_of(|body| body.put_slice(&[&[kind, 0, 7], &b"cluster"[..], &recorded[&name]].concat()));
+        FromPeer::decode(&body, "cluster").unwrap()
+    };
+    for (name, message) in raft_messages() {
+        assert!(matches!(request(0, format!("raft/{name}")), FromPeer::Raft(read) if read == message), "{name}");
+    }
+    for (name, question) in questions() {
+        let FromPeer::Question(read) = request(1, format!("question/{name}")) else { panic!("{name}") };
+        assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| question.encode(to).unwrap()), "{name}");
+    }
+    for (name, answer) in answers() {
+        let read = Answer::decode(&recorded[&format!("answer/{name}")]).unwrap();
+        assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| answer.encode(to).unwrap()), "{name}");
+    }
+}
+
+#[test]
+fn every_kind_of_message_has_a_sample() {
+    // serde's complaint about the unknown variant "?" lists those that there are.
+    let complaints = [
+        ("question", Question::decode(b"\xa1?").unwrap_err()),
+        ("question/Decide", Question::decode(b"\x81\xa6Decide\xa1?").unwrap_err()),
+        ("question/ChangeVoters", Question::decode(b"\x81\xacChangeVoters\xa1?").unwrap_err()),
+        ("answer", Answer::decode(b"\xa1?").unwrap_err()),
+        ("answer/Decided", Answer::decode(b"\x81\xa7Decided\x92\x81\xa2Ok\xa1?\x00").unwrap_err()),
+    ];
+    let written = written();
+    for (within, complaint) in complaints {
+        let variants: Vec<&str> = complaint.split('`').skip(3).step_by(2).collect();
+        assert!(variants.len() >= 2, "{complaint}");
+        for name in variants.into_iter().map(|variant| format!("{within}/{variant}")) {
+            assert!(written.keys().any(|key| *key == name || key.starts_with(&format!("{name}/"))), "{name}");
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! The directory of a node with logins: ACLs, a delegation token, transactions, and a group of each kind with its member.
+
+use super::{KEPT, TIME, committed};
+use crate::client::Client;
+use crate::fixture::*;
+use crate::groups::join_request;
+use crate::security::{self, acl, connect_at, log_in};
+use base64::Engine;
+use bytes::Bytes;
+use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
+use ottla_base::ids::Uuid;
+use ottla_core::acl::{Operation, Permission, ResourceType};
+use ottla_protocol::messages::*;
+use std::net::SocketAddr;
+
+const MEMBER: &str = "member";
+const ACCEPT: i8 = 1;
+const REJECT: i8 = 3;
+
+/// No session and no transaction ends while a test looks.
+pub fn settings() -> Vec<String> {
+    let mut all: Vec<String> = security::SETTINGS.iter().map(|setting| (*setting).to_owned()).collect();
+    for kind in ["consumer", "share", "streams"] {
+        all.push(format!("group.{kind}.session.timeout.ms=36000000"));
+        all.push(format!("group.{kind}.max.session.timeout.ms=36000000"));
+        all.push(format!("group.{kind}.assignment.interval.ms=0"));
+    }
+    all.extend(
+        [
+            "group.streams.initial.rebalance.delay.ms=0",
+            "transaction.max.timeout.ms=36000000",
+            "transaction.state.log.num.partitions=1",
+            "share.coordinator.state.topic.num.partitions=1",
+        ]
+        .map(str::to_owned),
+    );
+    all
+}
+
+/// Everything that [`check`] looks for.
+pub fn fill(address: SocketAddr) {
+    let client = &mut connect_at(address, "admin");
+    let topic_id = create(client, "queue", 1, &[KEPT]);
+    for value in ["a", "b", "c", "d", "e"] {
+        assert_eq!(produce(client, "queue", batch_at(TIME, &[value])).error_code, 0);
+    }
+    let may_read = acl(Permission::Allow, "alice", Operation::Read, ResourceType::Topic, "queue");
+    assert_eq!(client.call(&CreateAclsRequest::default().with_creations(vec![may_read]), 3).results[0].error_code, 0);
+    assert_eq!(connect_at(address, "alice").call(&CreateDelegationTokenRequest::default(), 3).error_code, 0);
+    find_coordinator(client, "classic");
+    fill_transactions(client);
+    fill_classic_and_consumer_groups(client);
+    fill_streams_group(client);
+    fill_share_group(client, topic_id);
+}
+
+/// That everything of [`fill`] is there, and that it goes on. `round` counts how often this has been called before.
+pub fn check(address: SocketAddr, round: i32) {
+    let client = &mut connect_at(address, "admin");
+    let tokens = client.call(&DescribeDelegationTokenRequest::default().with_owners(None), 3).tokens;
+    let [token] = &tokens[..] else { panic!("{tokens:?}") };
+    let password = base64::engine::general_purpose::STANDARD.encode(&token.hmac);
+    let options = format!("username='{}' password='{password}' tokenauth=true", token.token_id);
+    let holder = &mut Client::connect(address);
+    assert_eq!(log_in(holder, "SCRAM-SHA-256", &options).error_code, 0);
+    assert_eq!((fetch(holder, "queue", 0).error_code, fetch(holder, "transactions", 0).error_code), (0, 29));
+    assert_eq!(fetch(&mut connect_at(address, "bob"), "queue", 0).error_code, 29);
+
+    wait_for("the groups", || client.call(&ListGroupsRequest::default(), 5).error_code == 0);
+    check_transactions(client, round);
+    check_classic_and_consumer_groups(client);
+    check_streams_group(client);
+    check_share_group(client);
+}
+
+fn transactional_id() -> TransactionalId {
+    TransactionalId(s("x"))
+}
+
+/// Returns the producer's next epoch.
+fn end_transaction(client: &mut Client, producer: ProducerId, epoch: i16, commits: bool) -> i16 {
+    let request = EndTxnRequest::default().with_transactional_id(transactional_id()).with_committed(commits);
+    let ended = client.call(&request.with_producer_id(producer).with_producer_epoch(epoch), 5);
+    assert_eq!(ended.error_code, 0);
+    wait_for("the markers", || transaction(client).transaction_state.starts_with("Complete"));
+    ended.producer_epoch
+}
+
+fn transaction(client: &mut Client) -> describe_transactions_response::TransactionState {
+    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![transactional_id()]);
+    client.call(&request, 0).transaction_states.remove(0)
+}
+
+/// One is committed, one aborted, and one is open, with an offset of the group `pending`.
+fn fill_transactions(client: &mut Client) {
+    create(client, "transactions", 1, &[KEPT]);
+    let find = FindCoordinatorRequest::default().with_key_type(1).with_key(transactional_id().0);
+    wait_for("a coordinator", || client.call(&find, 3).error_code == 0);
+    let init = InitProducerIdRequest::default().with_transactional_id(Some(transactional_id()));
+    let given = client.call(&init.with_transaction_timeout_ms(36_000_000), 5);
+    let (producer, mut epoch) = (given.producer_id, given.producer_epoch);
+    for commits in [Some(true), Some(false), None] {
+        let records = build(|b| {
+            b.producer(producer.0, epoch, 0).transactional(true).append_kv(now_ms(), None, Some(b"v"));
+        });
+        let request = produce_request("transactions", 0, records, -1).with_transactional_id(Some(transactional_id()));
+        assert_eq!(client.call(&request, 12).responses[0].partition_responses[0].error_code, 0);
+        if let Some(commits) = commits {
+            epoch = end_transaction(client, producer, epoch, commits);
+        }
+    }
+    let partition =
+        txn_offset_commit_request::TxnOffsetCommitRequestPartition { committed_offset: 4, ..Default::default() };
+    let topic = txn_offset_commit_request::TxnOffsetCommitRequestTopic {
+        name: s("queue"),
+        partitions: vec![partition],
+        ..Default::default()
+    };
+    let request = TxnOffsetCommitRequest {
+        transactional_id: transactional_id().0,
+        group_id: s("pending"),
+        producer_id: producer.0,
+        producer_epoch: epoch,
+        generation_id_or_member_epoch: -1,
+        topics: vec![topic],
+        ..Default::default()
+    };
+    assert_eq!(client.call(&request, 5).topics[0].partitions[0].error_code, 0);
+}
+
+/// The last stable offset, and where aborted transactions begin.
+fn stable(client: &mut Client) -> (i64, Vec<i64>) {
+    let read = client.call(&fetch_request(&[("transactions", 0, 0)]).with_isolation_level(1), 12);
+    let read = &read.responses[0].partitions[0];
+    (read.last_stable_offset, read.aborted_transactions.iter().flatten().map(|it| it.first_offset).collect())
+}
+
+fn check_transactions(client: &mut Client, round: i32) {
+    if round == 0 {
+        assert_eq!((stable(client), committed(client, "pending", "queue")), ((4, vec![2]), Some(-1)));
+        let open = transaction(client);
+        assert_eq!((open.transaction_state.as_str(), open.producer_epoch), ("Ongoing", 2));
+        end_transaction(client, open.producer_id, open.producer_epoch, true);
+    }
+    assert_eq!((stable(client), committed(client, "pending", "queue")), ((6, vec![2]), Some(4)));
+}
+
+fn consumer_heartbeat(epoch: i32) -> ConsumerGroupHeartbeatRequest {
+    let request = ConsumerGroupHeartbeatRequest::default().with_group_id(group("consumer"));
+    request.with_member_id(s(MEMBER)).with_member_epoch(epoch)
+}
+
+fn fill_classic_and_consumer_groups(client: &mut Client) {
+    let joined = client.call(&join_request("classic", "", &["range"]).with_session_timeout_ms(1_800_000), 3);
+    let assignment = SyncGroupRequestAssignment::default().with_member_id(joined.member_id.clone());
+    let sync = SyncGroupRequest::default()
+        .with_group_id(group("classic"))
+        .with_generation_id(joined.generation_id)
+        .with_member_id(joined.member_id)
+        .with_assignments(vec![assignment.with_assignment(Bytes::from_static(b"assigned"))]);
+    assert_eq!(client.call(&sync, 3).error_code, 0);
+
+    let join = consumer_heartbeat(0)
+        .with_rebalance_timeout_ms(36_000_000)
+        .with_subscribed_topic_names(Some(vec![name("queue")]))
+        .with_topic_partitions(Some(Vec::new()));
+    assert_eq!(client.call(&join, 1).error_code, 0);
+}
+
+fn check_classic_and_consumer_groups(client: &mut Client) {
+    let classic =
+        client.call(&DescribeGroupsRequest::default().with_groups(vec![group("classic")]), 5).groups.remove(0);
+    let [member] = &classic.members[..] else { panic!("{classic:?}") };
+    assert_eq!((classic.group_state.as_str(), &member.member_assignment[..]), ("Stable", &b"assigned"[..]));
+    let heartbeat = HeartbeatRequest::default().with_group_id(group("classic")).with_generation_id(1);
+    assert_eq!(client.call(&heartbeat.with_member_id(member.member_id.clone()), 4).error_code, 0);
+
+    let describe = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group("consumer")]);
+    let consumer = client.call(&describe, 1).groups.remove(0);
+    let [member] = &consumer.members[..] else { panic!("{consumer:?}") };
+    let assigned = &member.assignment.topic_partitions[0];
+    assert_eq!((assigned.topic_name.as_str(), &assigned.partitions[..]), ("queue", &[0][..]));
+    let answer = client.call(&consumer_heartbeat(member.member_epoch), 1);
+    assert_eq!((answer.error_code, answer.member_epoch), (0, member.member_epoch));
+}
+
+fn streams_heartbeat(member_epoch: i32) -> StreamsGroupHeartbeatRequest {
+    StreamsGroupHeartbeatRequest { group_id: s("streams"), member_id: s(MEMBER), member_epoch, ..Default::default() }
+}
+
+fn fill_streams_group(client: &mut Client) {
+    let subtopology = streams_group_heartbeat_request::Subtopology {
+        subtopology_id: s("0"),
+        source_topics: vec![s("queue")],
+        ..Default::default()
+    };
+    let join = StreamsGroupHeartbeatRequest {
+        rebalance_timeout_ms: 36_000_000,
+        process_id: Some(s("process")),
+        topology: Some(streams_group_heartbeat_request::Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        ..streams_heartbeat(0)
+    };
+    assert_eq!(client.call(&join, 0).error_code, 0);
+}
+
+fn check_streams_group(client: &mut Client) {
+    let describe = StreamsGroupDescribeRequest { group_ids: vec![s("streams")], ..Default::default() };
+    let streams = client.call(&describe, 0).groups.remove(0);
+    let [member] = &streams.members[..] else { panic!("{streams:?}") };
+    let task = &member.assignment.active_tasks[0];
+    assert_eq!((member.process_id.as_str(), task.subtopology_id.as_str()), ("process", "0"));
+    assert_eq!(task.partitions, [0]);
+    let answer = client.call(&streams_heartbeat(member.member_epoch), 0);
+    assert_eq!((answer.error_code, answer.member_epoch), (0, member.member_epoch));
+}
+
+fn share_heartbeat(epoch: i32) -> ShareGroupHeartbeatRequest {
+    let request = ShareGroupHeartbeatRequest::default().with_group_id(group("share"));
+    request.with_member_id(s(MEMBER)).with_member_epoch(epoch)
+}
+
+/// The offsets that a fetch is handed. Epoch 0 opens a session.
+fn acquire(client: &mut Client, topic_id: Uuid, share_session_epoch: i32) -> Vec<i64> {
+    let request = ShareFetchRequest {
+        share_session_epoch,
+        group_id: Some(s("share")),
+        member_id: Some(s(MEMBER)),
+        max_wait_ms: 60_000,
+        min_bytes: 1,
+        max_bytes: 1 << 20,
+        max_records: 10,
+        batch_size: 10,
+        topics: vec![share_fetch_request::FetchTopic { topic_id, partitions: vec![Default::default()] }],
+        ..Default::default()
+    };
+    let fetched = client.call(&request, 1).responses.remove(0).partitions.remove(0);
+    assert_eq!(fetched.error_code, 0);
+    fetched.acquired_records.iter().flat_map(|range| range.first_offset..=range.last_offset).collect()
+}
+
+/// Of five records, 0 and 1 are accepted and 3 is rejected.
+fn fill_share_group(client: &mut Client, topic_id: Uuid) {
+    const GROUP: i8 = 32;
+    super::set_config(client, GROUP, "share", "share.auto.offset.reset", "earliest");
+    let mut answer = client.call(&share_heartbeat(0).with_subscribed_topic_names(Some(vec![name("queue")])), 1);
+    wait_for("an assignment", || {
+        let is_assigned = answer.assignment.as_ref().is_some_and(|it| !it.topic_partitions.is_empty());
+        answer = client.call(&share_heartbeat(answer.member_epoch), 1);
+        is_assigned
+    });
+    assert_eq!(acquire(client, topic_id, 0), [0, 1, 2, 3, 4]);
+    let batch = |(first_offset, last_offset, kind)| share_acknowledge_request::AcknowledgementBatch {
+        first_offset,
+        last_offset,
+        acknowledge_types: vec![kind],
+    };
+    let acknowledgement_batches = [(0, 1, ACCEPT), (3, 3, REJECT)].map(batch).to_vec();
+    let partitions =
+        vec![share_acknowledge_request::AcknowledgePartition { partition_index: 0, acknowledgement_batches }];
+    let request = ShareAcknowledgeRequest {
+        group_id: Some(s("share")),
+        member_id: Some(s(MEMBER)),
+        share_session_epoch: 1,
+        is_renew_ack: false,
+        topics: vec![share_acknowledge_request::AcknowledgeTopic { topic_id, partitions }],
+    };
+    assert_eq!(client.call(&request, 1).responses[0].partitions[0].error_code, 0);
+}
+
+fn check_share_group(client: &mut Client) {
+    let share =
+        client.call(&ShareGroupDescribeRequest::default().with_group_ids(vec![group("share")]), 1).groups.remove(0);
+    let [member] = &share.members[..] else { panic!("{share:?}") };
+    let answer = client.call(&share_heartbeat(member.member_epoch), 1);
+    assert_eq!((answer.error_code, answer.member_epoch), (0, member.member_epoch));
+    let topic_id = member.assignment.topic_partitions[0].topic_id;
+    let mut acquired = acquire(client, topic_id, 0);
+    if !acquired.contains(&4) {
+        // A fetch may end at a record that is done with.
+        acquired.extend(acquire(client, topic_id, 1));
+    }
+    assert_eq!(acquired, [2, 4]);
+}
