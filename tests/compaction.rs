@@ -252,3 +252,16 @@ fn committed(client: &mut Client, group_id: &str) -> Option<i64> {
     let response = client.call(&request, 7);
     (response.error_code == 0).then(|| response.topics[0].partitions[0].committed_offset)
 }
+
+#[test]
+fn a_shorter_pause_of_the_cleaner_counts_at_once() {
+    let broker = Broker::with(&["log.cleaner.backoff.ms=3600000"]);
+    let mut client = broker.connect();
+    create(&mut client, "t", 1, COMPACT);
+    for round in 0..200 {
+        put(&mut client, "t", "key", &format!("{round}"));
+    }
+    let shorter = crate::configs::alter_request(4, "1", &[("log.cleaner.backoff.ms", 0, Some("20"))]);
+    assert_eq!(client.call(&shorter, 1).responses[0].error_code, 0);
+    wait_for("compaction", || read_all(&mut client, "t")[0].0 > 0);
+}

@@ -24,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// Longest sleep of a throttled cleaning before it looks whether it should end.
@@ -62,7 +63,7 @@ impl CleanerSettings {
 /// What the cleaner knows.
 #[derive(Debug)]
 pub struct CleanerState {
-    settings: Mutex<CleanerSettings>,
+    settings: watch::Sender<CleanerSettings>,
     /// Up to where logs have been cleaned; as in the checkpoint files.
     offsets: Mutex<BTreeMap<(String, i32), i64>>,
     /// Log directories whose checkpoint could not be written, and holds what is out of date. Locked after `offsets`.
@@ -84,7 +85,7 @@ impl CleanerState {
         unwritten: BTreeSet<usize>,
     ) -> CleanerState {
         CleanerState {
-            settings: Mutex::new(CleanerSettings::of(config)),
+            settings: watch::Sender::new(CleanerSettings::of(config)),
             offsets: Mutex::new(offsets),
             unwritten: Mutex::new(unwritten),
             in_progress: Mutex::default(),
@@ -108,7 +109,8 @@ impl CleanerState {
 
     /// Takes over changed configuration.
     pub fn configure(&self, config: &BrokerConfig) {
-        *self.settings.lock() = CleanerSettings::of(config);
+        let new = CleanerSettings::of(config);
+        self.settings.send_if_modified(|settings| std::mem::replace(settings, new) != new);
     }
 }
 
@@ -134,8 +136,14 @@ pub(super) struct Job {
 pub async fn run(manager: Arc<ReplicaManager>) {
     let mut changes = manager.changes();
     let mut running: JoinSet<bool> = JoinSet::new();
+    let mut configured = manager.cleaner.settings.subscribe();
     loop {
-        let settings = *manager.cleaner.settings.lock();
+        let settings = *configured.borrow_and_update();
+        // New settings end a pause, as Kafka starts its cleaner threads anew.
+        let pause = || {
+            let mut configured = configured.clone();
+            async move { drop(time::timeout(settings.backoff, configured.changed()).await) }
+        };
         let mut again = true;
         while settings.enabled && running.len() < settings.threads {
             let looking = Arc::clone(&manager);
@@ -156,7 +164,7 @@ pub async fn run(manager: Arc<ReplicaManager>) {
         }
         match running.len() {
             0 => {
-                time::sleep(settings.backoff).await;
+                pause().await;
                 if !again || !settings.enabled {
                     changes.wait().await;
                 }
@@ -164,10 +172,10 @@ pub async fn run(manager: Arc<ReplicaManager>) {
             _ => {
                 let cleaned = tokio::select! {
                     ended = running.join_next() => matches!(ended, Some(Ok(true))),
-                    () = time::sleep(settings.backoff) => true,
+                    () = pause() => true,
                 };
                 if !cleaned {
-                    time::sleep(settings.backoff).await;
+                    pause().await;
                 }
             }
         }
@@ -243,7 +251,7 @@ pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
         }
     }
     let Some((_, replica, candidate)) = best else { return Look::Nothing { again } };
-    let bounds = state.settings.lock().bounds;
+    let bounds = state.settings.borrow().bounds;
     let seed = manager.fork_rng().next_u64();
     let begun =
         replica.with_partition(|partition, now| partition.log_mut().begin_cleaning(candidate, bounds, seed, now));
@@ -374,7 +382,7 @@ impl Job {
 fn pace(manager: &ReplicaManager, abort: &AbortFlag, bytes: usize) -> bool {
     let state = &manager.cleaner;
     let now_ms = || manager.clock().now().mono_ms;
-    let rate = state.settings.lock().bytes_per_second;
+    let rate = state.settings.borrow().bytes_per_second;
     let until = {
         let mut paid_until = state.paid_until_ms.lock();
         *paid_until = paid_until.max(now_ms() as f64) + 1000.0 * bytes as f64 / rate.max(1.0);
