@@ -518,6 +518,13 @@ def cluster(report):
                 code, said = ask(action, 2)
                 report.check(f"cluster {action} 2", code == 0 and "node 2" in said, said)
                 acknowledged([first, third])
+        for node in (1, 2, 3):
+            ask("kill", node)
+        answers = [ask("restart", node) for node in (1, 2, 3)]
+        report.check("cluster: the first node after a whole outage says what it waits for",
+                     answers[0] == (0, "node 1 is started; it serves when 2 of the 3 nodes run\n"), answers)
+        report.check("cluster: the others serve again", all(code == 0 and "again" in said for code, said in answers[1:]), answers)
+        acknowledged([first, second, third])
         code, said = ask("kill", 4)
         report.check("cluster kill 4, of three nodes", code == 1 and "there is no node 4; there are 1 to 3" in said, said)
         # Its nodes do not outlive it: the next one finds their directories free.

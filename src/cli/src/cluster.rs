@@ -3,7 +3,8 @@
 //! The first command starts them, with ports, directories and properties that it chooses, and stops them when it ends. From a second
 //! terminal, `ottla cluster kill|pause|resume|restart NODE` talk to it through a socket in its directory.
 //!
-//! Owner of the processes: the one task that serves the socket.
+//! Each command is a task of its own, on one thread. A node is locked while it is stopped or started, never while somebody waits until it
+//! serves: that may take the restart of another node.
 
 use clap::{Args, Subcommand};
 use ottla_base::config::layers::environment_key;
@@ -17,12 +18,16 @@ use std::io;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::process::{Child, Command};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
 
 const SOCKET: &str = "control.sock";
+const ADMIN_LISTENER_VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
 const NODES_MAX: u16 = 9;
 /// Until a node serves.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
@@ -57,9 +62,35 @@ pub struct ClusterArguments {
     #[arg(long, value_name = "PATH")]
     ready_file: Option<PathBuf>,
 
+    /// Where the first node answers /health, /ready and /metrics; the others take the ports that follow.
+    #[arg(long, value_name = "[HOST:]PORT", value_parser = AdminListener::parse)]
+    admin_listener: Option<AdminListener>,
+
     /// Sets a configuration key of every node.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
+}
+
+#[derive(Clone, Debug)]
+struct AdminListener {
+    host: String,
+    first_port: u16,
+}
+
+impl AdminListener {
+    fn parse(text: &str) -> Result<AdminListener, String> {
+        let (host, port) = text.rsplit_once(':').unwrap_or(("127.0.0.1", text));
+        let port_max = u16::MAX - NODES_MAX;
+        let first_port = port.parse().ok().filter(|port| *port <= port_max && !host.is_empty());
+        let first_port =
+            first_port.ok_or_else(|| format!("allowed are PORT and HOST:PORT, with a port from 0 to {port_max}"))?;
+        Ok(AdminListener { host: host.to_owned(), first_port })
+    }
+
+    /// With port 0 each node takes a free one.
+    fn of_node(&self, id: u16) -> String {
+        format!("{}:{}", self.host, if self.first_port == 0 { 0 } else { self.first_port + id - 1 })
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -140,6 +171,7 @@ async fn ask(action: &str, target: &Target) -> io::Result<()> {
             println!("{text}");
             Ok(())
         }
+        None if answer.is_empty() => Err(io::Error::other(format!("the cluster in {dir} has ended"))),
         None => Err(io::Error::other(answer.trim_end().to_owned())),
     }
 }
@@ -150,6 +182,7 @@ struct Node {
     dir: PathBuf,
     /// They win over what its properties have from an earlier command.
     overrides: Vec<String>,
+    admin_listener: Option<String>,
     child: Option<Child>,
 }
 
@@ -170,6 +203,7 @@ impl Node {
             .arg("--ready-file")
             .arg(self.ready_file())
             .arg("--stop-with-parent")
+            .args(self.admin_listener.iter().map(|address| format!("--admin-listener={address}")))
             .args(self.overrides.iter().map(|text| format!("--override={text}")))
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
@@ -191,26 +225,23 @@ impl Node {
         }
     }
 
-    /// Returns its bootstrap address once it serves.
-    async fn ready(&mut self) -> io::Result<String> {
-        let deadline = tokio::time::Instant::now() + START_TIME_MAX;
-        loop {
-            if let Ok(address) = std::fs::read_to_string(self.ready_file()) {
-                return Ok(address.trim().to_owned());
-            }
-            let ended = self.child.as_mut().is_none_or(|child| !matches!(child.try_wait(), Ok(None)));
-            if ended || tokio::time::Instant::now() > deadline {
-                let log = self.dir.join("log");
-                let text = format!("node {} does not serve; its log is {}", self.id, log.display());
-                // Why, if it could say so.
-                let said = std::fs::read_to_string(log).unwrap_or_default();
-                return Err(io::Error::other(match reason(&said) {
-                    Some(reason) => format!("{text}: {reason}"),
-                    None => text,
-                }));
-            }
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
+    fn runs(&mut self) -> bool {
+        self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
+    }
+
+    /// Its bootstrap address, if it serves.
+    fn address(&self) -> Option<String> {
+        std::fs::read_to_string(self.ready_file()).ok().map(|address| address.trim().to_owned())
+    }
+
+    fn does_not_serve(&self) -> io::Error {
+        let log = self.dir.join("log");
+        let text = format!("node {} does not serve; its log is {}", self.id, log.display());
+        let said = std::fs::read_to_string(log).unwrap_or_default();
+        io::Error::other(match reason(&said) {
+            Some(reason) => format!("{text}: {reason}"),
+            None => text,
+        })
     }
 
     fn signal(&self, signal: Signal) -> io::Result<()> {
@@ -230,6 +261,26 @@ impl Node {
             let _ = child.kill().await;
         }
         self.child = None;
+    }
+}
+
+/// Returns the bootstrap addresses of these nodes once all of them serve. Fails as soon as one has ended.
+async fn addresses(nodes: &[Mutex<Node>]) -> io::Result<Vec<String>> {
+    let deadline = tokio::time::Instant::now() + START_TIME_MAX;
+    loop {
+        let mut addresses = Vec::new();
+        for node in nodes {
+            let mut node = node.lock().await;
+            match node.address() {
+                Some(address) => addresses.push(address),
+                None if !node.runs() || tokio::time::Instant::now() > deadline => return Err(node.does_not_serve()),
+                None => {}
+            }
+        }
+        if addresses.len() == nodes.len() {
+            return Ok(addresses);
+        }
+        tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
 
@@ -253,14 +304,14 @@ fn is_chosen(variable: &str) -> bool {
         "log.dirs",
         "metadata.log.dir",
     ];
-    ["CLUSTER_ID", "OTTLA_ADMIN_LISTENER", crate::READY_FILE_VARIABLE].contains(&variable)
+    ["CLUSTER_ID", ADMIN_LISTENER_VARIABLE, crate::READY_FILE_VARIABLE].contains(&variable)
         || environment_key(variable).is_some_and(|key| KEYS.contains(&&*key))
 }
 
-/// Why a node has ended, by its log.
+/// Why a node has ended, or waits, by the last line of its log.
 fn reason(log: &str) -> Option<&str> {
     let last = log.lines().next_back()?;
-    let (_, reason) = last.split_once("due to fatal exception during startup: ")?;
+    let (_, reason) = last.split_once("due to fatal exception during startup: ").or(last.split_once("] WARN "))?;
     Some(reason.rsplit_once(" (").map_or(reason, |(reason, _)| reason))
 }
 
@@ -284,12 +335,23 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<()> {
     let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(std::fs::remove_file(path)));
     // Of a cluster that was killed.
     forget_ready();
-    let mut nodes = prepare(arguments)?;
-    let served = run_until_signal(&mut nodes, arguments, &mut signals, &control).await;
+    if arguments.admin_listener.is_none() && std::env::var_os(ADMIN_LISTENER_VARIABLE).is_some_and(|it| !it.is_empty())
+    {
+        eprintln!(
+            "ottla: {ADMIN_LISTENER_VARIABLE} is for a single node, and is not used; --admin-listener gives each node a port"
+        );
+    }
+    let nodes: Arc<[Mutex<Node>]> = prepare(arguments)?.into_iter().map(Mutex::new).collect();
+    let served = tokio::select! {
+        _ = signals.next() => Ok(()),
+        served = run_nodes(&nodes, arguments, &control) => served,
+    };
     forget_ready();
-    let mut stopping = tokio::task::JoinSet::new();
-    for mut node in nodes {
+    let mut stopping = JoinSet::new();
+    for index in 0..nodes.len() {
+        let nodes = Arc::clone(&nodes);
         stopping.spawn(async move {
+            let mut node = nodes[index].lock().await;
             // A second signal: all go, so none need wait until another has taken over.
             let _ = node.signal(Signal::INT);
             node.stop().await;
@@ -300,57 +362,61 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<()> {
     served
 }
 
-/// Starts the nodes, and carries out what is asked through the socket.
-async fn run_until_signal(
-    nodes: &mut [Node],
-    arguments: &ClusterArguments,
-    signals: &mut Signals,
-    control: &UnixListener,
-) -> io::Result<()> {
-    for node in &mut *nodes {
+/// Starts the nodes, and carries out what is asked through the socket. Dropping it gives up the commands that are under way.
+async fn run_nodes(nodes: &Arc<[Mutex<Node>]>, arguments: &ClusterArguments, control: &UnixListener) -> io::Result<()> {
+    for node in nodes.iter() {
+        let mut node = node.lock().await;
         node.released().await;
         node.start()?;
     }
-    let mut addresses = Vec::new();
-    for node in &mut *nodes {
-        let address = node.ready().await?;
+    let addresses = addresses(nodes).await?;
+    for (node, address) in nodes.iter().zip(&addresses) {
+        let node = node.lock().await;
         say(&format!("node {} serves on {address}, its directory is {}", node.id, node.dir.display()));
-        addresses.push(address);
+    }
+    if arguments.dir != default_dir() {
+        eprintln!(
+            "ottla: in another terminal: ottla cluster kill|pause|resume|restart NODE --dir {}",
+            arguments.dir.display()
+        );
     }
     let bootstrap = addresses.join(",");
     say(&format!("bootstrap.servers={bootstrap}"));
     if let Some(path) = &arguments.ready_file {
         write_ready_file(path, &bootstrap).map_err(io::Error::other)?;
     }
+    let mut commands = JoinSet::new();
     loop {
-        tokio::select! {
-            _ = signals.next() => return Ok(()),
-            accepted = control.accept() => {
-                let mut stream = BufReader::new(accepted?.0);
-                let mut line = String::new();
-                let asked = tokio::time::timeout(ASK_TIME_MAX, stream.read_line(&mut line)).await;
-                if !matches!(asked, Ok(Ok(1..))) {
-                    // A second cluster that looks whether this one runs says nothing.
-                    continue;
-                }
-                let answer = match act(nodes, line.trim()).await {
-                    Ok(text) => format!("ok {text}\n"),
-                    Err(error) => format!("{error}\n"),
-                };
-                say(answer.strip_prefix("ok ").unwrap_or(&answer).trim_end());
-                // Whoever asked may be gone.
-                let _ = stream.write_all(answer.as_bytes()).await;
-            }
-        }
+        let (stream, _) = control.accept().await?;
+        while commands.try_join_next().is_some() {}
+        commands.spawn(answer(Arc::clone(nodes), stream));
     }
 }
 
+/// Reads one line from a second terminal, and writes one back.
+async fn answer(nodes: Arc<[Mutex<Node>]>, stream: UnixStream) {
+    let mut stream = BufReader::new(stream);
+    let mut line = String::new();
+    if !matches!(tokio::time::timeout(ASK_TIME_MAX, stream.read_line(&mut line)).await, Ok(Ok(1..))) {
+        // A second cluster that looks whether this one runs says nothing.
+        return;
+    }
+    let answer = match act(&nodes, line.trim()).await {
+        Ok(text) => format!("ok {text}\n"),
+        Err(error) => format!("{error}\n"),
+    };
+    say(answer.strip_prefix("ok ").unwrap_or(&answer).trim_end());
+    // Whoever asked may be gone.
+    let _ = stream.write_all(answer.as_bytes()).await;
+}
+
 /// Carries out a line from a second terminal.
-async fn act(nodes: &mut [Node], line: &str) -> io::Result<String> {
+async fn act(nodes: &[Mutex<Node>], line: &str) -> io::Result<String> {
     let (action, id) = line.split_once(' ').unwrap_or((line, ""));
     let known = nodes.len();
-    let node = nodes.iter_mut().find(|node| node.id.to_string() == id);
-    let node = node.ok_or_else(|| io::Error::other(format!("there is no node {id}; there are 1 to {known}")))?;
+    let target = id.parse::<usize>().ok().and_then(|id| nodes.get(id.checked_sub(1)?));
+    let target = target.ok_or_else(|| io::Error::other(format!("there is no node {id}; there are 1 to {known}")))?;
+    let mut node = target.lock().await;
     match action {
         "kill" => {
             node.signal(Signal::KILL)?;
@@ -364,7 +430,14 @@ async fn act(nodes: &mut [Node], line: &str) -> io::Result<String> {
         "restart" => {
             node.stop().await;
             node.start()?;
-            let address = node.ready().await?;
+            drop(node);
+            // A node that is locked is being restarted.
+            let running = nodes.iter().filter(|node| node.try_lock().map_or(true, |mut node| node.runs())).count();
+            let majority = known / 2 + 1;
+            if running < majority {
+                return Ok(format!("node {id} is started; it serves when {majority} of the {known} nodes run"));
+            }
+            let address = addresses(std::slice::from_ref(target)).await?.concat();
             Ok(format!("node {id} serves on {address} again"))
         }
         other => Err(io::Error::other(format!("{other} is not an action"))),
@@ -374,28 +447,34 @@ async fn act(nodes: &mut [Node], line: &str) -> io::Result<String> {
 /// Writes the properties of nodes that are not there yet, and formats their directories.
 fn prepare(arguments: &ClusterArguments) -> io::Result<Vec<Node>> {
     let dir_of = |id: u16| arguments.dir.join(format!("node-{id}"));
-    let node = |id| Node { id, dir: dir_of(id), overrides: arguments.overrides.clone(), child: None };
+    let node = |id| Node {
+        id,
+        dir: dir_of(id),
+        overrides: arguments.overrides.clone(),
+        admin_listener: arguments.admin_listener.as_ref().map(|listener| listener.of_node(id)),
+        child: None,
+    };
     let nodes = || (1..=arguments.nodes).map(node);
     let is_there = |id: &u16| dir_of(*id).join("server.properties").exists();
     let there = (1..=NODES_MAX).take_while(is_there).count();
     let count = usize::from(arguments.nodes);
     if there > 0 && count <= there / 2 {
         let text = format!(
-            "{} is of a cluster of {there} nodes, of which {count} cannot serve; start it with --nodes {there}, remove it, or \
-             choose another --dir",
+            "{} is of a cluster of {there} nodes, of which {count} cannot serve; start it with --nodes {there}, or choose \
+             another --dir",
             arguments.dir.display()
         );
         return Err(io::Error::other(text));
     }
     if count <= there {
         eprintln!(
-            "ottla: the cluster in {} goes on with the data and the ports that it has; for a new one remove that directory, or use --ephemeral",
+            "ottla: the cluster in {} goes on with the data and the ports that it has; for a new one choose another --dir, or use --ephemeral",
             arguments.dir.display()
         );
         return Ok(nodes().collect());
     }
     if let Some(node) = nodes().find(|node| node.dir.exists()) {
-        let text = format!("{} holds another cluster; remove it, or choose another --dir", node.dir.display());
+        let text = format!("{} holds another cluster; choose another --dir, or use --ephemeral", node.dir.display());
         return Err(io::Error::other(text));
     }
     let ports = ports(arguments)?;
@@ -444,6 +523,7 @@ fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Pa
          transaction.state.log.replication.factor={replicas}\n\
          transaction.state.log.min.isr={min_isr}\n\
          offsets.topic.replication.factor={replicas}\n\
+         initial.broker.registration.timeout.ms=86400000\n\
          group.initial.rebalance.delay.ms=0\n",
         bootstrap.join(","),
         dir.join("data").display(),
@@ -500,6 +580,7 @@ mod tests {
         let line = |text: &str| format!("[now] INFO starting (a.B)\n[now] {text}\n");
         let ended = line("ERROR Exiting Kafka due to fatal exception during startup: no (not now) (kafka.Kafka$)");
         assert_eq!(reason(&ended), Some("no (not now)"));
+        assert_eq!(reason(&line("WARN Waiting: no leader (a.B)")), Some("Waiting: no leader"));
         assert_eq!(reason(&line("INFO serving (a.B)")), None);
     }
 }

@@ -22,9 +22,18 @@ use std::process::ExitCode;
 
 const READY_FILE_VARIABLE: &str = "OTTLA_READY_FILE";
 
+const AFTER_HELP: &str = "\
+Examples:
+  ottla                                   a broker on localhost:9092
+  ottla --ephemeral --port 0              one on a free port, whose data goes away when it stops
+  ottla server.properties                 with Kafka's configuration file
+  ottla kafka-topics --bootstrap-server localhost:9092 --list
+
+Variables set keys as in Kafka's container images: KAFKA_NUM_PARTITIONS=3 is num.partitions=3. They win over the file.";
+
 /// A broker that speaks Apache Kafka's protocol.
 #[derive(Debug, Parser)]
-#[command(name = "ottla", version, about, args_conflicts_with_subcommands = true)]
+#[command(name = "ottla", version, about, after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
@@ -117,6 +126,10 @@ fn main() -> ExitCode {
     if let Some(code) = scripts::run_if_called() {
         return code;
     }
+    let words: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
+    if let Some(code) = run_if_about_tool(&words) {
+        return code;
+    }
     let arguments = Arguments::try_parse().unwrap_or_else(|error| explained(error).exit());
     match arguments.command {
         Some(Command::Format(given)) => storage_tool::run("format", &given.arguments),
@@ -139,6 +152,30 @@ fn main() -> ExitCode {
             })
         }
     }
+}
+
+/// What the parser cannot answer: `ottla help TOOL`, as tools read their own arguments, and a tool that does not exist.
+fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
+    let help = ["--help".to_owned()];
+    let word = match words {
+        [first, tool] if first == "help" => {
+            if Arguments::command().find_subcommand(tool).is_some_and(clap::Command::is_disable_help_flag_set) {
+                return Some(storage_tool::run(tool, &help));
+            }
+            if let Some(code) = scripts::run(&["ottla".to_owned(), tool.clone(), help[0].clone()]) {
+                return Some(code);
+            }
+            tool
+        }
+        _ => words.first()?,
+    };
+    let name = word.strip_suffix(".sh").unwrap_or(word);
+    let is_like_tool =
+        name.starts_with("kafka-") && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    (is_like_tool && !Path::new(word).exists()).then(|| {
+        eprintln!("ottla: there is no built-in tool {name}, and no such file; `ottla tools` lists the tools");
+        ExitCode::FAILURE
+    })
 }
 
 /// Asks for a signal at the end of the parent. False if that has come already, and no signal will: nobody reads the output any more.

@@ -26,7 +26,12 @@ pub struct ToolsArguments {
 /// Runs the script that this process was called as, if any.
 pub fn run_if_called() -> Option<ExitCode> {
     let line: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-    let (name, arguments) = called(&line)?;
+    run(&line)
+}
+
+/// Runs the script that a whole command line calls, if any.
+pub fn run(line: &[String]) -> Option<ExitCode> {
+    let (name, arguments) = called(line)?;
     Some(match name {
         SERVER_START => server_start::run(&line[0], arguments),
         SERVER_STOP => server_stop::run(arguments),
