@@ -29,6 +29,7 @@ mod observers;
 mod offsets;
 mod produce;
 mod quotas;
+mod refusals;
 mod released;
 mod replies;
 mod restart;

@@ -36,7 +36,7 @@ const KEPT: (&str, &str) = ("retention.ms", "-1");
 /// It has no logins, transactions or groups other than classic ones.
 const FIRST_RELEASE: &str = "a032c6e.tar.gz";
 /// The last one that let a topic have `remote.storage.enable=true`. Its archive has the directory `tiered`.
-const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
+pub const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
 const NODES: [usize; 3] = [1, 2, 3];
 
 fn value(codec: CompressionType, index: usize) -> String {
@@ -274,7 +274,7 @@ fn check_cluster(brokers: &[Broker]) {
 }
 
 /// The settings of node `id` of a cluster whose controllers listen at `ports`.
-fn of_cluster(id: usize, ports: [u16; 3]) -> Vec<String> {
+pub fn of_cluster(id: usize, ports: [u16; 3]) -> Vec<String> {
     let voters: Vec<String> = NODES.iter().zip(ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
     vec![
         format!("node.id={id}"),
@@ -284,14 +284,14 @@ fn of_cluster(id: usize, ports: [u16; 3]) -> Vec<String> {
     ]
 }
 
-fn options(dir: &Path, settings: &[String]) -> Options {
+pub fn options(dir: &Path, settings: &[String]) -> Options {
     std::fs::create_dir_all(dir).unwrap();
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let environment = vec![("CLUSTER_ID".to_owned(), CLUSTER_ID.to_owned())];
     Options { environment, ..Broker::options(dir, &settings) }
 }
 
-fn free_ports() -> [u16; 3] {
+pub fn free_ports() -> [u16; 3] {
     let listeners = NODES.map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
     listeners.map(|listener| listener.local_addr().unwrap().port())
 }
@@ -312,7 +312,7 @@ fn archives() -> Vec<PathBuf> {
     files.filter(|path| path.extension().is_some_and(|ending| ending == "gz")).collect()
 }
 
-fn unpack(archive: &Path) -> tempfile::TempDir {
+pub fn unpack(archive: &Path) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status().unwrap().success());
     dir

@@ -52,7 +52,7 @@ pub fn read(error: &ReadError) -> KafkaError {
 /// Why an operation on a whole log failed.
 pub fn log(error: &LogError) -> KafkaError {
     match error {
-        LogError::Storage(_) | LogError::Unreadable(_) => KafkaError::KafkaStorageError,
+        LogError::Storage(_) | LogError::Unreadable(_) | LogError::Refused(_) => KafkaError::KafkaStorageError,
         LogError::InconsistentTopicId { .. } => KafkaError::InconsistentTopicId,
         LogError::AboveHighWatermark { .. } => KafkaError::OffsetOutOfRange,
         LogError::NegativeOffset { .. } => KafkaError::OffsetOutOfRange,

@@ -6,12 +6,13 @@ use crate::node::config::NodeConfig;
 use crate::replica::manager::LogDir;
 use ottla_base::clock::Clock;
 use ottla_base::config::{Origin, keys};
-use ottla_base::ids::{random_uuid, uuid_to_text};
+use ottla_base::ids::{CLUSTER_METADATA_TOPIC, random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_core::log_dirs::checkpoints::CleanShutdown;
 use ottla_core::log_dirs::meta_properties::MetaState;
+use ottla_core::log_dirs::names::log_dir_name;
 use ottla_core::log_dirs::{LogDirScan, MetaPropertiesEnsemble, ScanError, scan_log_dir, settle_replaced};
 use ottla_core::log_manager::previous_broker_epoch;
 use std::collections::BTreeMap;
@@ -54,7 +55,11 @@ impl Directories {
             }
             match DirLock::acquire(path) {
                 Ok(lock) => locks.push(lock),
-                Err(error @ LockError::Held { .. }) => return Err(failed(error)),
+                Err(error @ LockError::Held { .. }) => {
+                    let advice =
+                        "Another node needs a directory of its own: --override log.dirs=DIRECTORY, or --ephemeral";
+                    return Err(failed(format!("{error} {advice}")));
+                }
                 Err(error) => {
                     unusable.insert(path.clone(), error.to_string());
                 }
@@ -78,6 +83,16 @@ impl Directories {
         };
         if let Some(reason) = unusable.get(&metadata_dir) {
             return Err(without_metadata(reason));
+        }
+        let is_of_zookeeper = matches!(ensemble.dirs.get(&metadata_dir), Some(MetaState::Formatted(meta)) if meta.version == 0)
+            && !storage.exists(&metadata_dir.join(log_dir_name(CLUSTER_METADATA_TOPIC, 0)));
+        if is_of_zookeeper && config.roles.controller {
+            // The controller would begin without topics, and all partitions would be set aside as strays.
+            return Err(failed(format!(
+                "{} was written by a Kafka with ZooKeeper, where its topics are. Migrate it to KRaft with Apache Kafka 3.9 first, or \
+                 start with an empty directory: --override log.dirs=DIRECTORY",
+                metadata_dir.display()
+            )));
         }
         ensemble.verify_formatted(expected_cluster_id, config.node_id).map_err(failed)?;
         let interrupted = ensemble.interrupted(&**storage);

@@ -227,7 +227,11 @@ impl Publisher {
             // Followers tell it to their leaders.
             self.controller.set_broker_epoch(broker.epoch);
         }
+        let unopened = self.replicas.unopened_after(changes, image);
         self.apply_local(&local, image);
+        if !unopened.leaders.is_empty() || !unopened.followers.is_empty() {
+            self.apply_local(&unopened, image);
+        }
         if !self.started {
             self.started = true;
             self.replicas.set_strays_aside();

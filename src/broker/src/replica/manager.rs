@@ -44,6 +44,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::Notify;
 
 mod checkpointing;
+mod refusals;
 #[cfg(test)]
 mod tests;
 
@@ -630,7 +631,8 @@ impl ReplicaManager {
             Ok(self.anew(known.directory))
         };
         let open = |known: &KnownLog| self.open(change, known, log_config(&settings));
-        let log = match open_or_replace(&mut known, open, set_aside) {
+        let servable = self.check_servable(change, &known, image);
+        let log = match servable.and_then(|()| open_or_replace(&mut known, open, set_aside)) {
             Ok(log) => log,
             Err(error) => {
                 let failed = FailedLog::unopened(Arc::clone(&change.topic), known, &error);
@@ -755,7 +757,11 @@ impl ReplicaManager {
             });
             return Some((directory, renamed));
         }
-        let directory = failed?.known.directory;
+        let known = failed?.known;
+        if self.other_owner(topic, topic_id, index, &known).is_some() {
+            return None;
+        }
+        let directory = known.directory;
         let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
         Some((directory, self.put_away(topic, index, directory, kind).map(|path| (path, delay_ms))))
     }

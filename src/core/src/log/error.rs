@@ -117,6 +117,9 @@ pub enum LogError {
         /// From the file.
         found: String,
     },
+    /// The log is not opened, for this reason: serving it would destroy records.
+    #[error("{0}")]
+    Refused(String),
     /// The log start may not pass the high watermark.
     #[error(
         "Cannot increment the log start offset to {offset} of partition {dir} since it is larger than the high \
@@ -147,6 +150,7 @@ impl LogError {
             LogError::Storage(error) => Some(error),
             LogError::Unreadable(error) => error.storage(),
             LogError::InconsistentTopicId { .. }
+            | LogError::Refused(_)
             | LogError::AboveHighWatermark { .. }
             | LogError::NegativeOffset { .. } => None,
         }

@@ -4,7 +4,9 @@ use super::Log;
 use super::error::{LogError, StorageError};
 use super::files::PARTITION_METADATA;
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
+use ottla_base::storage::Storage;
 use std::io;
+use std::path::Path;
 
 /// What `partition.metadata` says before the id.
 const BEFORE_ID: &str = "version: 0\ntopic_id: ";
@@ -76,6 +78,11 @@ impl Log {
         let same = found.iter().skip(BEFORE_ID.len()).zip(wanted.as_bytes()).filter(|(found, wanted)| found == wanted);
         Ok(same.count() >= TELLING)
     }
+}
+
+/// The topic id in a partition's directory; `None` when there is none that can be read.
+pub fn read_topic_id(storage: &dyn Storage, dir: &Path) -> Option<Uuid> {
+    parse_partition_metadata(&storage.read(&dir.join(PARTITION_METADATA)).ok()?)
 }
 
 /// The topic id of a `partition.metadata`; `None` when it is not one.

@@ -14,8 +14,24 @@ use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// Kafka's tiered storage keeps files here; no log.
-const REMOTE_LOG_INDEX_CACHE: &str = "remote-log-index-cache";
+/// Directories that hold no log: that of Kafka's tiered storage, and those that file systems and their servers make at the root of a volume.
+const NOT_LOGS: [&str; 15] = [
+    "remote-log-index-cache",
+    "lost+found",
+    ".snapshot",
+    ".snapshots",
+    ".snap",
+    ".zfs",
+    "#snapshot",
+    "#recycle",
+    "@eaDir",
+    ".fseventsd",
+    ".Spotlight-V100",
+    ".TemporaryItems",
+    ".Trashes",
+    "$RECYCLE.BIN",
+    "System Volume Information",
+];
 
 /// A log to open (or, by its kind, to remove).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,8 +78,8 @@ pub enum ScanError {
     #[error(
         "Duplicate log directories for {partition} are found in both {first} and {second}. It is likely because log \
          directory failure happened while broker was replacing current replica with future replica. Recover broker from this \
-         failure by manually deleting one of the two directories for this partition. It is recommended to delete the \
-         partition in the log directory that is known to have failed recently."
+         failure by moving one of the two directories for this partition out of the log directories: the one in the log \
+         directory that is known to have failed recently. Keep it until you have seen that the other has all records."
     )]
     Duplicate {
         /// topic-partition.
@@ -88,7 +104,7 @@ pub fn scan_log_dir(storage: &dyn Storage, dir: &Path) -> Result<LogDirScan, Sca
         CleanShutdown::No
     };
     let mut logs = Vec::new();
-    for entry in entries.into_iter().filter(|e| e.is_dir && e.name != REMOTE_LOG_INDEX_CACHE) {
+    for entry in entries.into_iter().filter(|e| e.is_dir && !NOT_LOGS.contains(&&*e.name)) {
         let path = dir.join(&entry.name);
         let Some(name) = parse_dir_name(&entry.name) else {
             // A link to something else is nobody's data.
@@ -191,7 +207,9 @@ mod tests {
     fn logs_are_found_with_what_the_checkpoints_know() {
         let root = tempfile::tempdir().unwrap();
         let disk = DiskStorage::new(SyncMode::Ephemeral);
-        for name in ["a-0", "b-1.0123-delete", "__cluster_metadata-0", "remote-log-index-cache"] {
+        for name in
+            ["a-0", "b-1.0123-delete", "__cluster_metadata-0", "remote-log-index-cache", "lost+found", ".snapshot"]
+        {
             std::fs::create_dir(root.path().join(name)).unwrap();
         }
         checkpoints::write(&disk, root.path(), RECOVERY_POINT, &Offsets::from([(("a".into(), 0), 5)])).unwrap();

@@ -27,6 +27,10 @@ use thiserror::Error;
 /// How many bytes of the log are decoded at a time.
 const READ_BYTES: u32 = 1 << 20;
 
+/// Advice with its condition: one cause may have hit all controllers, and then nobody else has the metadata.
+const FROM_THE_OTHERS: &str = "Only if the other controllers run Ottla and have a leader (kafka-metadata-quorum describe --status), move \
+                               __cluster_metadata-0 out of this node's directory: it then gets everything from them";
+
 /// Why a metadata directory cannot be used.
 #[derive(Debug, Error)]
 pub enum RecoveryError {
@@ -74,10 +78,15 @@ pub enum RecoveryError {
     NotAVoter(i32),
     /// Raft's state does not fit the metadata log, and other voters may know better.
     #[error(
-        "raft's state does not belong to the metadata log, and a quorum of {0} voters cannot be started from it; once the directory \
-         of the metadata log is removed, this controller gets everything from the others"
+        "raft's state does not belong to the metadata log, and a quorum of {0} voters cannot be started from it. {FROM_THE_OTHERS}"
     )]
     Mismatch(usize),
+    /// Apache Kafka has written last, or raft's file is lost. No file says what Kafka's voters had committed.
+    #[error(
+        "the metadata log was last written by Apache Kafka (or raft's file beside it is lost), and only a single controller can be \
+         taken over, not a quorum of {0}: start Kafka again, and remove nothing. {FROM_THE_OTHERS}"
+    )]
+    WrittenByKafka(usize),
     /// The directory was written in another quorum.
     #[error(
         "the metadata directory belongs to a quorum of the voters {found:?}, which is now said to be of {configured:?}: the voters \
@@ -314,6 +323,9 @@ pub fn recover(
                 let store = Store::new(found.marker, vote, found.entries, conf);
                 return Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining, control });
             }
+            None if !voters.is_only(identity.node_id) && is_written_since => {
+                return Err(RecoveryError::WrittenByKafka(voters.len()));
+            }
             None if !voters.is_only(identity.node_id) => return Err(RecoveryError::Mismatch(voters.len())),
             None if !is_written_since => return Err(RecoveryError::Damaged(end.end_offset)),
             None => {
@@ -323,7 +335,7 @@ pub fn recover(
             }
         }
     } else if !voters.is_only(identity.node_id) && end.end_offset > 0 {
-        return Err(RecoveryError::Mismatch(voters.len()));
+        return Err(RecoveryError::WrittenByKafka(voters.len()));
     }
     let marker = seed(end, seen_epoch, identity, voters, incarnation);
     let entry_log = EntryLog::create(storage, dir, &marker)?;

@@ -1,0 +1,63 @@
+//! Logs that are not opened although the disk would allow it, because serving them would destroy records.
+
+use super::ReplicaManager;
+use ottla_base::config::keys;
+use ottla_base::ids::Uuid;
+use ottla_core::log::LogError;
+use ottla_core::log::topic_id::read_topic_id;
+use ottla_core::log_dirs::names::log_dir_name;
+use ottla_core::log_manager::{self, KnownLog};
+use ottla_core::metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
+use ottla_core::metadata::image::{ConfigResource, MetadataImage};
+use std::collections::BTreeSet;
+
+impl ReplicaManager {
+    /// Before a log is opened.
+    pub(super) fn check_servable(
+        &self,
+        change: &LocalPartition,
+        known: &KnownLog,
+        image: &MetadataImage,
+    ) -> Result<(), LogError> {
+        let topic = &change.topic;
+        let tiering = image.topic_configs(topic).and_then(|configs| configs.get(keys::topic::REMOTE_STORAGE_ENABLE));
+        if tiering.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+            // The log would begin at its first local segment, and Kafka would then delete everything below from the remote store.
+            return Err(LogError::Refused(format!(
+                "{topic} has remote.storage.enable=true, and this broker has no tiered storage. The log is left as it is, for Apache \
+                 Kafka to serve. To serve the local records here, and give up for good those that are only in the remote store, set \
+                 remote.storage.enable=false,remote.log.delete.on.disable=true on the topic"
+            )));
+        }
+        let owner = self.other_owner(topic, change.topic_id, change.index, known);
+        match owner.and_then(|id| image.topic_by_id(id)) {
+            Some(owner) => Err(LogError::Refused(format!(
+                "the directory {} holds a log of the topic {}, as happens on a file system that ignores the case of names. Delete \
+                 the topic {topic}, and choose another name",
+                self.directories.path(known.directory).join(log_dir_name(topic, change.index)).display(),
+                owner.name
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The id of another topic whose log lies where a new log is to be made.
+    pub(super) fn other_owner(&self, topic: &str, topic_id: Uuid, index: i32, known: &KnownLog) -> Option<Uuid> {
+        let dir = known.is_new.then(|| self.directories.path(known.directory).join(log_dir_name(topic, index)))?;
+        read_topic_id(&*self.storage, &dir).filter(|id| *id != topic_id)
+    }
+
+    /// Unopened logs whose refusal `changes` may have ended: their topic has another configuration, or one of nearly its name is gone.
+    pub fn unopened_after(&self, changes: &Changes, image: &MetadataImage) -> LocalReplicaChanges {
+        let configured = changes.configs.iter().filter(|resource| resource.resource_type == ConfigResource::TOPIC);
+        let names =
+            configured.map(|resource| &*resource.name).chain(changes.topics_deleted.values().map(|it| &*it.name));
+        let names: BTreeSet<String> = names.map(str::to_ascii_lowercase).collect();
+        if names.is_empty() {
+            return LocalReplicaChanges::default();
+        }
+        let failed = self.failed.read();
+        let concerned = failed.iter().filter(|(_, failed)| names.contains(&failed.topic.to_ascii_lowercase()));
+        log_manager::unopened(concerned, self.node_id, image)
+    }
+}
