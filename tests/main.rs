@@ -23,6 +23,7 @@ mod fuzz;
 mod groups;
 mod hostile;
 mod inspection;
+mod joining;
 mod links;
 mod moves;
 mod observers;

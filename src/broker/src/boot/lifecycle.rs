@@ -10,9 +10,11 @@ use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::time;
 use ottla_core::broker_lifecycle::{Directories, End, Limits, Phase, Question, Step};
+use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::Request;
 use ottla_core::errors::KafkaError;
 use ottla_peer::Decided;
+use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,6 +25,8 @@ use tracing::{info, warn};
 const FAREWELL_PAUSE: Duration = Duration::from_millis(100);
 /// How long they are answered at most.
 const FAREWELL_TIME_MAX: Duration = Duration::from_millis(500);
+/// Between two lines of the log that say why a start waits.
+const WAITING_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What the configuration says.
 pub(super) fn limits(config: &NodeConfig) -> Limits {
@@ -40,12 +44,37 @@ pub(super) async fn start(node: &Arc<Node>, registration: &Registration) -> Resu
     if !node.config.roles.broker {
         return Ok(());
     }
+    tokio::select! {
+        registered = register(node, registration) => registered,
+        never = say_why_waiting(node) => match never {},
+    }
+}
+
+/// Logs now and then why the start goes no further, while the controllers are the cause.
+async fn say_why_waiting(node: &Node) -> Infallible {
+    loop {
+        time::sleep(WAITING_LINE_INTERVAL).await;
+        if let Some(why) = node.controller.why_out_of_reach().filter(|_| node.controller.broker_epoch() < 0) {
+            warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={}] Waiting for the active controller: {why}", node.id);
+        }
+    }
+}
+
+async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), StartError> {
     let id = node.id;
-    let refused = |what: &str, error: &dyn std::fmt::Display| {
-        failed(format!("{what} of node {id} was refused by the controller: {error}"))
+    let timeout_ms = node.config.controller.initial_registration_timeout_ms;
+    let refused = |what: &str, error: &ApiError| {
+        if error.error != KafkaError::RequestTimedOut {
+            return failed(format!("{what} of node {id} was refused by the controller: {error}"));
+        }
+        let why = node.controller.why_out_of_reach().unwrap_or_else(|| {
+            format!("controller {} is active, and has not decided: its log says why", node.controller.leader().id)
+        });
+        failed(format!(
+            "node {id} could not register within initial.broker.registration.timeout.ms={timeout_ms}: {why}"
+        ))
     };
     if node.config.roles.controller {
-        let timeout_ms = node.config.controller.initial_registration_timeout_ms;
         match node.controller.request(registration.of_controller(node), timeout_ms).await {
             Ok(_) => {}
             // Told when the level is raised.

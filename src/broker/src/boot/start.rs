@@ -556,7 +556,12 @@ fn start_with(
         match limited.await {
             // A thread that got no processor for a while finds the answer and the end of its time together.
             Ok(registered) if registered.is_err() || clock.now().mono_ms < startup_ms_max => registered,
-            _ => Err(failed(format!("node {id} did not come up within server.max.startup.time.ms={startup_ms_max}"))),
+            _ => {
+                let why = node.controller.why_out_of_reach().map(|why| format!(": {why}")).unwrap_or_default();
+                Err(failed(format!(
+                    "node {id} did not come up within server.max.startup.time.ms={startup_ms_max}{why}"
+                )))
+            }
         }
     });
     if let Err(error) = registered {
@@ -690,6 +695,10 @@ impl RunningNode {
         let id = self.node.id;
         if self.node.config.roles.broker {
             info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.");
+            info!(target: "kafka.network.SocketServer", "[SocketServer listenerType=BROKER, nodeId={id}] Enabling request processing.");
+            info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] Transition from STARTING to STARTED");
+        } else {
+            info!(target: "kafka.network.SocketServer", "[SocketServer listenerType=CONTROLLER, nodeId={id}] Enabling request processing.");
         }
         info!(target: "org.apache.kafka.common.utils.AppInfoParser", "Kafka version: {KAFKA_VERSION}");
         info!(target: "org.apache.kafka.common.utils.AppInfoParser", "Kafka commitId: unknown");

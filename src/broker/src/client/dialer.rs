@@ -1,24 +1,55 @@
-//! Opens connections to one listener of other nodes, with the TLS and the login that it asks for.
+//! Opens connections to one listener of other nodes, with the TLS and the login that it asks for, and knows why a node cannot be
+//! talked to. That cause is logged, and `/ready` and a start that gives up repeat it.
 
-use super::Connection;
+use super::{Connection, diagnosis};
 use crate::time::Instant;
 use arc_swap::ArcSwap;
 use ottla_security::Credentials;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Between two lines of the log: callers try again many times a second.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(10);
+const LOGGER: &str = "org.apache.kafka.clients.NetworkClient";
+/// A shorter outage is not logged: nodes of a cluster start, and restart, a moment apart.
+const GRACE: Duration = Duration::from_secs(2);
+/// Between two lines of the log about one address: callers try again many times a second.
+const REPEAT: Duration = Duration::from_secs(30);
+/// An outage that nobody has met for so long is dropped at the next failure. Candidates ask for votes every 10 s at least.
+const FORGET: Duration = Duration::from_secs(15);
 
 /// By default in the clear.
 #[derive(Debug, Default)]
 pub struct Dialer {
     credentials: ArcSwap<Credentials>,
     is_closed: AtomicBool,
-    complained: Mutex<Option<Instant>>,
+    outages: Mutex<BTreeMap<(String, u16), Outage>>,
+}
+
+/// How far a connection has come before it failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Connecting,
+    Authenticating,
+    /// The connection is open, and requests are not served.
+    Asking,
+}
+
+#[derive(Debug)]
+struct Outage {
+    stage: Stage,
+    cause: String,
+    since: Instant,
+    last_met: Instant,
+    logged: Option<Instant>,
+}
+
+impl Outage {
+    fn told(&self, host: &str, port: u16) -> String {
+        format!("the connection to {host}:{port} {}", self.cause)
+    }
 }
 
 impl Dialer {
@@ -31,19 +62,96 @@ impl Dialer {
 
     /// As [`Connection::open`].
     pub async fn open(&self, host: &str, port: u16, client_id: &str, timeout: Duration) -> io::Result<Connection> {
-        if self.is_closed.load(Ordering::Acquire) {
-            return Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be honoured"));
-        }
-        let opened = Connection::open(host, port, client_id, &self.credentials.load_full(), timeout).await;
-        let failure = opened.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref::<ottla_client::Error>());
-        if let Some(refusal) = failure.filter(|failure| failure.is_of_authentication()) {
-            let mut complained = self.complained.lock();
-            if complained.is_none_or(|last| last.elapsed() >= COMPLAINT_INTERVAL) {
-                *complained = Some(Instant::now());
+        let opened = match self.is_closed.load(Ordering::Acquire) {
+            true => Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be honoured")),
+            false => Connection::open(host, port, client_id, &self.credentials.load_full(), timeout).await,
+        };
+        let Err(error) = &opened else {
+            self.outages.lock().retain(|(other, at), it| it.stage == Stage::Asking || (&**other, *at) != (host, port));
+            return opened;
+        };
+        let failure = error.get_ref().and_then(|error| error.downcast_ref::<ottla_client::Error>());
+        let (stage, cause) = match failure.filter(|failure| failure.is_of_authentication()) {
+            Some(refusal) => {
                 let why = &refusal.cause.as_deref().unwrap_or(refusal).message;
-                tracing::error!(target: "org.apache.kafka.clients.NetworkClient", "Connection to {host}:{port} failed authentication due to: {why}");
+                (Stage::Authenticating, format!("failed authentication due to: {why}"))
             }
+            None => (Stage::Connecting, format!("could not be established: {error}")),
+        };
+        if self.note(host, port, stage, &cause) {
+            log(host, port, stage, &cause);
         }
         opened
     }
+
+    /// The node at this address has served a request.
+    pub fn served(&self, host: &str, port: u16) {
+        self.outages.lock().retain(|(other, at), _| (&**other, *at) != (host, port));
+    }
+
+    /// The node at this address takes connections, and does not serve: `cause` completes "Connection to host:port …".
+    pub fn not_served(&self, host: &str, port: u16, cause: &str) {
+        if self.note(host, port, Stage::Asking, cause) {
+            log(host, port, Stage::Asking, cause);
+        }
+    }
+
+    /// A controller has closed a new connection instead of answering. If it goes on so, a task finds out why.
+    pub fn hung_up(self: &Arc<Self>, host: &str, port: u16, cluster_id: &str) {
+        if !self.note(host, port, Stage::Asking, "is closed by the other side") {
+            return;
+        }
+        let (dialer, address, cluster_id) = (Arc::clone(self), (host.to_owned(), port), cluster_id.to_owned());
+        tokio::spawn(async move {
+            let cause = diagnosis::of_hang_up(&address.0, port, &dialer.credentials.load_full(), &cluster_id).await;
+            if let Some(outage) = dialer.outages.lock().get_mut(&address).filter(|it| it.stage == Stage::Asking) {
+                log(&address.0, port, Stage::Asking, &cause);
+                outage.cause = cause;
+            }
+        });
+    }
+
+    /// For each address that could not be talked to when it was last tried, why not.
+    pub fn outages(&self) -> Vec<String> {
+        self.outages.lock().iter().map(|((host, port), outage)| outage.told(host, *port)).collect()
+    }
+
+    /// As [`Dialer::outages`], of one address.
+    pub fn outage(&self, host: &str, port: u16) -> Option<String> {
+        Some(self.outages.lock().get(&(host.to_owned(), port))?.told(host, port))
+    }
+
+    /// Returns whether the outage is to be logged now. In the stage of asking it keeps its cause, which may be a diagnosis.
+    fn note(&self, host: &str, port: u16, stage: Stage, cause: &str) -> bool {
+        let now = Instant::now();
+        let mut outages = self.outages.lock();
+        outages.retain(|_, outage| outage.last_met.elapsed() < FORGET);
+        let begun = || Outage { stage, cause: cause.to_owned(), since: now, last_met: now, logged: None };
+        let outage = outages.entry((host.to_owned(), port)).or_insert_with(begun);
+        if outage.stage != stage {
+            // A cause that alternates with another is not logged at each turn.
+            *outage = Outage { logged: outage.logged.filter(|at| at.elapsed() < GRACE), ..begun() };
+        } else if stage != Stage::Asking {
+            cause.clone_into(&mut outage.cause);
+        }
+        outage.last_met = now;
+        let has_lasted = stage == Stage::Authenticating || outage.since.elapsed() >= GRACE;
+        let is_due = has_lasted && outage.logged.is_none_or(|at| at.elapsed() >= REPEAT);
+        if is_due {
+            outage.logged = Some(now);
+        }
+        is_due
+    }
+}
+
+fn log(host: &str, port: u16, stage: Stage, cause: &str) {
+    match stage {
+        Stage::Authenticating => tracing::error!(target: LOGGER, "Connection to {host}:{port} {cause}"),
+        Stage::Connecting | Stage::Asking => tracing::warn!(target: LOGGER, "Connection to {host}:{port} {cause}"),
+    }
+}
+
+/// Whether an error says that the other side has closed the connection.
+pub fn is_hang_up(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
 }

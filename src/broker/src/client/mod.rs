@@ -9,12 +9,13 @@
 //!
 //! Invariant: what comes back is bounded before memory is taken for it, and every call says how long it may take.
 
+pub mod diagnosis;
 mod dialer;
 pub mod fetch;
 pub mod fetched;
 pub mod metadata;
 pub mod voter_versions;
 
-pub use dialer::Dialer;
+pub use dialer::{Dialer, is_hang_up};
 pub use ottla_client::connection::{self, Connection};
 pub use voter_versions::kraft_versions_of;

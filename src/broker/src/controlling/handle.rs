@@ -8,13 +8,14 @@ use super::metadata_log::MetadataLogReader;
 use super::observers::Observers;
 use super::peers::Questions;
 use super::thread::ControllerInbox;
-use crate::client::Dialer;
+use crate::client::{Dialer, is_hang_up};
 use crate::time::{self, Instant};
 use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{Request, Response};
 use ottla_core::controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, VoterVersions};
 use ottla_core::errors::KafkaError;
 use ottla_peer::{Answer, Decided, Question, QuorumDescription, QuorumLeader, VoterRequest};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -29,6 +30,8 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 const CHANGE_VOTERS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to wait for news of another active controller before the same one is asked again.
 const RETRY: Duration = Duration::from_millis(20);
+/// The longest wait before a controller is asked again that closes the connection instead of answering.
+const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long an answer may take to arrive once another controller leads. To ask again is to ask twice.
 const GRACE: Duration = Duration::from_millis(200);
 
@@ -85,6 +88,7 @@ pub struct ControllerHandle {
     /// The active one, as this node knows.
     leader: watch::Receiver<QuorumLeader>,
     questions: Questions,
+    dialer: Arc<Dialer>,
     metadata: Arc<MetadataCache>,
     broker_epoch: AtomicI64,
 }
@@ -99,8 +103,8 @@ impl ControllerHandle {
         metadata: Arc<MetadataCache>,
         dialer: Arc<Dialer>,
     ) -> ControllerHandle {
-        let questions = Questions::new(cluster_id, dialer);
-        ControllerHandle { node_id, own, leader, questions, metadata, broker_epoch: AtomicI64::new(-1) }
+        let questions = Questions::new(cluster_id, Arc::clone(&dialer));
+        ControllerHandle { node_id, own, leader, questions, dialer, metadata, broker_epoch: AtomicI64::new(-1) }
     }
 
     /// This node's own controller, active or not.
@@ -111,6 +115,20 @@ impl ControllerHandle {
     /// The active controller, as this node knows.
     pub fn leader(&self) -> QuorumLeader {
         self.leader.borrow().clone()
+    }
+
+    /// Why there is no active controller to ask, as far as this node knows. `None` when nothing is known to be wrong.
+    pub fn why_out_of_reach(&self) -> Option<String> {
+        let leader = self.leader();
+        if leader.id >= 0 {
+            let (_, host, port) = leader.endpoints.first().filter(|_| leader.id != self.node_id)?;
+            return self.dialer.outage(host, *port);
+        }
+        let outages = self.dialer.outages();
+        Some(match outages.is_empty() {
+            true => "the controllers have no leader".to_owned(),
+            false => format!("the controllers have no leader that this node knows of: {}", outages.join("; ")),
+        })
     }
 
     /// Whether the active controller is in this process.
@@ -173,36 +191,33 @@ impl ControllerHandle {
 
     async fn ask_until(&self, question: impl Fn() -> Question, deadline: Instant) -> Answer {
         let mut leader = self.leader.clone();
+        let mut pause = RETRY;
         loop {
             let active = leader.borrow_and_update().clone();
             let answer = tokio::select! {
                 biased;
                 answer = self.ask_at(&active, question(), deadline) => answer,
-                () = replaced(leader.clone(), active.id) => None,
+                () = replaced(leader.clone(), active.id) => Ok(None),
             };
+            pause = if answer.as_ref().is_err_and(is_hang_up) { (2 * pause).min(RETRY_MAX) } else { RETRY };
             match answer {
-                Some(Answer::Decided((Err(error), _))) if error.error == KafkaError::NotController => {}
-                Some(Answer::VotersChanged(Err(error))) if error.error == KafkaError::NotLeaderOrFollower => {}
-                Some(Answer::NoController) | None => {}
-                Some(answer) => return answer,
+                Ok(Some(Answer::Decided((Err(error), _)))) if error.error == KafkaError::NotController => {}
+                Ok(Some(Answer::VotersChanged(Err(error)))) if error.error == KafkaError::NotLeaderOrFollower => {}
+                Ok(Some(Answer::NoController) | None) => {}
+                Ok(Some(answer)) => return answer,
+                Err(error) => tracing::debug!(%error, "controller {} does not answer", active.id),
             }
             // Fails only when the node stops.
-            let _ = time::timeout(RETRY, leader.changed()).await;
+            let _ = time::timeout(pause, leader.changed()).await;
         }
     }
 
-    async fn ask_at(&self, active: &QuorumLeader, question: Question, deadline: Instant) -> Option<Answer> {
+    async fn ask_at(&self, active: &QuorumLeader, question: Question, deadline: Instant) -> io::Result<Option<Answer>> {
         if let Some(own) = self.own.as_ref().filter(|_| active.id == self.node_id) {
-            return own.inbox.answer(question).await;
+            return Ok(own.inbox.answer(question).await);
         }
-        let (_, host, port) = active.endpoints.first()?;
-        match self.questions.ask(host, *port, &question, deadline).await {
-            Ok(answer) => Some(answer),
-            Err(error) => {
-                tracing::debug!(%error, "controller {} does not answer", active.id);
-                None
-            }
-        }
+        let Some((_, host, port)) = active.endpoints.first() else { return Ok(None) };
+        self.questions.ask(host, *port, &question, deadline).await.map(Some)
     }
 
     /// Has the leader change the voters, wherever it is.

@@ -7,13 +7,14 @@ use super::notice::{Notice, Published};
 use super::patience::{Patience, PatientStorage};
 use super::thread::{deposed_ms, metadata_log_config};
 use crate::client::Connection;
-use crate::client::metadata;
+use crate::client::{diagnosis, metadata};
 use crate::time;
 use ottla_base::clock::Clock;
 use ottla_base::config::BrokerConfig;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::Storage;
-use ottla_core::raft::following::{Address, Following, Leader, Limits, Step};
+use ottla_core::errors::KafkaError;
+use ottla_core::raft::following::{Address, FetchedMetadata, Following, Leader, Limits, Step};
 use ottla_core::raft::observer::{Observer, ObserverError};
 use ottla_peer::QuorumLeader;
 use std::io;
@@ -153,8 +154,9 @@ impl Follower {
                 let limit = Duration::from_millis(within_ms);
                 let asked = async {
                     let mut connection = self.connect(&address).await?;
-                    let answer = metadata::fetch(&mut connection, &self.who, question, limit).await?;
-                    io::Result::Ok((connection, answer))
+                    let answer = metadata::fetch(&mut connection, &self.who, question, limit).await;
+                    self.note(&address, &answer);
+                    io::Result::Ok((connection, answer?))
                 };
                 match asked.await {
                     Ok((connection, answer)) => {
@@ -184,6 +186,24 @@ impl Follower {
         tracing::debug!(%error, "the controller at {host}:{port} does not answer");
         self.following.failed(self.clock.now());
         Ok(())
+    }
+
+    /// Tells the dialer if the controller does not serve this node.
+    fn note(&self, (host, port): &Address, answer: &io::Result<FetchedMetadata>) {
+        match answer.as_ref().map(|answer| &answer.content) {
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                self.dialer.not_served(host, *port, "gets no answer within controller.quorum.request.timeout.ms");
+            }
+            // The address may be that of a broker, or of a listener with another protocol.
+            Ok(Err(KafkaError::UnknownTopicId)) | Err(_) => self.dialer.hung_up(host, *port, &self.who.cluster_id),
+            Ok(Err(error)) => {
+                if let Some(cause) = diagnosis::of_refused_fetch(*error, &self.who.cluster_id) {
+                    self.dialer.not_served(host, *port, &cause);
+                }
+            }
+            // This ends no outage: Apache Kafka's controllers serve the log too, and yet take no questions of ours.
+            Ok(Ok(_)) => {}
+        }
     }
 
     /// A connection that is not used otherwise. One on which something fails is dropped.

@@ -8,7 +8,7 @@
 
 use super::thread::ControllerInbox;
 use crate::client::connection::left_until;
-use crate::client::{Connection, Dialer};
+use crate::client::{Connection, Dialer, is_hang_up};
 use crate::time::Instant;
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::ids::Uuid;
@@ -31,6 +31,8 @@ const QUEUE_CAPACITY: usize = 1024;
 const RECONNECT_MIN: Duration = Duration::from_millis(10);
 const RECONNECT_MAX: Duration = Duration::from_millis(500);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// A controller that closes a connection so soon after the first message does not take the messages.
+const HANG_UP_TIME_MAX: Duration = Duration::from_secs(1);
 /// An answer of the active controller: a description of many topics, at the most.
 const ANSWER_BYTES_MAX: usize = 100 << 20;
 /// Controllers whose addresses are remembered, those of former directories included.
@@ -198,6 +200,7 @@ async fn deliver(
     let client_id = format!("controller-{node_id}");
     let mut connection: Option<Connection> = None;
     let (mut backoff, mut next_try) = (RECONNECT_MIN, Instant::now());
+    let mut first_sent: Option<Instant> = None;
     loop {
         let message = tokio::select! {
             biased;
@@ -207,6 +210,9 @@ async fn deliver(
             },
             () = ended(&mut connection) => {
                 connection = None;
+                if first_sent.take().is_some_and(|at| at.elapsed() < HANG_UP_TIME_MAX) {
+                    controller.dialer().hung_up(&host, port, &cluster_id);
+                }
                 if next_try <= Instant::now() {
                     next_try = Instant::now() + backoff;
                     match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
@@ -225,8 +231,7 @@ async fn deliver(
                     connection = Some(open);
                     backoff = RECONNECT_MIN;
                 }
-                Err(error) => {
-                    tracing::debug!(%error, "controller {peer} cannot be reached at {host}:{port}");
+                Err(_) => {
                     next_try = Instant::now() + backoff;
                     backoff = (2 * backoff).min(RECONNECT_MAX);
                 }
@@ -241,12 +246,13 @@ async fn deliver(
         let limit = CONNECT_TIMEOUT.max(Duration::from_secs(body.len() as u64 >> 20));
         match open.post(PEER, 0, &body, limit).await {
             Ok(()) => {
+                first_sent.get_or_insert_with(Instant::now);
                 if message.snapshot.is_some() {
                     controller.snapshot_sent(peer);
                 }
             }
             Err(_) => {
-                connection = None;
+                (connection, first_sent) = (None, None);
                 controller.unreachable(peer);
             }
         }
@@ -277,17 +283,23 @@ impl Questions {
             // The other side may have closed it, or ended, since.
             match connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await {
                 Ok(answer) => return self.finish(address, connection, &answer),
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
-                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
-                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
+                Err(error) if is_hang_up(&error) => {}
                 // A login that was due has failed, so nothing was asked.
                 Err(error) if error.kind() == io::ErrorKind::Other => {}
                 Err(error) => return Err(error),
             }
         }
         let mut connection = self.dialer.open(host, port, "broker", CONNECT_TIMEOUT.min(left_until(deadline))).await?;
-        let answer = connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await?;
-        self.finish(address, connection, &answer)
+        let answer = connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await;
+        match &answer {
+            Ok(_) => self.dialer.served(host, port),
+            // A listener with TLS answers with an alert, which is no frame.
+            Err(error) if is_hang_up(error) || error.kind() == io::ErrorKind::InvalidData => {
+                self.dialer.hung_up(host, port, &self.cluster_id);
+            }
+            Err(_) => {}
+        }
+        self.finish(address, connection, &answer?)
     }
 
     fn finish(&self, address: (String, u16), connection: Connection, answer: &[u8]) -> io::Result<Answer> {

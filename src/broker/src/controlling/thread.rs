@@ -361,7 +361,7 @@ pub struct ControllerInbox(SyncSender<Box<Message>>, Arc<Dialer>);
 
 impl ControllerInbox {
     /// The way to other controllers.
-    pub fn dialer(&self) -> &Dialer {
+    pub fn dialer(&self) -> &Arc<Dialer> {
         &self.1
     }
 

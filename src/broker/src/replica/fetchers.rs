@@ -41,6 +41,8 @@ const FLUSH_PATIENCE: Duration = Duration::from_millis(50);
 const GRACE: Duration = Duration::from_millis(2);
 /// A leader that has not heard of its election after so long has other troubles.
 const PATIENCE: Duration = Duration::from_millis(100);
+/// A replica that is refused for so long is named in the log, and a fetcher names one no more often.
+const REFUSAL_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What a node's fetchers share.
 #[derive(Debug)]
@@ -192,6 +194,7 @@ impl Fetchers {
                 behind: BTreeSet::new(),
                 session: Session::default(),
                 backoff: Duration::ZERO,
+                warned: None,
             };
             self.runtime.spawn(fetcher.run());
             wanted
@@ -217,6 +220,7 @@ impl State {
 /// A replica that the leader refused is left out for a while.
 #[derive(Clone, Copy, Debug)]
 struct Refusal {
+    since: Instant,
     until: Instant,
     /// The next time it is twice as long.
     delay: Duration,
@@ -237,6 +241,8 @@ struct Fetcher {
     session: Session,
     /// Until the next attempt, should this one fail.
     backoff: Duration,
+    /// When a refusal was last logged as a warning.
+    warned: Option<Instant>,
 }
 
 impl Fetcher {
@@ -476,15 +482,24 @@ impl Fetcher {
     /// The leader refused; the reason is mostly that one of the two does not know yet what the other knows.
     fn delay(&mut self, key: Key, error: KafkaError) {
         tracing::debug!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is refused: {}", self.shared.node_id, self.leader, key.0, key.1, error.name());
+        let has_lasted = |since: Instant| since.elapsed() >= REFUSAL_LINE_INTERVAL;
+        if self.refused.get(&key).is_some_and(|refusal| has_lasted(refusal.since))
+            && self.warned.is_none_or(has_lasted)
+            && let Some(replica) = self.replicas.get(&key)
+        {
+            self.warned = Some(Instant::now());
+            tracing::warn!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is not replicated because of {} (partitions that wait: {})", self.shared.node_id, self.leader, replica.topic, key.1, error.name(), self.refused.len());
+        }
         self.put_off(key);
         self.positions.remove(&key);
     }
 
     /// Leaves a replica out for a while, each time for longer.
     fn put_off(&mut self, key: Key) {
-        let delay =
-            self.refused.get(&key).map_or(BACKOFF_MIN, |before| (2 * before.delay).min(self.shared.backoff_max));
-        self.refused.insert(key, Refusal { until: Instant::now() + delay, delay });
+        let (before, now) = (self.refused.get(&key), Instant::now());
+        let delay = before.map_or(BACKOFF_MIN, |before| (2 * before.delay).min(self.shared.backoff_max));
+        self.refused
+            .insert(key, Refusal { since: before.map_or(now, |before| before.since), until: now + delay, delay });
     }
 }
 

@@ -135,15 +135,20 @@ async fn read_request(stream: &mut TcpStream) -> io::Result<Option<(String, Stri
     }
 }
 
-fn why_not_ready(node: &Node) -> Option<&'static str> {
+fn why_not_ready(node: &Node) -> Option<String> {
+    let with_cause = |state: &str| match node.controller.why_out_of_reach() {
+        Some(cause) => format!("{state}: {cause}"),
+        None => state.to_owned(),
+    };
     if node.life.with(|life| life.phase()) > Phase::Running {
-        Some("the node stops")
+        Some("the node stops".to_owned())
     } else if !node.serves.load(Ordering::Acquire) {
-        Some("the node starts")
+        Some(with_cause("the node starts"))
     } else if !node.config.roles.broker {
-        (node.controller.leader().id < 0).then_some("the controllers have no leader")
+        node.controller.why_out_of_reach().filter(|_| node.controller.leader().id < 0)
     } else {
         // One that only misses its controllers serves on. If all of them were taken out of service, nobody could connect.
-        node.metadata.image().broker(node.id).is_none_or(|broker| broker.fenced).then_some("the broker is fenced")
+        let is_fenced = node.metadata.image().broker(node.id).is_none_or(|broker| broker.fenced);
+        is_fenced.then(|| with_cause("the broker is fenced"))
     }
 }

@@ -1,0 +1,69 @@
+//! Finds out why a controller closes the connections of this node. It is asked in Kafka's protocol, which every release of ours and
+//! Apache Kafka answer.
+
+use super::{Connection, fetched};
+use crate::time::Instant;
+use ottla_client::{Node, Session, text};
+use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::{DescribeClusterRequest, FetchRequest};
+use ottla_security::Credentials;
+use std::time::Duration;
+
+/// A controller without a leader answers DescribeCluster after five seconds.
+const TIME_MAX: Duration = Duration::from_secs(8);
+/// Only Apache Kafka's controllers have this API.
+const VOTE: i16 = 52;
+/// DescribeCluster's endpoint type.
+const CONTROLLERS: i8 = 2;
+
+const ONE_ID: &str = "(INCONSISTENT_CLUSTER_ID): all nodes of a cluster are formatted with one id";
+const OTHER_PROTOCOL: &str = "is closed by the other side: it may be no controller listener, or one with another security protocol \
+     (listener.security.protocol.map)";
+
+/// The cause, in words that complete "Connection to host:port …".
+pub(super) async fn of_hang_up(host: &str, port: u16, credentials: &Credentials, cluster_id: &str) -> String {
+    let connection = match Connection::open(host, port, "diagnosis", credentials, TIME_MAX).await {
+        Ok(connection) => connection,
+        Err(error) => return format!("could not be established: {error}"),
+    };
+    let node = Node::new(-1, host, port.into(), None);
+    let Ok(mut session) = Session::over(node, connection, Instant::now() + TIME_MAX).await else {
+        return OTHER_PROTOCOL.to_owned();
+    };
+    if session.api_versions.api_keys.iter().any(|api| api.api_key == VOTE) {
+        return "reaches a controller of Apache Kafka, and Ottla's nodes need Ottla's controllers".to_owned();
+    }
+    let request = DescribeClusterRequest::default().with_endpoint_type(CONTROLLERS);
+    let Ok(described) = session.ask(&request, 1, TIME_MAX).await else { return OTHER_PROTOCOL.to_owned() };
+    match KafkaError::from_code(described.error_code) {
+        Some(KafkaError::None) if described.cluster_id.as_str() != cluster_id => {
+            return format!(
+                "reaches a controller with the cluster id {}, and this node has {cluster_id} {ONE_ID}",
+                described.cluster_id.escape_debug()
+            );
+        }
+        Some(KafkaError::MismatchedEndpointType) => {
+            return "reaches a broker's listener, where that of a controller is needed (controller.listener.names)"
+                .into();
+        }
+        _ => {}
+    }
+    // A controller without metadata does not tell its cluster id, nor does any to a principal that lacks ALTER. A Fetch is compared with it.
+    let request = FetchRequest::default().with_cluster_id(Some(text(cluster_id)));
+    let fetched = fetched::fetch(&mut session.connection, &request, TIME_MAX).await;
+    let cause = fetched.ok().and_then(|fetched| of_refused_fetch(KafkaError::from_code(fetched.error)?, cluster_id));
+    cause.unwrap_or_else(|| "is closed by the other side, whose log may say why".to_owned())
+}
+
+/// The cause, if this error of a Fetch of the metadata log says that the two nodes cannot work together.
+pub fn of_refused_fetch(error: KafkaError, cluster_id: &str) -> Option<String> {
+    match error {
+        KafkaError::InconsistentClusterId => {
+            Some(format!("reaches a controller whose cluster id is not this node's {cluster_id} {ONE_ID}"))
+        }
+        KafkaError::ClusterAuthorizationFailed => {
+            Some("is refused: this node's principal lacks CLUSTER_ACTION (CLUSTER_AUTHORIZATION_FAILED)".to_owned())
+        }
+        _ => None,
+    }
+}
