@@ -1,6 +1,6 @@
 //! What every other crate stands on: plain types and the seams to the outside world.
 //!
-//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`config`].
+//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`pattern`], [`config`].
 //! Runs on whatever thread calls it; holds no state of its own.
 //!
 //! Invariant: nothing here reads the system's clock or draws randomness except the two functions that
@@ -9,6 +9,7 @@
 pub mod clock;
 pub mod config;
 pub mod ids;
+pub mod pattern;
 pub mod rng;
 pub mod scram;
 pub mod storage;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use ottla_base::pattern::Pattern;
 use ottla_client::{Client, Isolation, TopicPartition};
-use regex::Regex;
 
 use crate::failure::{Exception, Failure, Outcome, catch, executed};
 use crate::jopt::Options;
@@ -17,7 +17,7 @@ const PLACES: [&str; 6] =
 
 /// Selects some partitions of some topics.
 struct Rule {
-    topics: Regex,
+    topics: Pattern,
     partitions: RangeInclusive<i32>,
 }
 
@@ -38,7 +38,7 @@ async fn run(args: &[String]) -> Outcome {
     let mut properties = connect::properties_of(&options)?;
     properties.insert("client.id".to_owned(), "GetOffsetShell".to_owned());
     let client = connect::admin(properties).await?;
-    let partitions = select(&client, &options, &rules).await.map_err(executed)?;
+    let partitions = select(&client, &options, &rules).await?;
     if partitions.is_empty() {
         return Err(terse("Could not match any topic-partitions with the specified filters"));
     }
@@ -95,16 +95,20 @@ fn rule(text: &str) -> Outcome<Rule> {
     Ok(Rule { topics: include_list(if topics.is_empty() { ".*" } else { topics })?, partitions })
 }
 
-async fn select(client: &Client, options: &Options, rules: &[Rule]) -> ottla_client::Result<Vec<TopicPartition>> {
-    let mut topics = client.list_topics().await?;
+async fn select(client: &Client, options: &Options, rules: &[Rule]) -> Result<Vec<TopicPartition>, Exception> {
+    let mut topics = client.list_topics().await.map_err(executed)?;
     topics.retain(|topic| !(topic.internal && options.has("exclude-internal-topics")));
-    topics.retain(|topic| rules.iter().any(|rule| rule.topics.is_match(&topic.name)));
+    let mut rules_of = BTreeMap::new();
+    for topic in topics {
+        rules_of.insert(topic.name.clone(), java::select(Vec::from_iter(rules), |it| it.topics.matches(&topic.name))?);
+    }
+    rules_of.retain(|_, rules| !rules.is_empty());
     let mut selected = Vec::new();
-    for (name, topic) in client.describe_topics(&Vec::from_iter(topics.into_iter().map(|topic| topic.name))).await? {
-        selected.extend(topic?.partitions.iter().map(|it| TopicPartition::new(&name, it.partition)));
+    for (name, topic) in client.describe_topics(&Vec::from_iter(rules_of.keys().cloned())).await.map_err(executed)? {
+        selected.extend(topic.map_err(executed)?.partitions.iter().map(|it| TopicPartition::new(&name, it.partition)));
     }
     selected.retain(|it| {
-        rules.iter().any(|rule| rule.partitions.contains(&it.partition) && rule.topics.is_match(&it.topic))
+        rules_of.get(&it.topic).is_some_and(|rules| rules.iter().any(|rule| rule.partitions.contains(&it.partition)))
     });
     Ok(selected)
 }

@@ -7,8 +7,8 @@ use std::str::FromStr;
 pub use ottla_base::config::value::java_double as double;
 use ottla_base::ids::{Uuid, uuid_from_text};
 pub use ottla_base::ids::{hash_order, hash_order_sized, java_string_hash as string_hash, partition_hash};
+use ottla_base::pattern::{Pattern, PatternError, TooManySteps};
 use ottla_client::TopicPartition;
-use regex::Regex;
 
 use crate::failure::Exception;
 
@@ -100,15 +100,25 @@ pub fn list(items: impl IntoIterator<Item: Display>) -> String {
     format!("[{}]", join(items, ", "))
 }
 
-/// An expression that has to match a whole text. Java's look-around and back references are refused.
-pub fn pattern(text: &str) -> Result<Regex, Exception> {
-    // Alone first: the brackets around it would make `a)(b` valid.
-    expression(text).and_then(|_| expression(&format!("^(?:{text})$")))
+/// `Pattern.compile`.
+pub fn pattern(text: &str) -> Result<Pattern, Exception> {
+    Pattern::new(text).map_err(|error| no_pattern(text, &error))
 }
 
-/// `Pattern.compile`, to search with.
-pub fn expression(text: &str) -> Result<Regex, Exception> {
-    Regex::new(text).map_err(|error| Exception::new("java.util.regex.PatternSyntaxException", error.to_string()))
+pub fn no_pattern(text: &str, error: &PatternError) -> Exception {
+    Exception::new("java.util.regex.PatternSyntaxException", format!("{text}: {error}"))
+}
+
+impl From<TooManySteps> for Exception {
+    fn from(error: TooManySteps) -> Self {
+        Exception::illegal_argument(error.to_string())
+    }
+}
+
+/// The items that `is_wanted` takes. If a pattern gives up on one of them, there is no answer.
+pub fn select<T>(items: Vec<T>, is_wanted: impl Fn(&T) -> Result<bool, TooManySteps>) -> Result<Vec<T>, Exception> {
+    let judged = items.into_iter().filter_map(|item| is_wanted(&item).map(|is| is.then_some(item)).transpose());
+    Ok(judged.collect::<Result<_, _>>()?)
 }
 
 #[cfg(test)]
@@ -122,6 +132,14 @@ mod tests {
             hash_order(&mut keys, |key| *key);
             assert_eq!(keys[0], first);
         }
+    }
+
+    #[test]
+    fn nothing_is_selected_if_a_pattern_gives_up() {
+        let topics = || vec!["__internal".to_owned(), "orders".to_owned(), "a".repeat(60) + "cb"];
+        let selected = |text| select(topics(), |topic| pattern(text).unwrap().matches(topic));
+        assert_eq!(selected("^(?!__|a).*").unwrap(), ["orders"]);
+        assert!(selected(r"orders|(a|aa)+\1(?!a)b").unwrap_err().message.contains("steps"));
     }
 
     #[test]

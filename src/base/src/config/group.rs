@@ -5,7 +5,7 @@ use super::broker::list_entries;
 use super::def::{self, Scope};
 use super::value::ConfigError;
 use super::values::Values;
-use regex::Regex;
+use crate::pattern::Pattern;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `GroupConfig.validate`: all of a group's overrides after the change, over the broker's defaults and within its bounds.
@@ -169,7 +169,7 @@ pub fn validate_client_metrics(
     for pattern in values.list("match") {
         let legal = match pattern.split_once('=') {
             Some((parameter, regex)) if !regex.is_empty() && !regex.contains('=') => {
-                PARAMETERS.contains(&parameter.trim()) && Regex::new(regex.trim()).is_ok()
+                PARAMETERS.contains(&parameter.trim()) && Pattern::new(regex.trim()).is_ok()
             }
             _ => false,
         };

@@ -10,6 +10,7 @@
 use super::layers::{Origin, Settings};
 use super::properties;
 use super::value::ConfigError;
+use crate::pattern::Pattern;
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::io;
@@ -63,7 +64,7 @@ static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
 enum Provider {
     File(Allowed),
     Directory(Allowed),
-    Environment(Regex),
+    Environment(Pattern),
 }
 
 /// `AllowedPaths`: `None` allows all.
@@ -203,7 +204,7 @@ fn declared(settings: &Settings, places: &dyn Places) -> Result<BTreeMap<String,
             Some("DirectoryConfigProvider") => Provider::Directory(allowed()?),
             Some("EnvVarConfigProvider") => {
                 let pattern = parameter("allowlist.pattern").unwrap_or_else(|| ".*".to_owned());
-                let whole = Regex::new(&format!("^(?:{pattern})$"));
+                let whole = Pattern::new(&pattern);
                 Provider::Environment(whole.map_err(|error| ConfigError::invalid(&class_key, pattern, error))?)
             }
             _ => {
@@ -242,7 +243,10 @@ impl Provider {
             Provider::Environment(_) if !path.is_empty() => {
                 Err(ConfigError(format!("Path is not supported for EnvVarConfigProvider, invalid value '{path}'")))
             }
-            Provider::Environment(allowed) => Ok(places.variable(key).filter(|_| allowed.is_match(key))),
+            Provider::Environment(allowed) => {
+                let is_allowed = allowed.matches(key).map_err(|error| ConfigError(error.to_string()))?;
+                Ok(places.variable(key).filter(|_| is_allowed))
+            }
             Provider::File(allowed) => match allowed.path(path, places) {
                 None => Ok(None),
                 Some(file) => {

@@ -24,7 +24,7 @@ use crate::{Client, Error, Result, TopicPartition, codes};
 use fetcher::Fetcher;
 use group::Group;
 use ottla_base::ids::is_internal_topic;
-use regex::Regex;
+use ottla_base::pattern::Pattern;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub enum Source {
     /// In a group.
     Topics(Vec<String>),
     /// In a group: the topics whose names match.
-    Pattern(Regex),
+    Pattern(Pattern),
     /// Without a group.
     Partition(TopicPartition, Start),
 }
@@ -69,7 +69,7 @@ pub type Visit<'a> = &'a mut (dyn FnMut(&ConsumerRecord<'_>) -> ControlFlow<()> 
 pub struct Consumer {
     client: Client,
     config: Arc<ConsumerConfig>,
-    pattern: Option<Regex>,
+    pattern: Option<Pattern>,
     /// Those that are named, or match.
     topics: Vec<String>,
     lookups: Lookups,
@@ -234,10 +234,12 @@ impl Consumer {
         let mut shared_out = self.group.iter().flat_map(|group| &group.shared_out);
         let mut has_changed = shared_out.any(|(topic, count)| layout.partition_count(topic) != *count);
         if let Some(pattern) = &self.pattern {
-            let matches = |topic: &&String| {
-                pattern.is_match(topic) && !(self.config.excludes_internal_topics && is_internal_topic(topic))
-            };
-            let topics: Vec<String> = layout.topics().filter(matches).cloned().collect();
+            let mut topics = Vec::new();
+            for topic in layout.topics().filter(|it| !(self.config.excludes_internal_topics && is_internal_topic(it))) {
+                if pattern.matches(topic).map_err(|error| Error::kafka(error.to_string()))? {
+                    topics.push(topic.clone());
+                }
+            }
             has_changed |= topics != self.topics;
             self.topics = topics;
         }

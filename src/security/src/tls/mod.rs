@@ -87,7 +87,8 @@ impl Server {
     /// The user that a client's certificate stands for. Precondition: the handshake has verified it.
     pub fn user_of(&self, certificate: &[u8]) -> std::result::Result<String, String> {
         let subject = Certificate::parse(certificate).ok_or("its certificate cannot be read")?.distinguished_name();
-        self.rules.apply(&subject).ok_or_else(|| format!("No rules apply to {subject}"))
+        let user = self.rules.apply(&subject).map_err(|why| format!("{subject} cannot be mapped: {why}"))?;
+        user.ok_or_else(|| format!("No rules apply to {subject}"))
     }
 
     /// Whether the two would trust each other, whatever their hosts are called.

@@ -1,6 +1,6 @@
 //! `ssl.principal.mapping.rules`: from the subject of a certificate to the name of a user (`SslPrincipalMapper`).
 
-use regex::{Captures, Regex};
+use ottla_base::pattern::{Groups, Pattern, TooManySteps};
 
 #[derive(Debug)]
 pub struct Rules(Vec<Rule>);
@@ -8,7 +8,7 @@ pub struct Rules(Vec<Rule>);
 #[derive(Debug)]
 enum Rule {
     Default,
-    Replace { whole: Regex, anywhere: Regex, replacement: String, case: fn(&str) -> String },
+    Replace { pattern: Pattern, replacement: String, case: fn(&str) -> String },
 }
 
 impl Rules {
@@ -28,11 +28,8 @@ impl Rules {
                 _ => return Err("a rule is DEFAULT or RULE:pattern/replacement/, perhaps with L or U behind it".into()),
             };
             if let Some((pattern, (replacement, _))) = parts {
-                let compile = |text: &str| {
-                    Regex::new(text).map_err(|_| format!("{pattern} is no regular expression, or looks ahead or back"))
-                };
-                let (anywhere, whole) = (compile(pattern)?, compile(&format!("^(?:{pattern})$"))?);
-                rules.push(Rule::Replace { whole, anywhere, replacement: replacement.to_owned(), case });
+                let pattern = Pattern::new(pattern).map_err(|why| format!("{pattern}: {why}"))?;
+                rules.push(Rule::Replace { pattern, replacement: replacement.to_owned(), case });
             } else if !tail.trim().is_empty() {
                 rules.push(Rule::Default);
             }
@@ -41,14 +38,18 @@ impl Rules {
         Ok(Rules(rules))
     }
 
-    /// What the first rule that applies makes of a subject.
-    pub fn apply(&self, subject: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| match rule {
-            Rule::Default => Some(subject.to_owned()),
-            Rule::Replace { whole, anywhere, replacement, case } => {
-                whole.is_match(subject).then(|| case(&replace_all(anywhere, subject, replacement)))
+    /// What the first rule that applies makes of a subject. If a rule gives up, the later ones are not asked.
+    pub fn apply(&self, subject: &str) -> Result<Option<String>, TooManySteps> {
+        for rule in &self.0 {
+            match rule {
+                Rule::Default => return Ok(Some(subject.to_owned())),
+                Rule::Replace { pattern, replacement, case } if pattern.matches(subject)? => {
+                    return Ok(Some(case(&replace_all(pattern, subject, replacement)?)));
+                }
+                Rule::Replace { .. } => {}
             }
-        })
+        }
+        Ok(None)
     }
 }
 
@@ -62,35 +63,36 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     })
 }
 
-/// As Java's, which also finds an empty match right behind another match.
-fn replace_all(pattern: &Regex, subject: &str, replacement: &str) -> String {
-    let (mut out, mut copied, mut from) = (String::new(), 0, 0);
-    while let Some(groups) = subject.get(from..).and_then(|_| pattern.captures_at(subject, from)) {
-        let found = groups.get_match();
-        out.push_str(&subject[copied..found.start()]);
-        expand(&groups, replacement, &mut out);
-        copied = found.end();
-        from = copied + if found.is_empty() { subject[copied..].chars().next().map_or(1, char::len_utf8) } else { 0 };
+fn replace_all(pattern: &Pattern, subject: &str, replacement: &str) -> Result<String, TooManySteps> {
+    let (mut out, mut copied) = (String::new(), 0);
+    for groups in pattern.find_all(subject)? {
+        out.push_str(&subject[copied..groups.range().start]);
+        expand(pattern, &groups, replacement, &mut out);
+        copied = groups.range().end;
     }
-    out + &subject[copied..]
+    Ok(out + &subject[copied..])
 }
 
 /// `$12` is the group with as many of the digits as there are groups; without such a group it stays as it is.
-fn expand(groups: &Captures<'_>, replacement: &str, out: &mut String) {
+fn expand(pattern: &Pattern, groups: &Groups<'_>, replacement: &str, out: &mut String) {
     let mut letters = replacement.chars();
     while let Some(letter) = letters.next() {
         let rest = letters.as_str();
         let numbered = || {
             (1..=2).rev().find_map(|len| {
-                let number = rest.get(..len)?.parse::<usize>().ok().filter(|number| *number < groups.len())?;
+                let number =
+                    rest.get(..len)?.parse::<usize>().ok().filter(|number| *number <= pattern.group_count())?;
                 Some((groups.get(number), &rest[len..]))
             })
         };
-        let named = || rest.strip_prefix('{')?.split_once('}').map(|(name, rest)| (groups.name(name), rest));
+        let named = || {
+            let (name, rest) = rest.strip_prefix('{')?.split_once('}')?;
+            Some((pattern.group_number(name).and_then(|number| groups.get(number)), rest))
+        };
         match letter {
             '\\' => out.extend(letters.next()),
             '$' if let Some((group, rest)) = numbered().or_else(named) => {
-                out.extend(group.map(|group| group.as_str()));
+                out.extend(group);
                 letters = rest.chars();
             }
             other => out.push(other),
@@ -112,12 +114,25 @@ mod tests {
             ("O=Example,cn=xx", Some("XX0")),
             ("CN=nobody", None),
         ] {
-            assert_eq!(rules.apply(subject).as_deref(), name);
+            assert_eq!(rules.apply(subject).unwrap().as_deref(), name);
         }
-        assert_eq!(Rules::parse("RULE:.*/x/,DEFAULT").unwrap().apply("CN=a").unwrap(), "xx");
-        assert_eq!(Rules::parse("RULE:b/x/,\n DEFAULT").unwrap().apply("CN=ab").unwrap(), "CN=ab");
-        for wrong in ["default", "RULE:a/b", "RULE:a/b/X", "RULE:(?=a)/b/"] {
+        assert_eq!(Rules::parse("RULE:.*/x/,DEFAULT").unwrap().apply("CN=a").unwrap().unwrap(), "xx");
+        assert_eq!(Rules::parse("RULE:b/x/,\n DEFAULT").unwrap().apply("CN=ab").unwrap().unwrap(), "CN=ab");
+        for wrong in ["default", "RULE:a/b", "RULE:a/b/X", "RULE:(a/b/"] {
             assert!(Rules::parse(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn patterns_are_javas() {
+        let rules = Rules::parse(r"RULE:^CN=(?!admin)(?<user>[\w-.]+).*$/${user}/L,DEFAULT").unwrap();
+        assert_eq!(rules.apply("CN=A-b.c,O=x").unwrap().unwrap(), "a-b.c");
+        assert_eq!(rules.apply("CN=admin,O=x").unwrap().unwrap(), "CN=admin,O=x");
+    }
+
+    #[test]
+    fn a_rule_that_gives_up_does_not_hand_over_to_the_next() {
+        let rules = Rules::parse(r"RULE:CN=(a|aa)+\1(?!a)b/guest/,DEFAULT").unwrap();
+        assert!(rules.apply(&format!("CN={}cb", "a".repeat(60))).is_err());
     }
 }

@@ -52,10 +52,10 @@ pub(super) async fn alter(client: &Client, user: &str, changes: &Changes) -> Out
 /// `iterations=N,password=P` or `password=P`.
 fn credential(mechanism: ScramMechanism, text: &str) -> Outcome<NewCredential> {
     let form = java::pattern("(?:iterations=(-?[0-9]*),)?password=(.*)")?;
-    let Some(parts) = form.captures(text) else {
+    let Some(parts) = form.groups(text).map_err(crate::failure::Exception::from)? else {
         return refuse(format!("Invalid credential property {}={text}", mechanism.constant()));
     };
-    let (part, least) = (|index| parts.get(index).map(|found| found.as_str()), ScramMechanism::MIN_ITERATIONS);
+    let (part, least) = (|index| parts.get(index), ScramMechanism::MIN_ITERATIONS);
     let iterations = part(1).filter(|number| *number != "-1").map_or(Ok(least), java::number)?;
     if iterations < least {
         let name = name_of(mechanism);

@@ -1,7 +1,7 @@
 //! Headers, key and value in a line, by the properties of Kafka's `LineMessageReader`.
 
+use ottla_base::pattern::Pattern;
 use ottla_client::Properties;
-use regex::Regex;
 
 use super::is_true;
 use crate::failure::Exception;
@@ -13,7 +13,7 @@ pub(super) struct Reader<'a> {
     /// None if lines have no key.
     key_separator: Option<&'a str>,
     /// What ends the headers and what stands between them; none if lines have no headers.
-    headers: Option<(&'a str, Regex)>,
+    headers: Option<(&'a str, Pattern)>,
     header_key_separator: &'a str,
     null_marker: Option<&'a str>,
     ignores_errors: bool,
@@ -46,7 +46,7 @@ impl<'a> Reader<'a> {
         let is_on = |key| get(key).is_some_and(is_true);
         Ok(Reader {
             key_separator: is_on("parse.key").then_some(key.1),
-            headers: if is_on("parse.headers") { Some((end.1, java::expression(between.1)?)) } else { None },
+            headers: if is_on("parse.headers") { Some((end.1, java::pattern(between.1)?)) } else { None },
             header_key_separator: inside.1,
             null_marker: get("null.marker"),
             ignores_errors: is_on("ignore.error"),
@@ -65,9 +65,8 @@ impl<'a> Reader<'a> {
         };
         let (headers, rest) = cut(line, self.headers.as_ref().map(|(end, _)| *end), "headers delimiter")?;
         let (key, value) = cut(rest, self.key_separator, "key separator")?;
-        let mut pairs: Vec<&str> = headers
-            .zip(self.headers.as_ref())
-            .map_or_else(Vec::new, |(text, (_, between))| between.split(text).collect());
+        let mut pairs: Vec<&str> =
+            headers.zip(self.headers.as_ref()).map_or(Ok(Vec::new()), |(text, (_, between))| between.split(text))?;
         // As Java's `split`.
         while headers != Some("") && pairs.pop_if(|pair| pair.is_empty()).is_some() {}
         Ok(Fields {

@@ -73,7 +73,7 @@ fn read(path: &str, delimiter: &str) -> Result<Vec<String>, Exception> {
     }
     let bytes = properties::read(path)?;
     let mut payloads: Vec<String> =
-        java::expression(delimiter)?.split(&String::from_utf8_lossy(&bytes)).map(str::to_owned).collect();
+        java::pattern(delimiter)?.split(&String::from_utf8_lossy(&bytes))?.into_iter().map(str::to_owned).collect();
     // Java's `Scanner` passes over one delimiter at each end.
     payloads.pop_if(|last| last.is_empty());
     if payloads.first().is_some_and(String::is_empty) {

@@ -4,8 +4,8 @@ mod change;
 mod describe;
 
 use ottla_base::ids::is_internal_topic;
+use ottla_base::pattern::{Pattern, PatternError};
 use ottla_client::Client;
-use regex::Regex;
 
 use crate::failure::{Exception, Outcome, catch};
 use crate::jopt::Options;
@@ -115,8 +115,8 @@ async fn act(client: &Client, options: &Options) -> Outcome {
 /// The topics that `--topic` matches, sorted.
 async fn matching(client: &Client, options: &Options) -> Outcome<Vec<String>> {
     let filter = options.value("topic")?.map(include_list).transpose()?;
-    let mut names: Vec<_> = client.list_topics().await?.into_iter().map(|topic| topic.name).collect();
-    names.retain(|name| filter.as_ref().is_none_or(|filter| filter.is_match(name)));
+    let names = client.list_topics().await?.into_iter().map(|topic| topic.name).collect();
+    let mut names = java::select::<String>(names, |name| filter.as_ref().map_or(Ok(true), |it| it.matches(name)))?;
     names.retain(|name| !(is_internal_topic(name) && options.has("exclude-internal")));
     names.sort();
     Ok(names)
@@ -132,8 +132,11 @@ async fn existing(client: &Client, options: &Options) -> Outcome<Vec<String>> {
 }
 
 /// `TopicFilter.IncludeList`: regular expressions with commas between them.
-pub(crate) fn include_list(list: &str) -> Result<Regex, Exception> {
+pub(crate) fn include_list(list: &str) -> Result<Pattern, Exception> {
     let expression = list.trim().replace(',', "|").replace(' ', "");
     let expression = expression.trim_matches(['"', '\'']);
-    java::pattern(expression).map_err(|_| Exception::runtime(format!("{expression} is an invalid regex.")))
+    Pattern::new(expression).map_err(|error| match error {
+        PatternError::Syntax(_) => Exception::runtime(format!("{expression} is an invalid regex.")),
+        PatternError::Unsupported(_) => java::no_pattern(expression, &error),
+    })
 }
