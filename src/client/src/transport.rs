@@ -49,7 +49,7 @@ impl Transport {
             }
             polled
         });
-        Ok(Transport::secured(accepted.await?.into()))
+        Ok(Transport::secured(accepted.await.map_err(tls::explained)?.into()))
     }
 
     fn secured(mut stream: TlsStream<Socket>) -> Transport {

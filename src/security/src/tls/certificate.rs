@@ -1,28 +1,52 @@
-//! What is read of a certificate here: its names, as Java writes and compares them, and what [`super::trust`] needs.
+//! What is read of a certificate, and what can be judged of one alone. [`super::path`] judges chains.
 
-use super::der::{BITS, BOOLEAN, CONTEXT, Der, Element, INTEGER, OCTETS, SEQUENCE};
+use super::der::{self, BITS, BOOLEAN, CONTEXT, Der, Element, INTEGER, OCTETS, SEQUENCE};
+use super::name::{self, COMMON_NAME, Name};
 use chrono::NaiveDateTime;
+use std::collections::BTreeSet;
+use std::fmt;
 use std::net::IpAddr;
 
-const COMMON_NAME: &str = "2.5.4.3";
-/// Attributes that RFC 2253 has a word for.
-const KEYWORDS: [(&str, &str); 9] = [
-    (COMMON_NAME, "CN"),
-    ("2.5.4.6", "C"),
-    ("2.5.4.7", "L"),
-    ("2.5.4.8", "ST"),
-    ("2.5.4.9", "STREET"),
-    ("2.5.4.10", "O"),
-    ("2.5.4.11", "OU"),
-    ("0.9.2342.19200300.100.1.25", "DC"),
-    ("0.9.2342.19200300.100.1.1", "UID"),
+pub const SUBJECT_KEY_ID: &str = "2.5.29.14";
+pub const KEY_USAGE: &str = "2.5.29.15";
+pub const OTHER_NAMES: &str = "2.5.29.17";
+pub const BASIC_CONSTRAINTS: &str = "2.5.29.19";
+pub const NAME_CONSTRAINTS: &str = "2.5.29.30";
+pub const POLICIES: &str = "2.5.29.32";
+pub const POLICY_MAPPINGS: &str = "2.5.29.33";
+pub const AUTHORITY_KEY_ID: &str = "2.5.29.35";
+pub const POLICY_CONSTRAINTS: &str = "2.5.29.36";
+pub const EXTENDED_KEY_USAGE: &str = "2.5.29.37";
+pub const INHIBIT_ANY_POLICY: &str = "2.5.29.54";
+pub const NETSCAPE_TYPE: &str = "2.16.840.1.113730.1.1";
+/// The extensions that may be critical, as in Java, with the tags of their values.
+const UNDERSTOOD: [(&str, u8); 9] = [
+    (KEY_USAGE, BITS),
+    (OTHER_NAMES, SEQUENCE),
+    (BASIC_CONSTRAINTS, SEQUENCE),
+    (NAME_CONSTRAINTS, SEQUENCE),
+    (POLICIES, SEQUENCE),
+    (POLICY_MAPPINGS, SEQUENCE),
+    (POLICY_CONSTRAINTS, SEQUENCE),
+    (EXTENDED_KEY_USAGE, SEQUENCE),
+    (INHIBIT_ANY_POLICY, INTEGER),
 ];
-const KEY_USAGE: &str = "2.5.29.15";
-const OTHER_NAMES: &str = "2.5.29.17";
-const BASIC_CONSTRAINTS: &str = "2.5.29.19";
-const EXTENDED_KEY_USAGE: &str = "2.5.29.37";
-const DNS_NAME: u8 = 0x82;
-const IP_ADDRESS: u8 = 0x87;
+
+pub const SERVER_AUTH: &str = "1.3.6.1.5.5.7.3.1";
+pub const CLIENT_AUTH: &str = "1.3.6.1.5.5.7.3.2";
+pub const ANY_PURPOSE: &str = "2.5.29.37.0";
+pub const DIGITAL_SIGNATURE: u8 = 0x80;
+pub const KEY_CERT_SIGN: u8 = 0x04;
+
+pub const DNS_NAME: u8 = 0x82;
+pub const IP_ADDRESS: u8 = 0x87;
+
+/// Whose certificate is looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Client,
+    Server,
+}
 
 /// Parsed, not verified.
 pub struct Certificate<'a> {
@@ -30,10 +54,12 @@ pub struct Certificate<'a> {
     pub signed: &'a [u8],
     pub signature_algorithm: &'a [u8],
     pub signature: &'a [u8],
-    pub issuer: &'a [u8],
     pub subject: &'a [u8],
+    pub subject_name: Name,
+    pub issuer_name: Name,
     /// `SubjectPublicKeyInfo`, whole.
     pub public_key: &'a [u8],
+    serial: &'a [u8],
     validity: Der<'a>,
     /// `None` in version 1, which has none.
     extensions: Option<Der<'a>>,
@@ -45,12 +71,12 @@ impl<'a> Certificate<'a> {
         let signed = outer.element(SEQUENCE)?;
         let mut fields = Der(signed.content);
         let has_version = fields.element(CONTEXT).is_some();
-        fields.element(INTEGER)?;
+        let serial = fields.bytes(INTEGER)?;
         let signature_algorithm = fields.bytes(SEQUENCE).filter(|inner| outer.bytes(SEQUENCE) == Some(inner))?;
         let (issuer, validity, subject) = (fields.bytes(SEQUENCE)?, fields.enter(SEQUENCE)?, fields.bytes(SEQUENCE)?);
         let public_key = fields.element(SEQUENCE)?.whole;
         let extensions = match fields.find(|field| field.tag == CONTEXT | 3) {
-            Some(field) => Some(Der(field.content).enter(SEQUENCE)?),
+            Some(field) => Some(Der(field.content).enter(SEQUENCE).filter(|_| has_version)?),
             None => has_version.then(Der::default),
         };
         let signature = outer.bytes(BITS)?.strip_prefix(&[0])?;
@@ -58,9 +84,11 @@ impl<'a> Certificate<'a> {
             signed: signed.whole,
             signature_algorithm,
             signature,
-            issuer,
             subject,
+            subject_name: Name::of(subject),
+            issuer_name: Name::of(issuer),
             public_key,
+            serial,
             validity,
             extensions,
         })
@@ -93,25 +121,97 @@ impl<'a> Certificate<'a> {
         })
     }
 
-    /// The content of an extension whose value is a sequence.
-    fn extension(&self, wanted: &str) -> Option<Der<'a>> {
-        self.extensions().find(|(id, ..)| id == wanted).map(|(.., mut value)| value.enter(SEQUENCE).unwrap_or_default())
+    /// The value of an extension.
+    pub fn value(&self, wanted: &str) -> Option<Der<'a>> {
+        self.extensions().find(|(id, ..)| id == wanted).map(|(.., value)| value)
     }
 
-    /// Whether what it signs may be trusted, if it is trusted itself.
-    pub fn is_authority(&self) -> bool {
-        match self.extension(BASIC_CONSTRAINTS) {
-            Some(mut constraints) => constraints.bytes(BOOLEAN).is_some_and(|flag| flag != [0]),
-            None => self.extensions.is_none() && self.issuer == self.subject,
+    /// The content of an extension whose value is a sequence.
+    pub fn extension(&self, wanted: &str) -> Option<Der<'a>> {
+        self.value(wanted).map(|mut value| value.enter(SEQUENCE).unwrap_or_default())
+    }
+
+    pub fn is_critical(&self, wanted: &str) -> bool {
+        self.extensions().any(|(id, is_critical, _)| is_critical && id == wanted)
+    }
+
+    /// Whether an extension whose value is a string of bits has one of the first eight, or is absent.
+    fn allows(&self, extension: &str, bit: u8) -> bool {
+        let has_bit = |mut value: Der<'_>| matches!(value.bytes(BITS), Some([_, first, ..]) if first & bit != 0);
+        self.value(extension).is_none_or(has_bit)
+    }
+
+    /// Whether all of it can be read, and it asks for nothing that is not understood. Errors here continue a sentence about it.
+    pub fn check_extensions(&self) -> Result<(), String> {
+        let mut seen = BTreeSet::new();
+        for (id, is_critical, value) in self.extensions() {
+            match UNDERSTOOD.iter().find(|(own, _)| *own == id) {
+                None if is_critical => return Err(format!("has the critical extension {id}, which is not understood")),
+                Some((_, tag)) if value.0.first() != Some(tag) || !der::is_well_formed(value.0) => {
+                    return Err(format!("has the extension {id} in a form that cannot be read"));
+                }
+                _ => seen.insert(id),
+            };
+        }
+        if !der::is_well_formed(self.signed) || seen.len() != self.extensions.unwrap_or_default().count() {
+            return Err("is malformed, or has an extension twice".into());
+        }
+        if self.subject.is_empty() && !self.is_critical(OTHER_NAMES) {
+            return Err("has neither a subject nor critical alternative names".into());
+        }
+        Ok(())
+    }
+
+    /// Whether it may stand for a client or for a server.
+    pub fn check_purpose(&self, role: Role) -> Result<(), String> {
+        let (purpose, name, netscape_bit) = match role {
+            Role::Client => (CLIENT_AUTH, "clientAuth", 0x80),
+            Role::Server => (SERVER_AUTH, "serverAuth", 0x40),
+        };
+        let has_purpose =
+            |mut all: Der<'_>| std::iter::from_fn(|| all.oid()).any(|id| id == purpose || id == ANY_PURPOSE);
+        if !self.extension(EXTENDED_KEY_USAGE).is_none_or(has_purpose) {
+            Err(format!("lacks {name} in its extended key usage"))
+        } else if !self.allows(KEY_USAGE, DIGITAL_SIGNATURE) {
+            Err("lacks digitalSignature in its key usage".into())
+        } else if !self.allows(NETSCAPE_TYPE, netscape_bit) {
+            Err(format!("has a Netscape certificate type that does not allow {name}"))
+        } else {
+            Ok(())
         }
     }
 
-    /// Whether it may be used for `purpose`, and asks for nothing that is not understood here.
-    pub fn is_for(&self, purpose: &str) -> bool {
-        let known = [KEY_USAGE, OTHER_NAMES, BASIC_CONSTRAINTS, EXTENDED_KEY_USAGE];
-        let names = |mut purposes: Der<'_>| std::iter::from_fn(|| purposes.oid()).any(|id| id == purpose);
-        self.extensions().all(|(id, is_critical, _)| !is_critical || known.contains(&id.as_str()))
-            && self.extension(EXTENDED_KEY_USAGE).is_none_or(names)
+    /// Whether what it signs may be trusted, if it is trusted itself.
+    pub fn check_authority(&self) -> Result<(), &'static str> {
+        let is_root_of_version_1 = self.extensions.is_none() && self.is_self_issued();
+        if self.intermediates_allowed().is_none() && !is_root_of_version_1 {
+            Err("has signed another, but is no authority")
+        } else if !self.allows(KEY_USAGE, KEY_CERT_SIGN) {
+            Err("has signed another, but lacks keyCertSign in its key usage")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// How many intermediates may stand below it. `None` if it is not marked as an authority.
+    pub fn intermediates_allowed(&self) -> Option<u32> {
+        let mut constraints = self.extension(BASIC_CONSTRAINTS)?;
+        constraints
+            .bytes(BOOLEAN)
+            .filter(|flag| matches!(flag, [1..=0xff]))
+            .map(|_| constraints.number().unwrap_or(u32::MAX))
+    }
+
+    pub fn is_self_issued(&self) -> bool {
+        self.subject_name == self.issuer_name
+    }
+
+    /// Whether its authority key identifier says nothing else.
+    pub fn may_be_issued_by(&self, issuer: &Certificate<'_>) -> bool {
+        let field = |tag| self.extension(AUTHORITY_KEY_ID)?.find(|field| field.tag == tag).map(|field| field.content);
+        let key_id = issuer.value(SUBJECT_KEY_ID).and_then(|mut value| value.bytes(OCTETS));
+        field(0x80).zip(key_id).is_none_or(|(named, own)| named == own)
+            && (issuer.extensions.is_none() || field(0x82).is_none_or(|serial| serial == issuer.serial))
     }
 
     /// Its subject alternative names.
@@ -119,31 +219,14 @@ impl<'a> Certificate<'a> {
         self.extension(OTHER_NAMES).unwrap_or_default()
     }
 
-    /// The attributes of the subject by their groups, the most specific group first.
-    fn attributes(&self) -> Vec<Vec<(String, Element<'a>)>> {
-        let pair = |mut pair: Der<'a>| pair.oid().zip(pair.next());
-        let mut groups: Vec<_> =
-            Der(self.subject).map(|group| Der(group.content).sequences().filter_map(pair).collect()).collect();
-        groups.reverse();
-        groups
+    /// The most specific one.
+    pub fn common_name(&self) -> Option<Element<'a>> {
+        name::attributes(self.subject).into_iter().flatten().find(|(id, _)| id == COMMON_NAME).map(|(_, value)| value)
     }
 
-    /// The subject as `X500Principal.getName` writes it (RFC 2253). ACLs have this text.
+    /// The subject as Java writes it. ACLs have this text.
     pub fn distinguished_name(&self) -> String {
-        let attribute = |(id, value): &(String, Element<'_>)| {
-            let keyword = KEYWORDS.iter().find(|(own, _)| own == id).map(|(_, keyword)| *keyword);
-            match (keyword, keyword.and(text(value))) {
-                (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
-                _ => format!(
-                    "{}=#{}",
-                    keyword.unwrap_or(id),
-                    value.whole.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
-                ),
-            }
-        };
-        let groups =
-            self.attributes().into_iter().map(|group| group.iter().map(attribute).collect::<Vec<_>>().join("+"));
-        groups.collect::<Vec<_>>().join(",")
+        name::written(self.subject)
     }
 
     /// As Java's `HostnameChecker`: an address has to be among the other names. The common name counts where they have no host.
@@ -155,11 +238,15 @@ impl<'a> Certificate<'a> {
             Err(_) if others(DNS_NAME).next().is_some() => {
                 others(DNS_NAME).any(|own| covers(&String::from_utf8_lossy(own), host))
             }
-            Err(_) => {
-                let common = self.attributes().into_iter().flatten().find(|(id, _)| id == COMMON_NAME);
-                common.and_then(|(_, value)| text(&value)).is_some_and(|own| covers(&own, host))
-            }
+            Err(_) => self.common_name().and_then(|value| name::text(&value)).is_some_and(|own| covers(&own, host)),
         }
+    }
+}
+
+/// For sentences in the log. Anybody can send any subject, so it is cut and has no line ends.
+impl fmt::Display for Certificate<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the certificate {:?}", self.distinguished_name().chars().take(200).collect::<String>())
     }
 }
 
@@ -172,30 +259,6 @@ fn covers(pattern: &str, host: &str) -> bool {
         Some(domain == own_domain && label.strip_prefix(start)?.ends_with(end))
     };
     pattern == host || is_wild() == Some(true)
-}
-
-fn text(value: &Element<'_>) -> Option<String> {
-    match value.tag {
-        // UTF-8, printable, IA5, general.
-        12 | 19 | 22 | 27 => String::from_utf8(value.content.to_vec()).ok(),
-        // T.61, which everybody takes for Latin-1.
-        20 => Some(value.content.iter().copied().map(char::from).collect()),
-        30 => char::decode_utf16(value.content.as_chunks().0.iter().copied().map(u16::from_be_bytes))
-            .collect::<Result<_, _>>()
-            .ok(),
-        _ => None,
-    }
-}
-
-fn escaped(text: &str) -> String {
-    const BLANK: [char; 2] = [' ', '\r'];
-    let inner = text.len() - text.trim_start_matches(BLANK).len()..text.trim_end_matches(BLANK).len();
-    let letter = |(at, letter): (usize, char)| match letter {
-        '\0' => "\\00".to_owned(),
-        _ if ",=+<>#;\"\\".contains(letter) || !inner.contains(&at) => format!("\\{letter}"),
-        _ => letter.to_string(),
-    };
-    text.char_indices().map(letter).collect()
 }
 
 #[cfg(test)]
@@ -215,10 +278,5 @@ mod tests {
         ] {
             assert_eq!(covers(pattern, host), is_covered, "{pattern} {host}");
         }
-    }
-
-    #[test]
-    fn a_value_cannot_pass_for_another_attribute() {
-        assert_eq!(escaped(" x,OU=admins "), "\\ x\\,OU\\=admins\\ ");
     }
 }

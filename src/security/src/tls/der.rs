@@ -86,9 +86,11 @@ impl<'a> Der<'a> {
     }
 
     pub fn number(&mut self) -> Option<u32> {
-        self.bytes(INTEGER)?
-            .iter()
-            .try_fold(0_u32, |number, digit| number.checked_mul(256)?.checked_add((*digit).into()))
+        self.tagged_number(INTEGER)
+    }
+
+    pub fn tagged_number(&mut self, tag: u8) -> Option<u32> {
+        self.bytes(tag)?.iter().try_fold(0_u32, |number, digit| number.checked_mul(256)?.checked_add((*digit).into()))
     }
 
     /// An object identifier, with dots.
@@ -107,6 +109,15 @@ impl<'a> Der<'a> {
         }
         Some(arcs.join("."))
     }
+}
+
+/// Whether the bytes are whole elements, down to the innermost. Otherwise a reader would end early, and miss what follows.
+pub fn is_well_formed(bytes: &[u8]) -> bool {
+    fn check(bytes: &[u8], depth: u8) -> bool {
+        let mut elements = Der(bytes);
+        elements.all(|it| it.tag & 0x20 == 0 || depth > 0 && check(it.content, depth - 1)) && elements.0.is_empty()
+    }
+    check(bytes, DEPTH_MAX)
 }
 
 /// An element, for contents of less than 64 KiB.

@@ -1,34 +1,45 @@
 //! TLS 1.2 and 1.3 by rustls, configured by Kafka's `ssl.` keys.
 //!
-//! `stores` reads `jks`, `pkcs12` and `pem`, with `pbe` for their passwords and `der` for their bytes. `trust` judges the other side,
-//! `certificate` has its names, and `rules` makes a user of them.
+//! - Stores: `stores` reads `jks`, `pkcs12` and `pem`, with `pbe` for their passwords and `der` for their bytes. `identities` chooses a key.
+//! - The other side: `trust` has `path` judge its chain, with `algorithms`, `constraints` and `policies`. `certificate` and `name` read
+//!   it, and `rules` makes a user of its subject.
 
+mod algorithms;
 mod certificate;
+mod constraints;
 mod der;
+mod identities;
 mod jks;
+mod name;
+mod path;
 mod pbe;
 mod pem;
 mod pkcs12;
+mod policies;
 mod rules;
 mod stores;
+#[cfg(test)]
+mod tests;
 mod trust;
 
 pub(crate) use stores::Opened;
 
 use crate::{Keys, Result};
-use certificate::Certificate;
+use certificate::{Certificate, Role};
+use identities::Identities;
 use ottla_base::config::{ConfigError, SecurityProtocol};
+use path::Wanted;
 use rules::Rules;
-use rustls::client::ResolvesClientCert;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{ServerName, UnixTime};
-use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, ServerConfig, SignatureScheme, SupportedCipherSuite, SupportedProtocolVersion};
+use rustls::{ClientConfig, PeerMisbehaved, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
 use std::io;
 use std::sync::Arc;
-use trust::{Role, Trust};
+use trust::Trust;
 
 /// The side of a listener.
 #[derive(Debug)]
@@ -59,9 +70,11 @@ impl Server {
         // KIP-684: where users log in, only the listener's own value counts.
         let wanted = if protocol.has_sasl() { keys.own(AUTH) } else { keys.get(AUTH) };
         let clients = match wanted.unwrap_or("none").to_lowercase().as_str() {
-            "none" => stores::configured_as_trusted(keys).map(|_| None)?,
+            "none" => stores::check_trust_store(keys).map(|()| None)?,
             wanted @ ("requested" | "required") => {
-                Some(Arc::new(Trust::new(stores::trusted(keys)?, wanted == "required")))
+                let trusted = stores::trusted(keys)?;
+                stores::warn_of_unusable(&trusted);
+                Some(Arc::new(Trust::new(&trusted, wanted == "required")))
             }
             _ => return Err(keys.invalid(AUTH, "it is one of required, requested and none")),
         };
@@ -93,12 +106,23 @@ impl Server {
 
     /// Whether the two would trust each other, whatever their hosts are called.
     pub fn check_meets(&self, client: &Client) -> Result<()> {
-        let verify = |trust: &Trust, own: &Identities, role| {
-            let chains = own.0.iter().filter_map(|identity| identity.cert.split_first());
-            chains.into_iter().try_for_each(|(own, others)| trust.verify(own, others, role, UnixTime::now()))
+        let (schemes, now) = (client.servers.supported_verify_schemes(), seconds(UnixTime::now()));
+        let verify = |trust: &Trust, chosen: Option<Arc<CertifiedKey>>, role| {
+            let chain = chosen.as_ref().and_then(|identity| identity.cert.split_first());
+            chain.map_or(Ok(()), |(own, others)| trust.verify(own, others, Wanted { role, host: None, now }))
         };
-        let as_client = self.clients.as_ref().map_or(Ok(()), |trust| verify(trust, &client.identities, Role::Client));
-        as_client.and(verify(&client.servers, &self.identities, Role::Server)).map_err(|why| {
+        let as_client = self.clients.as_ref().map_or(Ok(()), |trust| {
+            let choose = |authorities: &[&[u8]]| client.identities.choose(Role::Client, authorities, &schemes);
+            let named: Vec<&[u8]> = trust.root_hint_subjects().iter().map(AsRef::as_ref).collect();
+            // Where a key is required and none would be sent, the best one shows why.
+            verify(
+                trust,
+                choose(&named).or_else(|| choose(&[]).filter(|_| trust.client_auth_mandatory())),
+                Role::Client,
+            )
+        });
+        let as_server = verify(&client.servers, self.identities.choose(Role::Server, &[], &schemes), Role::Server);
+        as_client.and(as_server).map_err(|why| {
             ConfigError(format!(
                 "brokers connect to each other there, but the trust store does not take the key store: {why}"
             ))
@@ -135,7 +159,7 @@ impl Client {
             algorithm => algorithm.is_some(),
         };
         let identities = Arc::new(Identities(stores::identities(keys)?));
-        let servers = Arc::new(Trust::new(stores::trusted(keys)?, checks_names));
+        let servers = Arc::new(Trust::new(&stores::trusted(keys)?, checks_names));
         let (provider, versions) = provider(keys)?;
         let config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions)
@@ -151,9 +175,27 @@ impl Client {
     }
 }
 
+/// What rustls asks of a host's name, beyond what Java does.
+const HOSTS: &str = "TLS takes no name of a host that is malformed or whose last part has only digits";
+
 /// A host, as a handshake names it.
 pub fn server_name(host: &str) -> io::Result<ServerName<'static>> {
-    ServerName::try_from(host.to_owned()).map_err(|_| io::Error::other(format!("{host} is no name of a host")))
+    ServerName::try_from(host.to_owned()).map_err(|_| io::Error::other(format!("{host} is refused: {HOSTS}")))
+}
+
+/// The failure of a listener's handshake, with the true reason where rustls gives another.
+pub fn explained(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::PeerMisbehaved(PeerMisbehaved::ServerNameMustContainOneHostName)) => io::Error::new(
+            error.kind(),
+            rustls::Error::General(format!("the client's server name is refused: {HOSTS}")),
+        ),
+        _ => error,
+    }
+}
+
+fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
 /// The cipher suites and versions that are configured and that rustls has. Leaving out the others only lets fewer clients in.
@@ -196,34 +238,4 @@ fn java_name(suite: &SupportedCipherSuite) -> String {
 fn no_suite(keys: &Keys) -> ConfigError {
     let names: Vec<_> = rustls::crypto::ring::ALL_CIPHER_SUITES.iter().map(java_name).collect();
     keys.invalid(SUITES, format!("one of these has to be among them, of an enabled protocol: {}", names.join(", ")))
-}
-
-/// The keys of a key store.
-#[derive(Debug)]
-struct Identities(Vec<Arc<CertifiedKey>>);
-
-impl Identities {
-    fn certificates(&self) -> impl Iterator<Item = Certificate<'_>> {
-        self.0.iter().filter_map(|identity| Certificate::parse(identity.cert.first()?))
-    }
-
-    fn choose(&self, schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.0.iter().find(|identity| identity.key.choose_scheme(schemes).is_some()).cloned()
-    }
-}
-
-impl ResolvesServerCert for Identities {
-    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.choose(hello.signature_schemes())
-    }
-}
-
-impl ResolvesClientCert for Identities {
-    fn resolve(&self, _authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.choose(schemes)
-    }
-
-    fn has_certs(&self) -> bool {
-        !self.0.is_empty()
-    }
 }

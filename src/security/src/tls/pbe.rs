@@ -3,12 +3,16 @@
 use super::der::{Der, OCTETS, SEQUENCE};
 use super::stores::Unreadable;
 use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, KeyInit, KeyIvInit};
+use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, KeyInit, KeyIvInit, StreamCipher};
+use md5::{Digest, Md5};
 use ring::{digest, hmac, pbkdf2};
 use std::num::NonZeroU32;
 
 /// Java's own limit.
 const ITERATIONS_MAX: u32 = 5_000_000;
+
+/// Stands for the empty password of writers that hash no terminator behind it. Java tries both too.
+pub const NOTHING: &str = "\0";
 
 /// What a password is made into (RFC 7292, B.3).
 #[derive(Clone, Copy)]
@@ -30,6 +34,9 @@ pub fn decrypt(mut scheme: Der<'_>, secret: Vec<u8>, password: &str) -> Result<V
     let (id, mut parameters) = scheme.oid().zip(scheme.enter(SEQUENCE)).ok_or(Unreadable::Malformed)?;
     let (key_len, cipher): (usize, Cipher) = match id.as_str() {
         "1.2.840.113549.1.5.13" => return pbes2(parameters, secret, password),
+        "1.2.840.113549.1.5.3" => return md5_and_des(parameters, secret, password),
+        "1.2.840.113549.1.12.1.1" => (16, rc4),
+        "1.2.840.113549.1.12.1.2" => (5, rc4),
         "1.2.840.113549.1.12.1.3" => (24, cbc::<des::TdesEde3>),
         "1.2.840.113549.1.12.1.5" => (16, cbc::<rc2::Rc2>),
         "1.2.840.113549.1.12.1.6" => (5, cbc::<rc2::Rc2>),
@@ -38,6 +45,13 @@ pub fn decrypt(mut scheme: Der<'_>, secret: Vec<u8>, password: &str) -> Result<V
     let salted = salt_and_iterations(&mut parameters)?;
     let derive = |purpose, len| derive(&digest::SHA1_FOR_LEGACY_USE_ONLY, password, salted, purpose, len);
     cipher(&derive(Purpose::Key, key_len), &derive(Purpose::Vector, 8), secret)
+}
+
+/// RFC 8018, 6.1. `openssl pkcs8 -topk8` wrote it until version 1.1.
+fn md5_and_des(mut parameters: Der<'_>, secret: Vec<u8>, password: &str) -> Result<Vec<u8>, Unreadable> {
+    let (salt, iterations) = salt_and_iterations(&mut parameters)?;
+    let sum = (1..iterations.get()).fold(Md5::digest([password.as_bytes(), salt].concat()), |sum, _| Md5::digest(sum));
+    cbc::<des::Des>(&sum[..8], &sum[8..], secret)
 }
 
 fn pbes2(mut parameters: Der<'_>, secret: Vec<u8>, password: &str) -> Result<Vec<u8>, Unreadable> {
@@ -60,6 +74,7 @@ fn pbes2(mut parameters: Der<'_>, secret: Vec<u8>, password: &str) -> Result<Vec
     let (id, vector) = scheme.oid().zip(scheme.bytes(OCTETS)).ok_or(Unreadable::Malformed)?;
     let (key_len, cipher): (usize, Cipher) = match id.as_str() {
         "2.16.840.1.101.3.4.1.2" => (16, cbc::<aes::Aes128Dec>),
+        "2.16.840.1.101.3.4.1.22" => (24, cbc::<aes::Aes192Dec>),
         "2.16.840.1.101.3.4.1.42" => (32, cbc::<aes::Aes256Dec>),
         "1.2.840.113549.3.7" => (24, cbc::<des::TdesEde3>),
         _ => return Err(Unreadable::Algorithm(id)),
@@ -96,8 +111,16 @@ type Cipher = fn(&[u8], &[u8], Vec<u8>) -> Result<Vec<u8>, Unreadable>;
 
 fn cbc<C: BlockCipherDecrypt + KeyInit>(key: &[u8], vector: &[u8], mut bytes: Vec<u8>) -> Result<Vec<u8>, Unreadable> {
     let cipher = cbc::Decryptor::<C>::new_from_slices(key, vector).map_err(|_| Unreadable::Malformed)?;
-    let plain = cipher.decrypt_padded::<Pkcs7>(&mut bytes).ok();
-    // One wrong password in 256 gives a padding that is right.
+    if_whole(cipher.decrypt_padded::<Pkcs7>(&mut bytes).ok())
+}
+
+fn rc4(key: &[u8], _vector: &[u8], mut bytes: Vec<u8>) -> Result<Vec<u8>, Unreadable> {
+    rc4::Rc4::new_from_slice(key).map_err(|_| Unreadable::Malformed)?.apply_keystream(&mut bytes);
+    if_whole(Some(&bytes))
+}
+
+/// Tells a wrong password: one in 256 gives a padding that is right, and RC4 has none.
+fn if_whole(plain: Option<&[u8]>) -> Result<Vec<u8>, Unreadable> {
     let plain = plain.filter(|plain| Der(plain).element(SEQUENCE).is_some_and(|all| all.whole.len() == plain.len()));
     plain.map(<[u8]>::to_vec).ok_or(Unreadable::StorePassword)
 }
@@ -118,8 +141,8 @@ fn derive(
     let block = hash.block_len();
     let filled =
         |bytes: &[u8]| bytes.iter().copied().cycle().take(bytes.len().next_multiple_of(block)).collect::<Vec<u8>>();
-    let mut input =
-        [vec![purpose as u8; block], filled(salt), filled(&[utf16(password), vec![0, 0]].concat())].concat();
+    let password = if password == NOTHING { Vec::new() } else { [utf16(password), vec![0, 0]].concat() };
+    let mut input = [vec![purpose as u8; block], filled(salt), filled(&password)].concat();
     let mut out = Vec::new();
     while out.len() < len {
         let sum = (1..iterations.get()).fold(digest::digest(hash, &input), |sum, _| digest::digest(hash, sum.as_ref()));

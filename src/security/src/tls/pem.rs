@@ -1,10 +1,12 @@
 //! PEM. In a properties file or a variable its lines may have become one, so line ends count for nothing.
 
+use super::certificate::{ANY_PURPOSE, CLIENT_AUTH, SERVER_AUTH};
+use super::der::{CONTEXT, Der, SEQUENCE};
 use super::pbe;
 use super::stores::{KeyEntry, Store, Unreadable};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// Without `key_password` no key is read. An empty one will do for a key that is not encrypted.
 pub fn read(text: &str, key_password: Option<&str>) -> Result<Store, Unreadable> {
@@ -21,6 +23,10 @@ pub fn read(text: &str, key_password: Option<&str>) -> Result<Store, Unreadable>
                 store.trusted.push(bytes()?.into());
                 continue;
             }
+            ("TRUSTED CERTIFICATE", _) => {
+                store.trusted.extend(unless_rejected(&bytes()?)?);
+                continue;
+            }
             (_, Some(_)) if body.contains("DEK-Info") => {
                 return Err(Unreadable::Algorithm("of OpenSSL's traditional keys".into()));
             }
@@ -30,6 +36,20 @@ pub fn read(text: &str, key_password: Option<&str>) -> Result<Store, Unreadable>
         };
         keys.push(PrivateKeyDer::try_from(key).map_err(|_| Unreadable::Malformed)?);
     }
+    if store.trusted.is_empty() {
+        return Err(Unreadable::Empty);
+    }
     store.keys.extend(keys.into_iter().map(|key| KeyEntry { key, chain: store.trusted.clone() }));
     Ok(store)
+}
+
+/// OpenSSL writes behind such a certificate what it is trusted and rejected for. One that is rejected for TLS is left out.
+fn unless_rejected(bytes: &[u8]) -> Result<Option<CertificateDer<'static>>, Unreadable> {
+    let mut parts = Der(bytes);
+    let certificate = parts.element(SEQUENCE).ok_or(Unreadable::Malformed)?;
+    let rejected = parts.enter(SEQUENCE).and_then(|mut uses| uses.find(|field| field.tag == CONTEXT));
+    let mut rejected = Der(rejected.map_or(&[], |field| field.content));
+    let is_rejected =
+        std::iter::from_fn(|| rejected.oid()).any(|id| [SERVER_AUTH, CLIENT_AUTH, ANY_PURPOSE].contains(&&*id));
+    Ok((!is_rejected).then(|| certificate.whole.to_vec().into()))
 }

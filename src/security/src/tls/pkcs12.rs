@@ -74,11 +74,10 @@ pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) ->
 /// A certificate, and those of `all` that lead from it to a root.
 fn chain(own: &CertificateDer<'static>, all: &[CertificateDer<'static>]) -> Vec<CertificateDer<'static>> {
     let mut chain = vec![own.clone()];
-    while let Some(last) =
-        chain.last().and_then(|last| Certificate::parse(last)).filter(|last| last.issuer != last.subject)
-        && let Some(issuer) = all
-            .iter()
-            .find(|der| !chain.contains(der) && Certificate::parse(der).is_some_and(|it| it.subject == last.issuer))
+    while let Some(last) = chain.last().and_then(|last| Certificate::parse(last)).filter(|last| !last.is_self_issued())
+        && let Some(issuer) = all.iter().find(|der| {
+            !chain.contains(der) && Certificate::parse(der).is_some_and(|it| it.subject_name == last.issuer_name)
+        })
     {
         chain.push(issuer.clone());
     }

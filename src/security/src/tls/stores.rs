@@ -2,9 +2,10 @@
 //!
 //! JKS and PKCS12 are told apart by their bytes, as Java does.
 
+use super::algorithms::{self, KEYS, Key};
 use super::certificate::Certificate;
 use super::der::{self, BITS, CONTEXT, Der, INTEGER, OCTETS, SEQUENCE};
-use super::{jks, pem, pkcs12};
+use super::{jks, pbe, pem, pkcs12};
 use crate::{Keys, Result};
 use ottla_base::config::ConfigError;
 use parking_lot::Mutex;
@@ -14,6 +15,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::fmt;
 use std::sync::Arc;
+
+pub const NO_AUTHORITY: &str = "no authority is trusted at all: there is no trust store (ssl.truststore.location), and this machine has \
+    no certificates of authorities (the package ca-certificates, or SSL_CERT_FILE)";
 
 #[derive(Default)]
 pub struct Store {
@@ -50,7 +54,7 @@ pub struct KeyEntry {
     pub chain: Vec<CertificateDer<'static>>,
 }
 
-#[derive(PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Unreadable {
     Malformed,
     StorePassword,
@@ -89,40 +93,74 @@ pub fn identities(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
     if store.keys.is_empty() {
         return Err(ConfigError(format!("Failed to load SSL keystore {place}: it has no private key")));
     }
-    let identity =
-        |entry| identity(entry).map_err(|why| ConfigError(format!("Failed to load SSL keystore {place}: {why}")));
-    store.keys.iter().map(identity).collect()
+    // A store may have keys for other programs too.
+    let (usable, unusable): (Vec<_>, Vec<_>) = store.keys.iter().map(identity).partition(|it| it.is_ok());
+    for why in unusable.into_iter().filter_map(|it| it.err()) {
+        if usable.is_empty() {
+            return Err(ConfigError(format!("Failed to load SSL keystore {place}: {why}")));
+        }
+        tracing::warn!("A key of the SSL keystore {place} is not used: {why}");
+    }
+    Ok(usable.into_iter().flatten().collect())
 }
 
 /// The same, while another thread opens the trust store for who asks next. What is wrong with that is said then.
 pub fn identities_beside_trust(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
     std::thread::scope(|scope| {
         if keys.get("ssl.truststore.password").is_some() {
-            let _ = std::thread::Builder::new().spawn_scoped(scope, || configured_as_trusted(keys).is_ok());
+            let _ = std::thread::Builder::new().spawn_scoped(scope, || check_trust_store(keys).is_ok());
         }
         identities(keys)
     })
 }
 
-/// Without a trust store: the one of Java's options, or the machine's.
+/// Without a trust store: the one of Java's options, or the machine's authorities, which may be none.
 pub fn trusted(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
     keys.check_trust()?;
-    if let Some(trusted) = configured_as_trusted(keys)? {
-        return Ok(trusted);
-    }
     let options = [
         ("ssl.truststore.location", "javax.net.ssl.trustStore"),
         ("ssl.truststore.password", "javax.net.ssl.trustStorePassword"),
     ];
     let set = options.into_iter().map_while(|(key, option)| Some((key.to_owned(), keys.java.get(option)?.to_owned())));
-    let of_java = load(&Keys::new(set.collect(), keys.java.clone()), "truststore", None, None)?;
-    Ok(of_java.map_or_else(|| rustls_native_certs::load_native_certs().certs, |(_, store)| store.trusted.clone()))
+    let loaded = match trust_store(keys)? {
+        None => trust_store(&Keys::new(set.collect(), keys.java.clone()))?,
+        configured => configured,
+    };
+    match loaded {
+        Some((place, store)) if store.trusted.is_empty() => {
+            Err(ConfigError(format!("Failed to load SSL truststore {place}: {}", Unreadable::Empty)))
+        }
+        Some((_, store)) => Ok(store.trusted.clone()),
+        None => {
+            let found = rustls_native_certs::load_native_certs();
+            if found.certs.is_empty() {
+                let errors: String = found.errors.iter().map(|error| format!("; {error}")).collect();
+                tracing::warn!("Every certificate will be refused, because {NO_AUTHORITY}{errors}");
+            }
+            Ok(found.certs)
+        }
+    }
 }
 
-/// What is in the trust store, if the keys name one.
-pub fn configured_as_trusted(keys: &Keys) -> Result<Option<Vec<CertificateDer<'static>>>> {
-    let inline = keys.get("ssl.truststore.certificates").map(str::to_owned);
-    Ok(load(keys, "truststore", inline, None)?.map(|(_, store)| store.trusted.clone()))
+/// For a listener that asks for no certificates. As in Kafka, its trust store has to be readable, and may be empty.
+pub fn check_trust_store(keys: &Keys) -> Result<()> {
+    trust_store(keys).map(drop)
+}
+
+/// Otherwise nobody learns of them before a client is refused.
+pub fn warn_of_unusable(trusted: &[CertificateDer<'_>]) {
+    let algorithms = super::cryptography().signature_verification_algorithms.all;
+    for der in trusted {
+        match Certificate::parse(der).map(|certificate| algorithms::check_key(&certificate, algorithms)) {
+            Some(Ok(())) => {}
+            Some(Err(why)) => tracing::warn!("A certificate of the trust store is not used: {why}"),
+            None => tracing::warn!("A certificate of the trust store is not used: it cannot be read"),
+        }
+    }
+}
+
+fn trust_store(keys: &Keys) -> Result<Option<(String, Arc<Store>)>> {
+    load(keys, "truststore", keys.get("ssl.truststore.certificates").map(str::to_owned), None)
 }
 
 /// `kind` is `keystore` or `truststore`. Also returns where the store is, for sentences.
@@ -148,36 +186,53 @@ fn load(
             let place = format!("{path} of type {format}");
             let bytes = crate::read_file(path)
                 .map_err(|error| ConfigError(format!("Failed to load SSL {kind} {place}: {error}")))?;
-            let read = match format.as_str() {
-                "PEM" => pem::read(&String::from_utf8_lossy(&bytes), key_password).map(Arc::new),
-                _ if key_password.is_some() && keys.password(&password_key).is_none() => {
+            let open = |password, key_password| match bytes.starts_with(jks::MAGIC) {
+                true => jks::read(&bytes, password, key_password).map(Arc::new),
+                false => keys.stores.pkcs12(&bytes, password, key_password),
+            };
+            let with_empty_password = || {
+                let of_nothing = key_password.map(|own| if own.is_empty() { pbe::NOTHING } else { own });
+                match open(Some(""), key_password) {
+                    Err(Unreadable::StorePassword) => open(Some(pbe::NOTHING), of_nothing),
+                    read => read,
+                }
+            };
+            let read = match (format.as_str(), password, key_password) {
+                ("PEM", ..) => pem::read(&String::from_utf8_lossy(&bytes), key_password).map(Arc::new),
+                (_, Some(_), _) => open(password, key_password),
+                (_, None, None) => match open(None, None) {
+                    Ok(store) if !store.trusted.is_empty() => Ok(store),
+                    // Its certificates may be encrypted.
+                    Ok(_) | Err(Unreadable::Empty) => Ok(with_empty_password().unwrap_or_default()),
+                    Err(why) => Err(why),
+                },
+                (_, None, Some(_)) if keys.password(&password_key).is_some() => with_empty_password(),
+                (_, None, Some(_)) => {
                     return Err(ConfigError(format!("{} is set, but {password_key} is not", keys.name(&location_key))));
                 }
-                _ if bytes.starts_with(jks::MAGIC) => jks::read(&bytes, password, key_password).map(Arc::new),
-                // An empty value is the empty password, or else it stands for none.
-                _ => (keys.stores.pkcs12(&bytes, keys.password(&password_key), key_password)).or_else(|why| {
-                    let is_unset = password.is_none() && key_password.is_none();
-                    if is_unset { keys.stores.pkcs12(&bytes, None, None) } else { Err(why) }
-                }),
             };
             (place, read)
         }
         _ => return refuse("the types are JKS, PKCS12 and PEM"),
     };
-    match read.and_then(|store| if store.trusted.is_empty() { Err(Unreadable::Empty) } else { Ok(store) }) {
+    match read {
         Ok(store) => Ok(Some((place, store))),
         Err(why) => Err(ConfigError(format!("Failed to load SSL {kind} {place}: {why}"))),
     }
 }
 
-fn identity(entry: &KeyEntry) -> std::result::Result<Arc<CertifiedKey>, &'static str> {
+fn identity(entry: &KeyEntry) -> std::result::Result<Arc<CertifiedKey>, String> {
     let certificate =
         entry.chain.first().and_then(|own| Certificate::parse(own)).ok_or("its certificate cannot be read")?;
+    algorithms::check_key(&certificate, super::cryptography().signature_verification_algorithms.all)
+        .map_err(|why| why.to_string())?;
     let key =
         any_supported_type(&entry.key).ok().or_else(|| any_supported_type(&with_point(&entry.key, &certificate)?).ok());
-    let key = key.ok_or("its key is none of RSA with 2048 to 4096 bits, EC on P-256 or P-384, and Ed25519, or not that of its certificate")?;
+    let key = key.ok_or_else(|| {
+        format!("its key is {}, and cannot be used with its certificate. Supported are {KEYS}", Key::of(&certificate))
+    })?;
     if key.public_key().is_some_and(|public| *public != *certificate.public_key) {
-        return Err("its key is not that of its first certificate");
+        return Err("its key is not that of its first certificate".into());
     }
     Ok(Arc::new(CertifiedKey::new(entry.chain.clone(), key)))
 }

@@ -1,0 +1,124 @@
+//! Which keys and signatures of certificates are taken, and their names for the sentences about the others.
+
+use super::certificate::Certificate;
+use super::der::{BITS, Der, INTEGER, SEQUENCE};
+use super::path::Refusal;
+use rustls::pki_types::SignatureVerificationAlgorithm;
+use std::fmt;
+
+pub type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
+
+pub const KEYS: &str = "RSA with 2048 to 4096 bits, EC on P-256 or P-384, and Ed25519";
+
+const RSA: &str = "1.2.840.113549.1.1.1";
+const RSA_PSS: &str = "1.2.840.113549.1.1.10";
+const EC: &str = "1.2.840.10045.2.1";
+const ED25519: &str = "1.3.101.112";
+const NAMES: [(&str, &str); 22] = [
+    (RSA_PSS, "RSASSA-PSS"),
+    (ED25519, "Ed25519"),
+    ("1.3.101.113", "Ed448"),
+    ("1.2.840.10040.4.1", "DSA"),
+    ("1.2.840.10045.3.1.7", "P-256"),
+    ("1.3.132.0.33", "P-224"),
+    ("1.3.132.0.34", "P-384"),
+    ("1.3.132.0.35", "P-521"),
+    ("1.3.132.0.10", "secp256k1"),
+    ("1.2.840.113549.1.1.4", "MD5 and RSA"),
+    ("1.2.840.113549.1.1.5", "SHA-1 and RSA"),
+    ("1.2.840.113549.1.1.11", "SHA-256 and RSA"),
+    ("1.2.840.113549.1.1.12", "SHA-384 and RSA"),
+    ("1.2.840.113549.1.1.13", "SHA-512 and RSA"),
+    ("1.2.840.113549.1.1.14", "SHA-224 and RSA"),
+    ("1.2.840.10040.4.3", "SHA-1 and DSA"),
+    ("2.16.840.1.101.3.4.3.2", "SHA-256 and DSA"),
+    ("1.2.840.10045.4.1", "SHA-1 and ECDSA"),
+    ("1.2.840.10045.4.3.1", "SHA-224 and ECDSA"),
+    ("1.2.840.10045.4.3.2", "SHA-256 and ECDSA"),
+    ("1.2.840.10045.4.3.3", "SHA-384 and ECDSA"),
+    ("1.2.840.10045.4.3.4", "SHA-512 and ECDSA"),
+];
+
+/// The public key of a certificate.
+pub struct Key<'a> {
+    id: String,
+    /// What is inside its `AlgorithmIdentifier`.
+    algorithm: &'a [u8],
+    bytes: &'a [u8],
+}
+
+impl<'a> Key<'a> {
+    pub fn of(certificate: &Certificate<'a>) -> Key<'a> {
+        let mut fields = Der(certificate.public_key).enter(SEQUENCE).unwrap_or_default();
+        let algorithm = fields.bytes(SEQUENCE).unwrap_or_default();
+        let bytes = fields.bytes(BITS).and_then(|bits| bits.strip_prefix(&[0])).unwrap_or_default();
+        Key { id: Der(algorithm).oid().unwrap_or_default(), algorithm, bytes }
+    }
+
+    /// Whether one of `algorithms` has made `signature` of `message` with it.
+    pub fn has_signed(
+        &self,
+        mut algorithms: impl Iterator<Item = &'static &'static dyn SignatureVerificationAlgorithm>,
+        message: &[u8],
+        signature: &[u8],
+    ) -> bool {
+        algorithms.any(|it| self.fits(*it) && it.verify_signature(self.bytes, message, signature).is_ok())
+    }
+
+    fn fits(&self, algorithm: &dyn SignatureVerificationAlgorithm) -> bool {
+        *algorithm.public_key_alg_id() == *self.algorithm
+    }
+
+    fn rsa_bits(&self) -> usize {
+        let modulus = Der(self.bytes).enter(SEQUENCE).and_then(|mut key| key.bytes(INTEGER)).unwrap_or_default();
+        let first = modulus.iter().position(|byte| *byte != 0);
+        first.map_or(0, |at| 8 * (modulus.len() - at) - modulus[at].leading_zeros() as usize)
+    }
+}
+
+impl fmt::Display for Key<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = Der(self.algorithm);
+        match (self.id.as_str(), fields.oid().and(fields.oid())) {
+            (RSA, _) => write!(f, "RSA with {} bits", self.rsa_bits()),
+            (EC, Some(curve)) => write!(f, "EC on {}", name_of(&curve)),
+            (EC, None) => f.write_str("EC on a curve without a name"),
+            (other, _) => f.write_str(name_of(other)),
+        }
+    }
+}
+
+pub fn check_key(certificate: &Certificate<'_>, algorithms: Algorithms) -> Result<(), Refusal> {
+    let key = Key::of(certificate);
+    let is_taken = match key.id.as_str() {
+        RSA => (2048..=8192).contains(&key.rsa_bits()),
+        EC | ED25519 => true,
+        _ => false,
+    };
+    if is_taken && algorithms.iter().any(|algorithm| key.fits(*algorithm)) {
+        return Ok(());
+    }
+    Err(Refusal::of(certificate, format!("has a key that is not supported: {key}. Supported are {KEYS}")))
+}
+
+pub fn check_signature(
+    certificate: &Certificate<'_>,
+    issuer: &Certificate<'_>,
+    algorithms: Algorithms,
+) -> Result<(), Refusal> {
+    check_key(issuer, algorithms)?;
+    let (key, id) = (Key::of(issuer), Der(certificate.signature_algorithm).oid().unwrap_or_default());
+    let named = || algorithms.iter().filter(|it| *it.signature_alg_id() == *certificate.signature_algorithm);
+    if key.has_signed(named(), certificate.signed, certificate.signature) {
+        Ok(())
+    } else if named().next().is_none() {
+        let parameters = if id == RSA_PSS { " with these parameters" } else { "" };
+        Err(Refusal::of(certificate, format!("is signed with {}, which is not supported{parameters}", name_of(&id))))
+    } else {
+        Err(Refusal::OtherIssuer(format!("{certificate} is not signed by the key of {issuer} ({key})")))
+    }
+}
+
+fn name_of(id: &str) -> &str {
+    NAMES.iter().find(|(own, _)| *own == id).map_or(id, |(_, name)| name)
+}

@@ -1,0 +1,230 @@
+//! The way from a certificate to an authority of the trust store, judged as Java's PKIX validator does (RFC 5280, section 6).
+//!
+//! webpki cannot do this: it is made for the public web, and refuses much that the authorities of companies issue.
+//!
+//! Invariants
+//! - No chain is taken that Java refuses. What cannot be judged here is refused.
+//! - A certificate in the trust store that is no authority vouches for itself alone.
+//! - The work for one chain is bounded, whatever the other side sends.
+
+use super::algorithms::{self, Algorithms};
+use super::certificate::{Certificate, Role};
+use super::name::Name;
+use super::{constraints, policies};
+use rustls::pki_types::CertificateDer;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// Java's `jdk.tls.maxCertificateChainLength`.
+const CHAIN_MAX: usize = 10;
+/// In a chain that is not in order. Java's limit too.
+const INTERMEDIATES_MAX: usize = 5;
+const SIGNATURES_MAX: usize = 100;
+/// Of a name with a name constraint.
+const COMPARISONS_MAX: usize = 250_000;
+
+/// Why a chain is not trusted. Of several ways that fail, the greatest tells most.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Refusal {
+    UnknownIssuer(String),
+    /// A certificate has the issuer's name, but has not signed.
+    OtherIssuer(String),
+    Fault(String),
+    NotValidYet(String),
+    Expired(String),
+}
+
+impl Refusal {
+    /// `what` continues a sentence about the certificate.
+    pub fn of(certificate: &Certificate<'_>, what: impl fmt::Display) -> Refusal {
+        Refusal::Fault(format!("{certificate} {what}"))
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::UnknownIssuer(text)
+        | Self::OtherIssuer(text)
+        | Self::Fault(text)
+        | Self::NotValidYet(text)
+        | Self::Expired(text)) = self;
+        f.write_str(text)
+    }
+}
+
+/// The certificates of a trust store, by their subjects.
+#[derive(Debug)]
+pub struct Anchors(BTreeMap<Name, Vec<CertificateDer<'static>>>);
+
+/// What a chain is wanted for.
+#[derive(Clone, Copy)]
+pub struct Wanted<'a> {
+    pub role: Role,
+    /// The DNS name for which a server is taken. Name constraints bind it.
+    pub host: Option<&'a str>,
+    /// In seconds since the epoch.
+    pub now: i64,
+}
+
+impl Anchors {
+    pub fn new(certificates: &[CertificateDer<'static>]) -> Anchors {
+        let mut by_subject = BTreeMap::<_, Vec<_>>::new();
+        for (der, certificate) in certificates.iter().filter_map(|der| Some((der, Certificate::parse(der)?))) {
+            by_subject.entry(certificate.subject_name).or_default().push(der.clone());
+        }
+        Anchors(by_subject)
+    }
+
+    /// `own` is the other side's certificate, and `others` are those that it has sent along.
+    pub fn verify(
+        &self,
+        own: &[u8],
+        others: &[CertificateDer<'_>],
+        wanted: Wanted<'_>,
+        algorithms: Algorithms,
+    ) -> Result<(), Refusal> {
+        if others.len() >= CHAIN_MAX {
+            return Err(Refusal::Fault(format!("the chain has more than {CHAIN_MAX} certificates")));
+        }
+        let chain: Option<Vec<_>> =
+            std::iter::once(own).chain(others.iter().map(|der| &**der)).map(Certificate::parse).collect();
+        let chain = chain.ok_or_else(|| Refusal::Fault("a certificate of the chain cannot be read".into()))?;
+        let first = &chain[0];
+        algorithms::check_key(first, algorithms)?;
+        if self.0.get(&first.subject_name).is_some_and(|trusted| trusted.iter().any(|der| **der == *own)) {
+            return Ok(());
+        }
+        if self.0.is_empty() {
+            return Err(Refusal::Fault(super::stores::NO_AUTHORITY.into()));
+        }
+        let length_in_order = self.length_in_order(&chain);
+        let mut search = Search {
+            anchors: self,
+            wanted,
+            algorithms,
+            is_in_order: length_in_order.is_some(),
+            signatures_left: SIGNATURES_MAX,
+            comparisons_left: COMPARISONS_MAX,
+            refusal: Refusal::UnknownIssuer(format!("no authority of the trust store vouches for {first}")),
+        };
+        let is_found = match length_in_order {
+            Some(len) => search.ends_at_anchor(&chain[..len].iter().collect::<Vec<_>>()),
+            None => search.leads_to_anchor(&mut vec![first], &chain[1..]),
+        };
+        if !is_found {
+            return Err(if search.signatures_left == 0 { too_many_signatures() } else { search.refusal });
+        }
+        first.check_purpose(wanted.role).map_err(|why| Refusal::of(first, why))
+    }
+
+    /// How many certificates lie below the trust store, if they are sent in order. Java tries no other way then.
+    fn length_in_order(&self, chain: &[Certificate<'_>]) -> Option<usize> {
+        for (len, (below, above)) in (1..).zip(chain.iter().zip(chain.iter().skip(1))) {
+            if below.issuer_name != above.subject_name {
+                return None;
+            }
+            if self.named(&above.subject_name).any(|anchor| anchor.public_key == above.public_key) {
+                return Some(len);
+            }
+        }
+        self.0.contains_key(&chain.last()?.issuer_name).then_some(chain.len())
+    }
+
+    fn named(&self, subject: &Name) -> impl Iterator<Item = Certificate<'_>> + use<'_> {
+        self.0.get(subject).into_iter().flatten().filter_map(|der| Certificate::parse(der))
+    }
+}
+
+/// A path begins with the other side's own certificate. Each of its certificates names the next as its issuer.
+struct Search<'a> {
+    anchors: &'a Anchors,
+    wanted: Wanted<'a>,
+    algorithms: Algorithms,
+    is_in_order: bool,
+    signatures_left: usize,
+    comparisons_left: usize,
+    refusal: Refusal,
+}
+
+impl Search<'_> {
+    fn leads_to_anchor<'c>(&mut self, path: &mut Vec<&'c Certificate<'c>>, others: &'c [Certificate<'c>]) -> bool {
+        if self.ends_at_anchor(path) {
+            return true;
+        }
+        let last = path[path.len() - 1];
+        for next in others.iter().filter(|other| other.subject_name == last.issuer_name) {
+            let is_new = !path.iter().any(|used| std::ptr::eq(*used, next));
+            if is_new && path.len() <= INTERMEDIATES_MAX && self.signatures_left > 0 {
+                path.push(next);
+                if self.leads_to_anchor(path, others) {
+                    return true;
+                }
+                path.pop();
+            }
+        }
+        false
+    }
+
+    fn ends_at_anchor(&mut self, path: &[&Certificate<'_>]) -> bool {
+        let anchors = self.anchors;
+        for anchor in anchors.named(&path[path.len() - 1].issuer_name) {
+            match self.validate(path, &anchor) {
+                Ok(()) => return true,
+                Err(refusal) => self.refusal = refusal.max(self.refusal.clone()),
+            }
+            if self.signatures_left == 0 {
+                break;
+            }
+        }
+        false
+    }
+
+    fn validate(&mut self, path: &[&Certificate<'_>], anchor: &Certificate<'_>) -> Result<(), Refusal> {
+        // From the top, so that nothing is computed with a key for which nobody vouches.
+        let mut issuer = anchor;
+        for (at, certificate) in path.iter().enumerate().rev() {
+            self.signatures_left = self.signatures_left.checked_sub(1).ok_or_else(too_many_signatures)?;
+            algorithms::check_signature(certificate, issuer, self.algorithms)?;
+            // Java looks at the identifier only where it has to find an issuer.
+            if (!self.is_in_order || at + 1 == path.len()) && !certificate.may_be_issued_by(issuer) {
+                let what = format!("names another certificate than {issuer} in its authority key identifier");
+                return Err(Refusal::of(certificate, what));
+            }
+            issuer.check_authority().map_err(|why| Refusal::of(issuer, why))?;
+            certificate.check_extensions().map_err(|why| Refusal::of(certificate, why))?;
+            check_dates(certificate, self.wanted.now)?;
+            issuer = certificate;
+        }
+        check_lengths(path)?;
+        constraints::check(path, anchor, self.wanted.host, &mut self.comparisons_left)?;
+        policies::check(path)
+    }
+}
+
+fn too_many_signatures() -> Refusal {
+    Refusal::Fault(format!("no way to the trust store is found within {SIGNATURES_MAX} signatures"))
+}
+
+fn check_dates(certificate: &Certificate<'_>, now: i64) -> Result<(), Refusal> {
+    match certificate.validity() {
+        None => Err(Refusal::of(certificate, "has dates that cannot be read")),
+        Some((from, _)) if now < from => Err(Refusal::NotValidYet(format!("{certificate} is not valid yet"))),
+        Some((_, until)) if now > until => Err(Refusal::Expired(format!("{certificate} has expired"))),
+        Some(_) => Ok(()),
+    }
+}
+
+/// Each intermediate is marked as an authority, and has no more of them below it than it allows.
+fn check_lengths(path: &[&Certificate<'_>]) -> Result<(), Refusal> {
+    let mut below = 0;
+    for intermediate in &path[1..] {
+        match intermediate.intermediates_allowed() {
+            None => return Err(Refusal::of(intermediate, "has signed another, but is no authority")),
+            Some(allowed) if allowed < below => {
+                return Err(Refusal::of(intermediate, format!("allows only {allowed} intermediates below it")));
+            }
+            Some(_) => below += u32::from(!intermediate.is_self_issued()),
+        }
+    }
+    Ok(())
+}

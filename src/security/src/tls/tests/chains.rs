@@ -1,0 +1,311 @@
+//! Which chains are trusted. Java 17's trust manager has given the same verdicts, except in `stricter_than_java`, for old
+//! algorithms, and at the bounds.
+
+use super::*;
+use crate::tls::path::Wanted;
+use crate::tls::trust::Trust;
+
+const CLIENT: Wanted<'static> = Wanted { role: Role::Client, host: None, now: 1_800_000_000 };
+const TAKEN: &str = "taken";
+const OUTSIDE: &str = "outside the name constraints";
+const NO_POLICY: &str = "none of the certificate policies";
+const ANY_POLICY: &str = "2.5.29.32.0";
+
+/// `expected` is [`TAKEN`], or a part of the reason.
+#[track_caller]
+fn judge(trusted: &[CertificateDer<'static>], sent: &[CertificateDer<'static>], wanted: Wanted<'_>, expected: &str) {
+    let verdict = Trust::new(trusted, true).verify(&sent[0], &sent[1..], wanted);
+    let verdict = verdict.map_or_else(|why| why.to_string(), |()| TAKEN.into());
+    assert!(verdict.contains(expected), "{verdict}");
+}
+
+/// Each of `plans` signs the next. The first is in the trust store, and the others are sent.
+#[track_caller]
+fn check_as(wanted: Wanted<'_>, plans: &[Plan], expected: &str) {
+    let sent: Vec<_> = plans.windows(2).rev().map(|pair| pair[1].signed_by(&pair[0])).collect();
+    judge(&[plans[0].self_signed()], &sent, wanted, expected);
+}
+
+/// A client below a plain root.
+#[track_caller]
+fn check(plans: &[Plan], expected: &str) {
+    check_as(CLIENT, &[&[root()][..], plans].concat(), expected);
+}
+
+fn root() -> Plan {
+    authority("CN=root")
+}
+
+/// Its name is no host's, so that constraints on hosts do not bind it.
+fn team() -> Plan {
+    authority("O=Acme/CN=the team")
+}
+
+fn client() -> Plan {
+    leaf("O=Acme/CN=a client")
+}
+
+fn version_1(plan: Plan) -> Plan {
+    Plan { extensions: None, ..plan }
+}
+
+fn bits(first: u8) -> Vec<u8> {
+    write(BITS, &[&[0, first]])
+}
+
+/// Like `DNS:a.example`.
+fn general(text: &str) -> Vec<u8> {
+    match text.split_once(':').unwrap() {
+        ("DNS", host) => write(DNS_NAME, &[host.as_bytes()]),
+        ("mail", address) => write(0x81, &[address.as_bytes()]),
+        ("URI", uri) => write(0x86, &[uri.as_bytes()]),
+        ("dir", subject) => write(0xa4, &[&write(SEQUENCE, &[&name(subject)])]),
+        ("IP", bytes) => {
+            write(IP_ADDRESS, &[&bytes.split(['.', '/']).map(|it| it.parse().unwrap()).collect::<Vec<u8>>()])
+        }
+        (_, id) => [&[0x88][..], &oid(id)[1..]].concat(),
+    }
+}
+
+impl Plan {
+    fn named(self, other_name: &str) -> Plan {
+        self.with(OTHER_NAMES, sequence(&[general(other_name)]))
+    }
+
+    fn permitting(self, base: &str) -> Plan {
+        self.critical(NAME_CONSTRAINTS, sequence(&[write(CONTEXT, &[&sequence(&[general(base)])])]))
+    }
+
+    fn excluding(self, base: &str) -> Plan {
+        self.critical(NAME_CONSTRAINTS, sequence(&[write(CONTEXT | 1, &[&sequence(&[general(base)])])]))
+    }
+
+    fn policy(self, id: &str) -> Plan {
+        self.critical(POLICIES, sequence(&[sequence(&[oid(id)])]))
+    }
+
+    fn requiring_policy_after(self, count: u8) -> Plan {
+        self.critical(POLICY_CONSTRAINTS, sequence(&[number(0x80, count)]))
+    }
+
+    fn mapping(self, from: &str, to: &str) -> Plan {
+        self.critical(POLICY_MAPPINGS, sequence(&[sequence(&[oid(from), oid(to)])]))
+    }
+}
+
+#[test]
+fn only_authorities_vouch() {
+    let allowing = |count| {
+        leaf("CN=limited").critical(BASIC_CONSTRAINTS, sequence(&[number(BOOLEAN, 0xff), number(INTEGER, count)]))
+    };
+    check(&[client()], TAKEN);
+    check(&[team(), client()], TAKEN);
+    check(&[team(), version_1(client())], TAKEN);
+    check(&[team(), authority("CN=client")], TAKEN);
+    check(&[leaf("CN=other"), client()], "is no authority");
+    check(&[leaf("CN=other").with(BASIC_CONSTRAINTS, sequence(&[])), client()], "is no authority");
+    check(&[version_1(team()), client()], "is no authority");
+    check(&[team(), version_1(team()), client()], "is no authority");
+    check(&[team().critical(KEY_USAGE, bits(KEY_CERT_SIGN)), client()], TAKEN);
+    check(&[team().critical(KEY_USAGE, bits(DIGITAL_SIGNATURE)), client()], "lacks keyCertSign");
+    check(&[allowing(0), authority("CN=client")], TAKEN);
+    check(&[allowing(0), authority("CN=limited"), client()], TAKEN);
+    check(&[allowing(0), team(), client()], "allows only 0");
+    check(&[allowing(1), team(), client()], TAKEN);
+    check(&[allowing(1), authority("CN=more"), team(), client()], "allows only 1");
+    check_as(CLIENT, &[version_1(root()), client()], TAKEN);
+    check_as(CLIENT, &[leaf("CN=pinned"), client()], "is no authority");
+    check_as(CLIENT, &[root().with(KEY_USAGE, bits(DIGITAL_SIGNATURE)), client()], "lacks keyCertSign");
+}
+
+#[test]
+fn dates_count_below_the_trust_store() {
+    let within = |years, plan| Plan { years, ..plan };
+    check(&[within((2020, 2021), client())], "has expired");
+    check(&[within((2900, 2901), client())], "not valid yet");
+    check(&[within((2020, 2021), team()), client()], "the team,O=Acme\" has expired");
+    check_as(CLIENT, &[within((2020, 2021), root()), client()], TAKEN);
+    let pinned =
+        [within((2020, 2021), client()).purpose(SERVER_AUTH).with(KEY_USAGE, bits(KEY_CERT_SIGN)).self_signed()];
+    judge(&pinned, &pinned, CLIENT, TAKEN);
+}
+
+#[test]
+fn purposes_count_in_the_last_certificate() {
+    let server = Wanted { role: Role::Server, ..CLIENT };
+    check(&[client().purpose(CLIENT_AUTH)], TAKEN);
+    check(&[client().purpose(ANY_PURPOSE)], TAKEN);
+    check(&[client().purpose(SERVER_AUTH)], "lacks clientAuth");
+    check(&[team().purpose(ANY_PURPOSE), client()], TAKEN);
+    check(&[team().purpose(SERVER_AUTH), client()], TAKEN);
+    check(&[client().critical(KEY_USAGE, bits(DIGITAL_SIGNATURE))], TAKEN);
+    check(&[client().critical(KEY_USAGE, bits(0x20))], "lacks digitalSignature");
+    check(&[client().with(NETSCAPE_TYPE, bits(0x80))], TAKEN);
+    check(&[client().with(NETSCAPE_TYPE, bits(0x40))], "Netscape");
+    check_as(server, &[root(), client().purpose(SERVER_AUTH).with(NETSCAPE_TYPE, bits(0x40))], TAKEN);
+    check_as(server, &[root(), client().purpose(CLIENT_AUTH)], "lacks serverAuth");
+    check_as(server, &[root(), client().with(KEY_USAGE, bits(0x20))], "lacks digitalSignature");
+}
+
+#[test]
+fn what_is_not_understood_is_refused() {
+    check(&[client().with("2.999.1", vec![5, 0])], TAKEN);
+    check(&[client().critical("2.999.1", vec![5, 0])], "critical extension 2.999.1");
+    check(&[team().critical("2.999.1", vec![5, 0]), client()], "critical extension 2.999.1");
+    check(&[client().purpose(CLIENT_AUTH).purpose(SERVER_AUTH)], "twice");
+    check(&[team().critical(NAME_CONSTRAINTS, vec![5, 0]), client()], "cannot be read");
+    check(&[team().critical(NAME_CONSTRAINTS, vec![0x30, 2, 0xa0, 9]), client()], "cannot be read");
+    check(&[team().extended(vec![5, 0]).permitting("dir:O=Other"), client()], "malformed");
+    check(&[leaf("").critical(OTHER_NAMES, sequence(&[general("DNS:a.example")]))], TAKEN);
+    check(&[leaf("").named("DNS:a.example")], "neither a subject");
+}
+
+#[test]
+fn name_constraints_bind_every_form_of_name() {
+    for (base, inside, outside) in [
+        ("DNS:team.example", "DNS:A.Team.example", "DNS:myteam.example"),
+        ("DNS:team.example", "DNS:team.example", "DNS:example"),
+        ("DNS:team.example", "DNS:*.team.example", "DNS:team.example.org"),
+        ("mail:example.org", "mail:a@example.org", "mail:a@sub.example.org"),
+        ("mail:.example.org", "mail:a@sub.example.org", "mail:a@example.org"),
+        ("mail:a@example.org", "mail:a@example.org", "mail:aa@example.org"),
+        ("URI:example.org", "URI:spiffe://example.org/a", "URI:spiffe://sub.example.org/a"),
+        ("URI:example.org", "URI:https://a@example.org:1/", "URI:https://example.org@other.org/"),
+        ("URI:.example.org", "URI:spiffe://sub.example.org", "URI:spiffe://example.org"),
+        ("IP:10.0.0.0/255.0.0.0", "IP:10.1.2.3", "IP:11.1.2.3"),
+    ] {
+        check(&[team().permitting(base), client().named(inside)], TAKEN);
+        check(&[team().permitting(base), client().named(outside)], OUTSIDE);
+        check(&[team().excluding(base), client().named(inside)], OUTSIDE);
+        check(&[team().excluding(base), client().named(outside)], TAKEN);
+        check(&[team().permitting(base), authority("CN=one more"), client().named(outside)], OUTSIDE);
+        check(&[team().permitting(base), authority("CN=one more").named(outside), client()], OUTSIDE);
+    }
+    check(&[team().permitting("dir:O=Acme"), leaf("O=!ACME/CN=a")], TAKEN);
+    check(&[team().permitting("dir:O=Acme"), leaf("CN=a/O=Acme")], OUTSIDE);
+    check(&[team().permitting("dir:O=Acme"), version_1(leaf("O=Other/CN=a"))], OUTSIDE);
+    check(&[team().permitting("dir:O=Acme"), client().named("dir:O=Other")], OUTSIDE);
+    check(&[team().excluding("dir:O=Other"), leaf("O=Acme/CN=Müller")], TAKEN);
+    check(&[team().excluding("dir:O=Other"), leaf("O= other /CN=a")], OUTSIDE);
+    check(&[team().excluding("dir:O=Other"), leaf("O=Ｏther/CN=a")], OUTSIDE);
+    check(&[team().permitting("URI:example.org"), client().named("URI:urn:example.org")], OUTSIDE);
+    check(&[team().permitting("id:2.999.1"), client().named("id:2.999.2")], OUTSIDE);
+    check(&[team().permitting("id:2.999.1"), client().named("DNS:a.example")], TAKEN);
+}
+
+#[test]
+fn name_constraints_bind_what_a_subject_has_in_place_of_other_names() {
+    let hosts = || team().permitting("DNS:team.example");
+    check(&[hosts(), leaf("CN=broker.team.example")], TAKEN);
+    check(&[hosts(), leaf("CN=broker.other.example")], OUTSIDE);
+    check(&[hosts(), version_1(leaf("CN=localhost"))], OUTSIDE);
+    check(&[hosts(), leaf("CN=localhost").named("IP:127.0.0.1")], OUTSIDE);
+    check(&[hosts(), leaf("CN=localhost").named("DNS:team.example")], TAKEN);
+    check(&[hosts(), leaf("CN=1234")], TAKEN);
+    check(&[hosts(), authority("CN=issuing"), client()], OUTSIDE);
+    check(&[team().permitting("IP:10.0.0.0/255.0.0.0"), leaf("CN=10.0.0.1")], TAKEN);
+    check(&[team().permitting("IP:10.0.0.0/255.0.0.0"), leaf("CN=11.0.0.1")], OUTSIDE);
+    check(&[team().permitting("IP:10.0.0.0/255.0.0.0"), leaf("CN=11.1")], OUTSIDE);
+    check(&[team().permitting("mail:example.org"), leaf("CN=a/mail=a@example.org")], TAKEN);
+    check(&[team().permitting("mail:example.org"), leaf("CN=a/mail=a@other.org")], OUTSIDE);
+    check_as(CLIENT, &[root().permitting("DNS:team.example"), leaf("CN=alice")], TAKEN);
+}
+
+#[test]
+fn policies_count_where_an_intermediate_requires_them() {
+    let (one, two) = ("2.999.1", "2.999.2");
+    let requiring = |id| team().policy(id).requiring_policy_after(0);
+    let no_any = |plan: Plan| plan.critical(INHIBIT_ANY_POLICY, number(INTEGER, 0));
+    check(&[client().policy(one)], TAKEN);
+    check(&[no_any(team().policy(one)), client().policy(two)], TAKEN);
+    check(&[requiring(one), client().policy(one)], TAKEN);
+    check(&[requiring(one), client().policy(two)], NO_POLICY);
+    check(&[requiring(one), client()], NO_POLICY);
+    check(&[requiring(ANY_POLICY), client().policy(two)], TAKEN);
+    check(&[requiring(one), client().policy(ANY_POLICY)], TAKEN);
+    check(&[no_any(requiring(one)), client().policy(ANY_POLICY)], NO_POLICY);
+    check(&[team().requiring_policy_after(0), client().policy(one)], NO_POLICY);
+    check(&[team().requiring_policy_after(1), client()], NO_POLICY);
+    check(&[team().requiring_policy_after(2), client()], TAKEN);
+    check(&[team().requiring_policy_after(2), authority("CN=more"), client()], NO_POLICY);
+    check(&[client().requiring_policy_after(0)], NO_POLICY);
+    check(&[requiring(one).mapping(one, two), client().policy(two)], TAKEN);
+    check(&[requiring(one).mapping(one, two), client().policy(one)], NO_POLICY);
+    check(&[requiring(one).mapping(one, ANY_POLICY), client().policy(one)], "mapping");
+    let no_mapping = team().policy(one).critical(POLICY_CONSTRAINTS, sequence(&[number(0x80, 0), number(0x81, 0)]));
+    check(&[no_mapping.clone(), client().policy(one)], TAKEN);
+    check(&[no_mapping, authority("CN=more").policy(one).mapping(one, two), client().policy(two)], NO_POLICY);
+    let statement = sequence(&[oid("1.3.6.1.5.5.7.2.1"), write(22, &[b"https://example.org"])]);
+    let qualified = sequence(&[sequence(&[oid(one), sequence(&[statement])])]);
+    check(&[client().with(POLICIES, qualified.clone())], TAKEN);
+    check(&[client().critical(POLICIES, qualified)], "qualifiers");
+}
+
+#[test]
+fn the_issuer_is_found_by_name_and_key() {
+    let (root, team, more) = (root(), team(), authority("CN=more"));
+    let trusted = [root.self_signed()];
+    let (own, middle, top) = (client().signed_by(&more), more.signed_by(&team), team.signed_by(&root));
+    judge(&trusted, &[own.clone(), top.clone(), middle.clone()], CLIENT, TAKEN);
+    judge(&trusted, &[own.clone(), middle.clone(), top.clone(), root.self_signed()], CLIENT, TAKEN);
+    judge(&trusted, &[own.clone(), top.clone()], CLIENT, "no authority of the trust store vouches");
+    judge(std::slice::from_ref(&middle), std::slice::from_ref(&own), CLIENT, TAKEN);
+    let expired = Plan { years: (2020, 2021), ..more.clone() }.signed_by(&team);
+    judge(&trusted, &[own, expired, middle, top], CLIENT, TAKEN);
+
+    let by_root = [client().signed_by(&root)];
+    let namesake = authority("CN=root");
+    judge(&[namesake.self_signed()], &by_root, CLIENT, "is not signed by the key of");
+    judge(&[namesake.self_signed(), root.self_signed()], &by_root, CLIENT, TAKEN);
+    judge(&trusted, &[client().signed_by(&namesake), namesake.self_signed()], CLIENT, "is not signed by the key of");
+    let forged = authority("O=Acme/CN=the team");
+    judge(&trusted, &[client().signed_by(&forged), team.signed_by(&root)], CLIENT, "is not signed by the key of");
+    judge(&[Plan { subject: name("CN=!Root"), ..root.clone() }.self_signed()], &by_root, CLIENT, TAKEN);
+
+    let naming = |tag, value| client().with(AUTHORITY_KEY_ID, sequence(&[number(tag, value)]));
+    let identified = root.with(SUBJECT_KEY_ID, number(OCTETS, 7));
+    check_as(CLIENT, &[identified.clone(), naming(0x80, 7)], TAKEN);
+    check_as(CLIENT, &[identified, naming(0x80, 8)], "authority key identifier");
+    check(&[naming(0x82, 1)], TAKEN);
+    check(&[naming(0x82, 2)], "authority key identifier");
+}
+
+#[test]
+fn stricter_than_java() {
+    let to = |host| Wanted { role: Role::Server, host: Some(host), ..CLIENT };
+    let hosts = |plan: Plan| plan.permitting("DNS:team.example");
+    check_as(CLIENT, &[hosts(root()), client().named("DNS:other.example")], OUTSIDE);
+    check_as(to("a.team.example."), &[hosts(root()), leaf("CN=a.team.example")], TAKEN);
+    check_as(to("localhost"), &[hosts(root()), leaf("CN=localhost")], OUTSIDE);
+    check_as(to("a.other.example"), &[root(), hosts(team()), leaf("CN=*.other.example")], OUTSIDE);
+    check_as(to("a.example"), &[root(), team().excluding("DNS:a.example"), client().named("DNS:*.example")], OUTSIDE);
+}
+
+#[test]
+fn old_algorithms_are_named() {
+    let sha_1 = Some(sequence(&[oid("1.2.840.113549.1.1.5"), vec![5, 0]]));
+    check(&[Plan { stated_algorithm: sha_1, ..client() }], "is signed with SHA-1 and RSA, which is not supported");
+    let short = |plan| Plan { stated_key: Some(rsa_key(1024)), ..plan };
+    check_as(CLIENT, &[short(root()), client()], "\"CN=root\" has a key that is not supported: RSA with 1024 bits");
+    check(&[short(client())], "RSA with 1024 bits");
+}
+
+#[test]
+fn a_machine_without_authorities_says_so() {
+    judge(&[], &[client().signed_by(&root())], CLIENT, "no authority is trusted at all");
+}
+
+#[test]
+fn the_work_for_a_chain_is_bounded() {
+    // Each of them could have signed each other one, and so could the root.
+    let tangle = (0..8).map(|_| authority("CN=root").self_signed());
+    let mut sent: Vec<_> = [client().signed_by(&root()), team().self_signed()].into_iter().chain(tangle).collect();
+    let trusted = [root().self_signed()];
+    judge(&trusted, &sent, CLIENT, "within 100 signatures");
+    sent.push(team().self_signed());
+    judge(&trusted, &sent, CLIENT, "more than 10 certificates");
+
+    let (base, names) = (sequence(&[general("DNS:a")]), vec![general("DNS:a"); 600]);
+    let many = team().critical(NAME_CONSTRAINTS, sequence(&[write(CONTEXT, &[&base.repeat(600)])]));
+    check(&[many, client().with(OTHER_NAMES, sequence(&names))], "too many names");
+}
