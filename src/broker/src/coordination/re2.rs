@@ -5,8 +5,10 @@
 
 use regex::{Regex, RegexBuilder};
 
-/// What a pattern may take when it is compiled.
-const BYTES_MAX: usize = 2 << 20;
+/// What a pattern for names of topics may take when it is compiled.
+const TOPICS_BYTES_MAX: usize = 2 << 20;
+/// The same for any text. Each `\pL` that a count stands for takes about 50 KiB then.
+const TEXTS_BYTES_MAX: usize = 16 << 20;
 /// No record could hold a longer one.
 const LENGTH_MAX: usize = i16::MAX as usize;
 /// RE2J's bound for a count.
@@ -16,11 +18,27 @@ const NOT_PERL: &str = "invalid or unsupported Perl syntax";
 
 /// The error says what is wrong, in RE2J's words.
 pub fn whole(pattern: &str) -> Result<Regex, &'static str> {
+    compile(pattern, Alphabet::Unicode, TEXTS_BYTES_MAX)
+}
+
+/// As [`whole`], only for names of topics. They are ASCII, so classes such as `\pL` are small here.
+pub fn whole_topic(pattern: &str) -> Result<Regex, &'static str> {
+    compile(pattern, Alphabet::Ascii, TOPICS_BYTES_MAX)
+}
+
+/// Of the texts that are matched.
+#[derive(Clone, Copy)]
+enum Alphabet {
+    Unicode,
+    Ascii,
+}
+
+fn compile(pattern: &str, alphabet: Alphabet, bytes_max: usize) -> Result<Regex, &'static str> {
     if pattern.len() > LENGTH_MAX {
         return Err("expression too large");
     }
-    let translated = Translation { rest: pattern, out: String::new(), flags: String::new() }.all()?;
-    RegexBuilder::new(&format!("^(?:{translated})$")).size_limit(BYTES_MAX).build().map_err(|error| match error {
+    let translated = Translation { rest: pattern, out: String::new(), flags: String::new(), alphabet }.all()?;
+    RegexBuilder::new(&format!("^(?:{translated})$")).size_limit(bytes_max).build().map_err(|error| match error {
         regex::Error::Syntax(text) if text.contains("range") || text.contains("Unicode property") => BAD_CLASS,
         regex::Error::Syntax(text) if text.contains("duplicate capture") => "duplicate capture group name",
         regex::Error::Syntax(text) if !text.contains("nest") => NOT_PERL,
@@ -33,6 +51,7 @@ struct Translation<'a> {
     out: String,
     /// Such as `(?i)`, not written yet: a repetition behind them belongs to what is before them.
     flags: String,
+    alphabet: Alphabet,
 }
 
 /// What a repetition would apply to.
@@ -227,7 +246,10 @@ impl<'a> Translation<'a> {
                 let name = self.argument(1).ok_or(BAD_CLASS)?;
                 let sign = if name.starts_with('^') == (letter == 'P') { 'p' } else { 'P' };
                 let property = property(name.strip_prefix('^').unwrap_or(name)).ok_or(BAD_CLASS)?;
-                self.out.push_str(&format!(r"\{sign}{{{property}}}"));
+                self.out.push_str(&match self.alphabet {
+                    Alphabet::Unicode => format!(r"\{sign}{{{property}}}"),
+                    Alphabet::Ascii => format!(r"[\{sign}{{{property}}}&&[:ascii:]]"),
+                });
             }
             digit @ '0'..='7' if digit == '0' || is_octal(self.rest) => {
                 let mut code = digit as u32 - '0' as u32;
@@ -278,7 +300,7 @@ fn property(name: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::whole;
+    use super::{whole, whole_topic};
 
     #[test]
     fn patterns_mean_what_they_do_in_java() {
@@ -295,6 +317,11 @@ mod tests {
             ("[a&&b][]][[]", "&][", Ok(true)),
             ("a+(?i)?b", "B", Ok(true)),
             (r"(?ii-s)\x41\P{^Latin}", "ab", Ok(true)),
+            (r"\pL{1,64}", "Orders", Ok(true)),
+            (r"\pL{1,64}", "orders1", Ok(false)),
+            (r"[\pL\pN._-]{1,249}", "orders-1", Ok(true)),
+            (r"[^\p{Lu}]\P{Greek}\p{Greek}?", "aB", Ok(true)),
+            (r"[^\p{Lu}]", "A", Ok(false)),
             (r"\p{Alpha}", "a", Err("invalid character class range")),
             ("a)(b", "ab", Err("regexp/syntax: internal error")),
             ("a**", "a", Err("invalid nested repetition operator")),
@@ -308,6 +335,9 @@ mod tests {
         ];
         for (pattern, text, matches) in table {
             assert_eq!(whole(pattern).map(|pattern| pattern.is_match(text)), matches, "{pattern}");
+            assert_eq!(whole_topic(pattern).map(|pattern| pattern.is_match(text)), matches, "{pattern} for topics");
         }
+        assert!(whole(r"\pL{1,64}").unwrap().is_match("größe"));
+        assert!(whole_topic(r"\pL{1,1000}").unwrap().is_match("orders"));
     }
 }

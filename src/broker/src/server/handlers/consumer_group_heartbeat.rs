@@ -96,7 +96,7 @@ async fn ask(
 async fn fault_of(context: &RequestContext, regex: String) -> Result<Option<&'static str>, ApiError> {
     let busy = || ApiError::bare(KafkaError::CoordinatorLoadInProgress);
     let _turn = context.node().groups.turn_to_match().await.ok_or_else(busy)?;
-    tokio::task::spawn_blocking(move || re2::whole(&regex).err()).await.map_err(|_| busy())
+    tokio::task::spawn_blocking(move || re2::whole_topic(&regex).err()).await.map_err(|_| busy())
 }
 
 /// If this comes to nothing, a later heartbeat is asked again.
@@ -108,7 +108,7 @@ async fn match_patterns(mut context: RequestContext, group_id: String, patterns:
     let matching = tokio::task::spawn_blocking(move || {
         let image = context.node().metadata.latest();
         let matched = |pattern: String| {
-            let regex = re2::whole(&pattern).ok();
+            let regex = re2::whole_topic(&pattern).ok();
             let names = image
                 .topics()
                 .map(|topic| &*topic.name)
