@@ -55,8 +55,11 @@ impl Draft<'_> {
         instance_id: Option<&str>,
         is_classic: bool,
     ) -> Result<Arc<Member>, ApiError> {
-        if let (Some(instance_id), Some(old)) = (instance_id, self.group.static_member(instance_id).cloned()) {
-            if !is_classic && old.classic().is_none() && old.current.epoch != PAUSE_EPOCH {
+        let keeps_place = |old: &Member| !is_classic && old.classic().is_none() && old.current.epoch != PAUSE_EPOCH;
+        // The owner itself joins again as a dynamic member does, after a lost answer or a fenced epoch. Kafka refuses it.
+        let former = self.group.static_member(instance_id).filter(|old| !(keeps_place(old) && *old.id == *member_id));
+        if let (Some(instance_id), Some(old)) = (instance_id, former.cloned()) {
+            if keeps_place(&old) {
                 return Err(Instances::unreleased(member_id, instance_id, &old.id));
             }
             tracing::info!(

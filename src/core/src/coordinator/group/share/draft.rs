@@ -200,13 +200,17 @@ impl Draft<'_> {
         let is_lost = waited_ms >= self.config.share.initialize_retry_interval_ms;
         for topic in self.group.topic_names.iter().filter_map(|(name, _)| self.topics.image.topic(name)) {
             let topic_id = topic.id;
-            // All records of a partition that was added to a topic of the group are new to the group.
-            let is_known = states.initialized.has_topic(topic_id) || states.initializing.has_topic(topic_id);
+            // All records of a partition that was added to a topic of the group are new to the group. A first attempt
+            // that was interrupted makes no topic known: Kafka takes it so, and the group reads all that the topic has.
+            let is_added = |partition| {
+                states.initialized.has_topic(topic_id)
+                    || states.initializing.has_topic(topic_id) && states.initializing.get(topic_id, partition).is_none()
+            };
             let is_missing = |partition: &i32| {
                 states.initialized.get(topic_id, *partition).is_none()
                     && (is_lost || states.initializing.get(topic_id, *partition).is_none())
             };
-            let start = |partition| Start { topic_id, partition, offset: if is_known { 0 } else { -1 } };
+            let start = |partition| Start { topic_id, partition, offset: if is_added(partition) { 0 } else { -1 } };
             starts.extend(topic.partitions.keys().copied().filter(is_missing).map(start));
         }
         if !starts.is_empty() {

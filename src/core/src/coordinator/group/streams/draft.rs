@@ -41,6 +41,8 @@ impl Draft<'_> {
     pub fn admit(&mut self, member_id: &str, instance_id: Option<&str>) -> Result<Arc<Member>, ApiError> {
         let group = &self.group;
         let former = group.instances.member_id(instance_id).and_then(|id| group.members.get(id)).cloned();
+        // The owner itself joins again as a dynamic member does, after a lost answer or a fenced epoch. Kafka refuses it.
+        let former = former.filter(|former| *former.id != *member_id || former.current.epoch == PAUSE_EPOCH);
         if let (Some(instance_id), Some(former)) = (instance_id, former) {
             if former.current.epoch != PAUSE_EPOCH {
                 return Err(Instances::unreleased(member_id, instance_id, &former.id));
