@@ -34,6 +34,10 @@ enum Fault {
     Sync,
     /// Syncs take until the disk is repaired.
     Stuck,
+    /// Writes take until the disk is repaired.
+    Held,
+    /// No fault: a write has met with [`Fault::Held`].
+    Holding,
     /// Reads fail.
     Read,
     /// The process has no descriptor left.
@@ -95,6 +99,12 @@ impl File for FaultyFile {
     }
 
     fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
+        if self.storage.check(&self.path, &Fault::Held).is_err() {
+            self.storage.break_below(&self.path, Fault::Holding);
+            while self.storage.check(&self.path, &Fault::Held).is_err() {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
         self.storage.check_write(&self.path)?;
         self.file.write_vectored_at(parts, offset)
     }
@@ -167,14 +177,14 @@ impl Storage for Faulty {
 }
 
 /// A node with its metadata in one directory and its logs in two others.
-struct World {
+pub struct World {
     dir: tempfile::TempDir,
     disk: Faulty,
     node: Option<RunningNode>,
 }
 
 impl World {
-    fn new() -> World {
+    pub fn new() -> World {
         let mut world = World { dir: tempfile::tempdir().unwrap(), disk: Faulty::new(), node: None };
         world.start(&[]);
         world
@@ -198,7 +208,16 @@ impl World {
         self.node = Some(start_on(options, Arc::new(self.disk.clone())).unwrap());
     }
 
-    fn connect(&self) -> Client {
+    /// Lets `begin` start a write to the first partition of `topic`, and keeps that from ending during `meanwhile`.
+    pub fn hold_write(&self, topic: &str, begin: impl FnOnce(), meanwhile: impl FnOnce()) {
+        self.disk.break_below(&self.place(topic, 0).1, Fault::Held);
+        begin();
+        wait_for("the write", || self.disk.faults.lock().unwrap().iter().any(|(_, fault)| *fault == Fault::Holding));
+        meanwhile();
+        self.disk.repair();
+    }
+
+    pub fn connect(&self) -> Client {
         Client::connect(self.node.as_ref().unwrap().address().unwrap())
     }
 

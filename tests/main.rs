@@ -24,6 +24,7 @@ mod groups;
 mod hostile;
 mod inspection;
 mod joining;
+mod large_groups;
 mod links;
 mod moves;
 mod observers;

@@ -12,11 +12,12 @@ use ottla_core::coordinator::group::api::{
 use ottla_core::coordinator::group::consumer::ConsumerConfig;
 use ottla_core::coordinator::group::consumer::api::Matches;
 use ottla_core::coordinator::group::consumer::assignor::Assignor;
-use ottla_core::coordinator::group::modern::{Bounded, Described, MembershipConfig, Partitions};
+use ottla_core::coordinator::group::meters::{Census, GroupMeters};
+use ottla_core::coordinator::group::modern::{Bounded, MembershipConfig, Partitions, Undescribed};
 use ottla_core::coordinator::group::share::ShareConfig;
 use ottla_core::coordinator::group::streams::{StreamsConfig, StreamsGroup};
 use ottla_core::coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
-use ottla_core::coordinator::runtime::StateMachine;
+use ottla_core::coordinator::runtime::{STEPS_LARGE, StateMachine};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::MetadataImage;
 use ottla_core::metadata::features::{GROUP_VERSION, STREAMS_VERSION};
@@ -31,6 +32,8 @@ pub type GroupCoordinators = Shards<GroupKind>;
 
 /// Groups whose patterns may wait to be matched. Others ask again.
 const MATCHINGS_MAX: usize = 1024;
+/// Large answers that are made at once. Each takes a thread.
+const LARGE_ANSWERS_MAX: usize = 2;
 
 #[derive(Debug)]
 pub struct GroupKind {
@@ -45,6 +48,7 @@ pub struct GroupKind {
     line: Semaphore,
     /// One at a time: patterns may be made to take long.
     matching: Semaphore,
+    large_answers: Semaphore,
 }
 
 impl Kind for GroupKind {
@@ -80,6 +84,7 @@ impl GroupCoordinators {
             has_streams_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Streams.name())),
             line: Semaphore::new(MATCHINGS_MAX),
             matching: Semaphore::new(1),
+            large_answers: Semaphore::new(LARGE_ANSWERS_MAX),
         };
         Shards::of(kind, host, log, rng)
     }
@@ -96,7 +101,25 @@ impl GroupCoordinators {
 
     /// StreamsGroupDescribe of one group.
     pub async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroup, ApiError> {
-        self.read(group, |coordinator| coordinator.describe_streams_group(group)).await.map_err(ApiError::bare)?
+        self.copy(group, |coordinator, id| coordinator.describe_streams_group(id)).await.map_err(ApiError::bare)?
+    }
+
+    /// A read that is small for a group of any size.
+    async fn copy<R: Send + 'static>(
+        &self,
+        group: &str,
+        read: fn(&GroupCoordinator, &Arc<str>) -> R,
+    ) -> Result<R, KafkaError> {
+        self.read(group, group.into(), |_, _| 1, read).await
+    }
+
+    /// Makes an answer of so many `steps`. For a large one, another thread takes over this worker's tasks meanwhile.
+    pub async fn make_answer<R>(&self, steps: usize, make: impl FnOnce() -> R) -> R {
+        if steps < STEPS_LARGE {
+            return make();
+        }
+        let _turn = self.kind.large_answers.acquire().await;
+        tokio::task::block_in_place(make)
     }
 
     /// To compile or match the patterns of a consumer group. `None` when too many wait for that.
@@ -112,18 +135,18 @@ impl GroupCoordinators {
     }
 
     /// ConsumerGroupDescribe of one group.
-    pub async fn describe_consumer_group(&self, group: &str) -> Result<Described, ApiError> {
-        self.read(group, |coordinator| coordinator.describe_consumer_group(group)).await.map_err(ApiError::bare)?
+    pub async fn describe_consumer_group(&self, group: &str) -> Result<Undescribed, ApiError> {
+        self.copy(group, |coordinator, id| coordinator.describe_consumer_group(id)).await.map_err(ApiError::bare)?
     }
 
     /// ShareGroupDescribe of one group: the coordinator's error, or the group's.
-    pub async fn describe_share_group(&self, group: &str) -> Result<Result<Described, ApiError>, KafkaError> {
-        self.read(group, |coordinator| coordinator.describe_share_group(group)).await
+    pub async fn describe_share_group(&self, group: &str) -> Result<Result<Undescribed, ApiError>, KafkaError> {
+        self.copy(group, |coordinator, id| coordinator.describe_share_group(id)).await
     }
 
     /// Those for which a share group has offsets.
     pub async fn initialized_partitions(&self, group: &str) -> Result<Partitions, KafkaError> {
-        self.read(group, |coordinator| coordinator.initialized_partitions(group)).await
+        self.copy(group, |coordinator, id| coordinator.initialized_partitions(id)).await
     }
 
     /// After this a share group asks again for what it has had initialized without a result.
@@ -142,17 +165,38 @@ impl GroupCoordinators {
     /// OffsetFetch without require_stable.
     pub async fn offset_fetch(&self, request: OffsetFetchRequest) -> Result<OffsetFetchResponse, KafkaError> {
         let group = request.group_id.clone();
-        self.read(&group, |coordinator| coordinator.offset_fetch(&request)).await
+        self.read(&group, request, GroupCoordinator::steps_of_fetch, GroupCoordinator::offset_fetch).await
     }
 
     /// DescribeGroups of one group.
     pub async fn describe(&self, group: &str, api_version: i16) -> Result<DescribedGroup, KafkaError> {
-        self.read(group, |coordinator| coordinator.describe_group(group, api_version)).await
+        self.read(
+            group,
+            (group.to_owned(), api_version),
+            |coordinator, (id, _)| coordinator.steps_of_group(id),
+            |coordinator, (id, api_version)| coordinator.describe_group(id, *api_version),
+        )
+        .await
     }
 
-    /// ListGroups over all shards of this node.
-    pub fn list(&self, states: &[String], types: &[String]) -> Result<Vec<ListedGroup>, KafkaError> {
-        self.read_all(|coordinator| coordinator.list_groups(states, types))
+    /// ListGroups of each shard of this node.
+    pub async fn list(&self, states: Vec<String>, types: Vec<String>) -> Result<Vec<Vec<ListedGroup>>, KafkaError> {
+        self.read_all(
+            Arc::new((states, types)),
+            |coordinator, filters| coordinator.steps_of_all() * (1 + (filters.0.len() + filters.1.len()) / 16),
+            |coordinator, filters| coordinator.list_groups(&filters.0, &filters.1),
+        )
+        .await
+    }
+
+    /// What each shard of this node has. It blocks: not for a worker.
+    pub fn census(&self) -> Result<Vec<Census>, KafkaError> {
+        let counting = self.read_all((), |coordinator, ()| coordinator.steps_of_all(), |it, ()| it.census());
+        self.host.runtime.block_on(counting)
+    }
+
+    pub fn meters(&self) -> &GroupMeters {
+        &self.kind.config.meters
     }
 
     /// Topics were deleted: their committed offsets go, in the background, for there may be many.

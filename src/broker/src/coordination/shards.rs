@@ -1,10 +1,12 @@
 //! The shards of one coordinator on this node, one for each partition of its topic that the node leads (`CoordinatorRuntime`).
 //!
-//! Owner: the node. A shard is locked for the length of one operation, its append included; requests wait for their
-//! answers outside the lock. One task keeps the time of all shards.
+//! Owner: the node. A small operation runs on the thread that brings it, under the shard's lock, its append included. For
+//! a large one the shard leaves its lock for a thread of the blocking pool; what comes meanwhile is put in its backlog,
+//! and done there. Requests wait for their answers outside the lock. One task keeps the time of all shards.
 //!
 //! Invariants
 //! - A shard exists while this node leads its partition; records are appended first, then replayed.
+//! - Nobody holds a shard's lock for more than small work, and a shard does its jobs in the order in which they came.
 //! - Every request that was handed to a shard is answered, at the latest when the shard is unloaded.
 //! - A load that was overtaken (the partition was lost, or gained once more) changes nothing: its number is no longer in the slot.
 //!   What all shards are told while one is loaded is kept in its slot, and told to it once it is.
@@ -16,19 +18,19 @@ use crate::time;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::ids::{Uuid, coordinator_partition};
 use ottla_base::rng::Rng;
-use ottla_core::coordinator::entries::Entries;
+use ottla_core::coordinator::entries::{Entries, Record};
 use ottla_core::coordinator::loading::{LoadError, Loading};
-use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard, StateMachine};
+use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, STEPS_LARGE, Shard, StateMachine};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::AppendOrigin;
 use ottla_core::metadata::{Changes, MetadataImage};
 use ottla_core::partition::{Acks, Work};
 use ottla_record::compression::Compression;
-use parking_lot::{Mutex, RwLock};
-use std::collections::{BTreeMap, HashMap};
-use std::fmt::Debug;
-use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::fmt::{self, Debug};
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -43,6 +45,11 @@ const LOAD_INLINE_BYTES: u64 = 256 << 10;
 const LOAD_RETRY: Duration = Duration::from_secs(1);
 /// Until it is looked again whether followers have what a new coordinator has loaded.
 const REPLICATION_CHECK: Duration = Duration::from_millis(2);
+
+/// Jobs that may wait for a busy shard. Requests of connections that have ended are among them, so nothing else bounds them.
+const BACKLOG_MAX: usize = 100_000;
+/// The least between two log lines of a shard about refused appends.
+const REFUSAL_PAUSE_MS: u64 = 10_000;
 
 /// What tells one coordinator from another.
 pub trait Kind: Debug + Send + Sync + 'static {
@@ -105,6 +112,7 @@ pub struct LogUse {
 /// See the module.
 #[derive(Debug)]
 pub struct Shards<K: Kind> {
+    this: Weak<Shards<K>>,
     pub(super) kind: K,
     pub(super) host: Host,
     log: LogUse,
@@ -145,14 +153,80 @@ impl<S: StateMachine> Slot<S> {
 #[derive(Debug)]
 struct ShardHandle<S: StateMachine> {
     replica: Arc<Replica>,
-    state: Mutex<ShardState<S>>,
+    place: Mutex<Place<S>>,
+    /// Locked during an append: who has set it knows that none is under way, without waiting for a large operation.
+    is_unloaded: Mutex<bool>,
+}
+
+impl<S: StateMachine> ShardHandle<S> {
+    /// For a job that a client has asked for.
+    fn lock_with_room(&self) -> Result<MutexGuard<'_, Place<S>>, KafkaError> {
+        Some(self.place.lock()).filter(|it| it.backlog.len() < BACKLOG_MAX).ok_or(KafkaError::CoordinatorLoadInProgress)
+    }
+}
+
+/// Where a shard is kept.
+#[derive(Debug)]
+struct Place<S: StateMachine> {
+    /// `None` while a thread of the blocking pool has it.
+    state: Option<Box<ShardState<S>>>,
+    /// What that thread has still to do.
+    backlog: VecDeque<Job<S>>,
+}
+
+/// Something to do with a shard.
+enum Job<S: StateMachine> {
+    Request(S::Request, Option<oneshot::Sender<S::Response>>),
+    Read(Box<dyn FnOnce(&S) + Send>),
+    Loaded,
+    Replicated,
+    Timers,
+    Unload,
+}
+
+impl<S: StateMachine> Job<S> {
+    /// Timers are counted as they fire.
+    fn steps(&self, shard: &Shard<S>, now: Now) -> usize {
+        match self {
+            Job::Request(request, _) => shard.state().steps(request, now),
+            Job::Read(_) => STEPS_LARGE,
+            Job::Loaded => usize::try_from(shard.end_offset()).unwrap_or(usize::MAX),
+            Job::Replicated => shard.uncommitted(),
+            Job::Timers | Job::Unload => 0,
+        }
+    }
+}
+
+impl<S: StateMachine> Debug for Job<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        std::mem::discriminant(self).fmt(f)
+    }
 }
 
 #[derive(Debug)]
 struct ShardState<S: StateMachine> {
     shard: Shard<S>,
     waiting: HashMap<RequestToken, oneshot::Sender<S::Response>>,
-    unloaded: bool,
+    refusals: Refusals,
+}
+
+/// Keeps the log from a line for each request, while the appends of a shard are refused.
+#[derive(Debug, Default)]
+struct Refusals {
+    quiet_until_ms: u64,
+    unlogged: u64,
+}
+
+impl Refusals {
+    /// If this one is to be logged: how many before it were not.
+    fn note(&mut self, now: Now) -> Option<u64> {
+        if now.mono_ms < self.quiet_until_ms {
+            self.unlogged += 1;
+            return None;
+        }
+        self.quiet_until_ms = now.mono_ms.saturating_add(REFUSAL_PAUSE_MS);
+        Some(std::mem::take(&mut self.unlogged))
+    }
 }
 
 impl<S: StateMachine> ShardState<S> {
@@ -180,7 +254,8 @@ impl<R> Submitted<R> {
 impl<K: Kind> Shards<K> {
     /// No shards yet.
     pub(super) fn of(kind: K, host: Host, log: LogUse, rng: Rng) -> Arc<Shards<K>> {
-        Arc::new(Shards {
+        Arc::new_cyclic(|this| Shards {
+            this: Weak::clone(this),
             kind,
             host,
             log,
@@ -208,17 +283,17 @@ impl<K: Kind> Shards<K> {
 
     /// Hands a request to the shard of a partition. Waits for one that is being loaded, but not for the answer.
     pub(super) async fn submit(&self, index: Option<i32>, request: Request<K>) -> Submitted<Response<K>> {
-        Submitted(self.active(index).await.map(|handle| {
+        Submitted(self.active(index).await.and_then(|handle| {
             let (sender, receiver) = oneshot::channel();
-            self.enter(&handle, &mut handle.state.lock(), request, Some(sender));
-            receiver
+            self.enter(&handle, &mut *handle.lock_with_room()?, Job::Request(request, Some(sender)));
+            Ok(receiver)
         }))
     }
 
     /// Tells the shard of a partition, if there is one.
     pub(super) fn tell(&self, index: i32, request: Request<K>) {
         if let Ok(handle) = self.handle(index) {
-            self.enter(&handle, &mut handle.state.lock(), request, None);
+            self.enter(&handle, &mut handle.place.lock(), Job::Request(request, None));
         }
     }
 
@@ -230,25 +305,87 @@ impl<K: Kind> Shards<K> {
             }
         }
         for handle in self.active_handles() {
-            self.enter(&handle, &mut handle.state.lock(), request(), None);
+            self.enter(&handle, &mut handle.place.lock(), Job::Request(request(), None));
         }
     }
 
-    /// A pure read at the coordinator of `key`.
-    pub(super) async fn read<R>(&self, key: &str, f: impl FnOnce(&K::Machine) -> R) -> Result<R, KafkaError> {
+    /// A pure read at the coordinator of `key`. `steps` says how much work `read` is.
+    pub(super) async fn read<Q: Send + 'static, R: Send + 'static>(
+        &self,
+        key: &str,
+        query: Q,
+        steps: fn(&K::Machine, &Q) -> usize,
+        read: fn(&K::Machine, &Q) -> R,
+    ) -> Result<R, KafkaError> {
         let handle = self.active(self.partition_for(key)).await?;
-        let state = handle.state.lock();
-        if state.unloaded {
-            return Err(KafkaError::NotCoordinator);
-        }
-        Ok(f(state.shard.state()))
+        self.begin_to_read(&handle, query, steps, read).answer().await
     }
 
     /// A pure read at all shards, in the order of their partitions.
-    pub(super) fn read_all<R>(&self, f: impl Fn(&K::Machine) -> Vec<R>) -> Result<Vec<R>, KafkaError> {
+    pub(super) async fn read_all<Q: Clone + Send + 'static, R: Send + 'static>(
+        &self,
+        query: Q,
+        steps: fn(&K::Machine, &Q) -> usize,
+        read: fn(&K::Machine, &Q) -> R,
+    ) -> Result<Vec<R>, KafkaError> {
         let served = |slot: &&Slot<K::Machine>| !matches!(slot, Slot::Failed);
         let handles: Result<Vec<_>, _> = self.shards.read().values().filter(served).map(Slot::handle).collect();
-        Ok(handles?.iter().flat_map(|handle| f(handle.state.lock().shard.state())).collect())
+        let (mut all, mut since_pause) = (Vec::new(), 0);
+        for handle in handles? {
+            // Many small reads are a large one together.
+            if since_pause >= STEPS_LARGE {
+                since_pause = 0;
+                tokio::task::yield_now().await;
+            }
+            let counted = |machine: &K::Machine, query: &Q| {
+                let steps = steps(machine, query);
+                since_pause += steps;
+                steps
+            };
+            let begun = self.begin_to_read(&handle, query.clone(), counted, read);
+            match begun.answer().await {
+                // It has gone elsewhere meanwhile.
+                Err(KafkaError::NotCoordinator) => {}
+                answer => all.push(answer?),
+            }
+        }
+        Ok(all)
+    }
+
+    fn begin_to_read<Q: Send + 'static, R: Send + 'static>(
+        &self,
+        handle: &Arc<ShardHandle<K::Machine>>,
+        query: Q,
+        steps: impl FnOnce(&K::Machine, &Q) -> usize,
+        read: fn(&K::Machine, &Q) -> R,
+    ) -> Submitted<R> {
+        Submitted(handle.lock_with_room().map(|mut place| {
+            let (sender, receiver) = oneshot::channel();
+            let here = place.state.as_ref().map(|state| state.shard.state());
+            // A client that is gone does not care.
+            match here.filter(|machine| steps(machine, &query) < STEPS_LARGE) {
+                Some(_) if *handle.is_unloaded.lock() => {}
+                Some(machine) => _ = sender.send(read(machine, &query)),
+                None => {
+                    let job = Job::Read(Box::new(move |machine| _ = sender.send(read(machine, &query))));
+                    self.defer(handle, &mut place, job);
+                }
+            }
+            receiver
+        }))
+    }
+
+    /// How many shards are loading, active and failed.
+    pub fn counts(&self) -> [usize; 3] {
+        let mut counts = [0; 3];
+        for slot in self.shards.read().values() {
+            match slot {
+                Slot::Loading { .. } => counts[0] += 1,
+                Slot::Active(_) => counts[1] += 1,
+                Slot::Failed => counts[2] += 1,
+            }
+        }
+        counts
     }
 
     fn handle(&self, index: i32) -> Result<Arc<ShardHandle<K::Machine>>, KafkaError> {
@@ -277,58 +414,145 @@ impl<K: Kind> Shards<K> {
         }
     }
 
-    fn enter(
-        &self,
-        handle: &ShardHandle<K::Machine>,
-        state: &mut ShardState<K::Machine>,
-        request: Request<K>,
-        waiting: Option<oneshot::Sender<Response<K>>>,
-    ) {
-        let token = RequestToken(self.next_token.fetch_add(1, Ordering::Relaxed));
-        if let Some(waiting) = waiting.filter(|_| !state.unloaded) {
-            state.waiting.insert(token, waiting);
+    /// Does a job now if it is small and the shard is in its place. Otherwise it is done on the blocking pool.
+    fn enter(&self, handle: &Arc<ShardHandle<K::Machine>>, place: &mut Place<K::Machine>, job: Job<K::Machine>) {
+        let Some(state) = &mut place.state else { return self.defer(handle, place, job) };
+        let now = self.prepare(state);
+        if job.steps(&state.shard, now) >= STEPS_LARGE {
+            return self.defer(handle, place, job);
         }
-        self.run(handle, state, |shard, now| shard.handle(token, request, now));
+        self.run(handle, state, job, now, STEPS_LARGE);
+        match state.shard.next_deadline() {
+            Some(deadline) if deadline <= now.mono_ms => self.defer(handle, place, Job::Timers),
+            deadline => self.wake_at(deadline),
+        }
     }
 
+    fn defer(&self, handle: &Arc<ShardHandle<K::Machine>>, place: &mut Place<K::Machine>, job: Job<K::Machine>) {
+        place.backlog.push_back(job);
+        if let Some(this) = self.this.upgrade()
+            && let Some(state) = place.state.take()
+        {
+            let handle = Arc::clone(handle);
+            self.host.runtime.spawn_blocking(move || this.work_off(&handle, state));
+        }
+    }
+
+    /// Does the jobs of the backlog, and puts the shard back in its place when there is none.
+    fn work_off(&self, handle: &ShardHandle<K::Machine>, mut state: Box<ShardState<K::Machine>>) {
+        let mut are_timers_in_line = false;
+        loop {
+            let mut place = handle.place.lock();
+            let Some(job) = place.backlog.pop_front() else {
+                // The timer task has passed this shard over.
+                self.wake_at(state.shard.next_deadline());
+                (place.state, place.backlog) = (Some(state), VecDeque::new());
+                return;
+            };
+            drop(place);
+            // Timers wait for their turn too: a session must not end while its heartbeat is in the backlog.
+            let (are_timers, began) = (matches!(job, Job::Timers), self.prepare(&mut state));
+            self.run(handle, &mut state, job, began, if are_timers { usize::MAX } else { 0 });
+            let ended = self.host.clock.now();
+            state.shard.state_mut().on_finished(began, ended);
+            are_timers_in_line &= !are_timers;
+            if state.shard.is_due(ended) && !std::mem::replace(&mut are_timers_in_line, true) {
+                handle.place.lock().backlog.push_back(Job::Timers);
+            }
+        }
+    }
+
+    /// Shows a shard the latest metadata. Returns the time of its next job.
+    fn prepare(&self, state: &mut ShardState<K::Machine>) -> Now {
+        state.shard.state_mut().on_metadata(&self.host.metadata.latest());
+        self.host.clock.now()
+    }
+
+    /// Does a job and appends what it decides, then fires timers within `timer_steps`, answers, and sees to calls.
     fn run(
         &self,
         handle: &ShardHandle<K::Machine>,
         state: &mut ShardState<K::Machine>,
-        operation: impl FnOnce(&mut Shard<K::Machine>, Now) -> Outcome<K::Machine>,
+        job: Job<K::Machine>,
+        now: Now,
+        timer_steps: usize,
     ) {
-        if !state.unloaded {
-            let now = self.host.clock.now();
-            state.shard.state_mut().on_metadata(&self.host.metadata.latest());
-            let outcome = operation(&mut state.shard, now);
-            self.settle(&handle.replica, state, outcome, now);
+        let ShardState { shard, waiting, refusals } = state;
+        if *handle.is_unloaded.lock() {
+            // Any other job is dropped, and who waits for it is told NOT_COORDINATOR.
+            if matches!(job, Job::Unload) {
+                let replies = shard.unload(now);
+                state.send(replies);
+                state.waiting.clear();
+            }
+            return;
+        }
+        let outcome = match job {
+            Job::Request(request, sender) => {
+                let token = RequestToken(self.next_token.fetch_add(1, Ordering::Relaxed));
+                waiting.extend(sender.map(|sender| (token, sender)));
+                shard.handle(token, request, now)
+            }
+            Job::Read(read) => {
+                read(shard.state());
+                Outcome::empty()
+            }
+            Job::Loaded => shard.on_loaded(handle.replica.view().log.high_watermark, now),
+            Job::Replicated => match handle.replica.view() {
+                view if view.is_leader && !*handle.is_unloaded.lock() => {
+                    shard.on_high_watermark(view.log.high_watermark, now)
+                }
+                // It is about to be unloaded. Where another leads by now, the log may hold something else at these offsets.
+                _ => Outcome::empty(),
+            },
+            Job::Timers | Job::Unload => Outcome::empty(),
+        };
+        let replies = shard.settle_within(outcome, now, timer_steps, |entries| {
+            let mut bytes = 0;
+            let appended = self.append(handle, entries, now, &mut bytes);
+            if let Err(error) = appended
+                && error != KafkaError::NotLeaderOrFollower
+                && !entries.are_divided_at(error)
+                && let Some(unlogged) = refusals.note(now)
+            {
+                tracing::warn!("{}", refusal(&handle.replica, entries, bytes, error, unlogged));
+            }
+            appended
+        });
+        state.send(replies);
+        for call in state.shard.take_calls() {
+            self.kind.call(handle.replica.index, call);
         }
     }
 
-    /// Appends what an operation decided, answers what can be answered, and sees to its calls and the next deadline.
-    fn settle(&self, replica: &Replica, state: &mut ShardState<K::Machine>, outcome: Outcome<K::Machine>, now: Now) {
-        let replies = state.shard.settle(outcome, now, |entries| self.append(replica, entries, now));
-        state.send(replies);
-        for call in state.shard.take_calls() {
-            self.kind.call(replica.index, call);
-        }
-        if let Some(deadline) = state.shard.next_deadline()
+    /// Has the timer task look at the shards no later than at `deadline`.
+    fn wake_at(&self, deadline: Option<u64>) {
+        if let Some(deadline) = deadline
             && deadline < self.next_wake_mono_ms.load(Ordering::Acquire)
         {
-            self.next_wake_mono_ms.store(deadline, Ordering::Release);
+            self.next_wake_mono_ms.fetch_min(deadline, Ordering::AcqRel);
             self.earlier.notify_one();
         }
     }
 
+    /// Sets `bytes` to the size of the batch, if one can be made.
     fn append(
         &self,
-        replica: &Replica,
+        handle: &ShardHandle<K::Machine>,
         entries: &Entries<<K::Machine as StateMachine>::Record>,
         now: Now,
+        bytes: &mut usize,
     ) -> Result<Appended, KafkaError> {
+        let replica = &handle.replica;
         let (batch, txn) = entries.batch(self.log.compression, now.wall_ms)?;
-        if batch.header.size_in_bytes() > usize::try_from(replica.settings().max_message_bytes).unwrap_or(0) {
+        *bytes = batch.header.size_in_bytes();
+        if *bytes > usize::try_from(replica.settings().max_message_bytes).unwrap_or(0) {
             return Err(KafkaError::RecordListTooLarge);
+        }
+        // This node may lead again by now, with another shard that would not know of these records.
+        let is_unloaded = handle.is_unloaded.lock();
+        if *is_unloaded {
+            return Err(KafkaError::NotLeaderOrFollower);
         }
         let origin = AppendOrigin::Coordinator;
         match replica.append_now(|token| Work { batches: vec![batch], origin, txn, acks: Acks::Leader, token }) {
@@ -418,11 +642,13 @@ impl<K: Kind> Shards<K> {
     /// The partition is loaded, or cannot be: who waits for that goes on.
     fn serve(&self, replica: &Arc<Replica>, number: u64, loaded: Option<Loading<K::Machine>>) {
         let handle = loaded.map(|loading| {
-            let state = ShardState { shard: loading.into_shard(), waiting: HashMap::new(), unloaded: false };
-            Arc::new(ShardHandle { replica: Arc::clone(replica), state: Mutex::new(state) })
+            let state =
+                ShardState { shard: loading.into_shard(), waiting: HashMap::new(), refusals: Refusals::default() };
+            let place = Mutex::new(Place { state: Some(Box::new(state)), backlog: VecDeque::new() });
+            Arc::new(ShardHandle { replica: Arc::clone(replica), place, is_unloaded: Mutex::new(false) })
         });
         // Locked before anybody can find it: what it decides on its own comes before what it is asked.
-        let state = handle.as_ref().map(|handle| handle.state.lock());
+        let place = handle.as_ref().map(|handle| handle.place.lock());
         let told = {
             let mut shards = self.shards.write();
             match shards.get_mut(&replica.index) {
@@ -434,9 +660,9 @@ impl<K: Kind> Shards<K> {
                 _ => return,
             }
         };
-        if let (Some(handle), Some(mut state)) = (&handle, state) {
-            self.run(handle, &mut state, |shard, now| shard.on_loaded(replica.view().log.high_watermark, now));
-            told.into_iter().for_each(|request| self.enter(handle, &mut state, request, None));
+        if let (Some(handle), Some(mut place)) = (&handle, place) {
+            self.enter(handle, &mut place, Job::Loaded);
+            told.into_iter().for_each(|request| self.enter(handle, &mut place, Job::Request(request, None)));
         }
         self.loaded.notify_waiters();
     }
@@ -449,14 +675,17 @@ impl<K: Kind> Shards<K> {
             self.next_wake_mono_ms.store(u64::MAX, Ordering::Release);
             let mut next = u64::MAX;
             for handle in self.active_handles() {
-                let mut state = handle.state.lock();
-                if state.shard.next_deadline().is_some_and(|deadline| deadline <= now.mono_ms) {
-                    self.run(&handle, &mut state, Shard::on_timer);
+                // One that is not in its place fires its timers where it is.
+                let deadline = handle.place.lock().state.as_ref().and_then(|state| state.shard.next_deadline());
+                if deadline.is_some_and(|deadline| deadline <= now.mono_ms) {
+                    self.enter(&handle, &mut handle.place.lock(), Job::Timers);
+                    // The timers of many shards are much work together.
+                    tokio::task::yield_now().await;
+                } else {
+                    next = next.min(deadline.unwrap_or(u64::MAX));
                 }
-                next = next.min(state.shard.next_deadline().unwrap_or(u64::MAX));
             }
-            let next = next.min(self.next_wake_mono_ms.load(Ordering::Acquire));
-            self.next_wake_mono_ms.store(next, Ordering::Release);
+            let next = next.min(self.next_wake_mono_ms.fetch_min(next, Ordering::AcqRel));
             if next == u64::MAX {
                 earlier.await;
                 continue;
@@ -468,6 +697,26 @@ impl<K: Kind> Shards<K> {
             }
         }
     }
+}
+
+/// The log line for `entries`, a batch of so many `bytes`, that the log of `replica` did not take.
+fn refusal<R: Record>(
+    replica: &Replica,
+    entries: &Entries<R>,
+    bytes: usize,
+    error: KafkaError,
+    unlogged: u64,
+) -> String {
+    let (topic, index, count) = (&replica.topic, replica.index, entries.records().len().max(1));
+    let owner = entries.records().first().map_or_else(|| "the end of a transaction".to_owned(), Record::owner);
+    let limit = replica.settings().max_message_bytes;
+    let more =
+        if unlogged > 0 { format!(" Refused since the last such line: {unlogged} more.") } else { String::new() };
+    format!(
+        "Partition {topic}-{index} has refused a batch for {owner} with {}. Records: {count}, bytes: {bytes}, \
+         max.message.bytes: {limit}.{more}",
+        error.name()
+    )
 }
 
 impl<K: Kind> Coordinators for Shards<K> {
@@ -519,11 +768,8 @@ impl<K: Kind> Coordinators for Shards<K> {
         // Who waits for a load looks again, and finds nothing.
         self.loaded.notify_waiters();
         let Some(Slot::Active(handle)) = removed else { return };
-        let mut state = handle.state.lock();
-        state.unloaded = true;
-        let replies = state.shard.unload(self.host.clock.now());
-        state.send(replies);
-        state.waiting.clear();
+        *handle.is_unloaded.lock() = true;
+        self.enter(&handle, &mut handle.place.lock(), Job::Unload);
     }
 
     fn unload_all(&self) {
@@ -535,15 +781,22 @@ impl<K: Kind> Coordinators for Shards<K> {
 
     fn replicated(&self, topic_id: Uuid, index: i32) {
         let Some(handle) = self.handle(index).ok().filter(|handle| handle.replica.topic_id == topic_id) else { return };
-        let mut state = handle.state.lock();
-        let view = handle.replica.view();
-        // Otherwise it is about to be unloaded. Where another leads by now, the log may hold something else at these offsets.
-        if view.is_leader {
-            self.run(&handle, &mut state, |shard, now| shard.on_high_watermark(view.log.high_watermark, now));
-        }
+        self.enter(&handle, &mut handle.place.lock(), Job::Replicated);
     }
 
     fn keep_time(self: Arc<Self>) {
         self.host.runtime.clone().spawn(self.run_timers());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_are_logged_once_in_a_while_with_the_number_of_those_between() {
+        let mut refusals = Refusals::default();
+        let noted = [5, 6, 10_004, 10_005, 10_006].map(|mono_ms| refusals.note(Now { mono_ms, wall_ms: 0 }));
+        assert_eq!(noted, [Some(0), None, None, Some(2), None]);
     }
 }

@@ -69,6 +69,11 @@ impl ShareCoordinators {
         self.submit(self.partition_for(&key.to_string()), ShareStateRequest::Operation(key, operation)).await
     }
 
+    /// How many states of share partitions were written here.
+    pub fn writes(&self) -> u64 {
+        self.kind.config.writes.count()
+    }
+
     /// Topics were deleted: the state of their partitions goes, in the background, for there may be much of it.
     pub fn forget_topics(self: &Arc<Self>, topic_ids: Vec<Uuid>) {
         if self.host.metadata.latest().topic(SHARE_GROUP_STATE_TOPIC).is_some() {

@@ -11,6 +11,7 @@ use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::ids::{TRANSACTION_STATE_TOPIC, hash_order, java_string_hash};
 use ottla_base::rng::Rng;
 use ottla_client::{Request, StrBytes, text};
+use ottla_core::coordinator::runtime::STEPS_LARGE;
 use ottla_core::coordinator::transaction::api::{
     Call, Operation, TopicPartition, TransactionRequest, TransactionResponse,
 };
@@ -165,20 +166,26 @@ impl Transactions {
         if id.is_empty() {
             return Err(KafkaError::InvalidRequest);
         }
-        self.shards.read(id, |coordinator| coordinator.describe(id)).await?.ok_or(KafkaError::TransactionalIdNotFound)
+        let described = self.shards.read(id, id.to_owned(), |_, _| 1, |coordinator, id| coordinator.describe(id));
+        described.await?.ok_or(KafkaError::TransactionalIdNotFound)
     }
 
-    /// (transactional id, producer id, state) of what this node coordinates, in Kafka's order.
+    /// (transactional id, producer id, state) of what this node coordinates, in Kafka's order. It blocks: not for a worker.
     pub fn list(
         &self,
-        is_wanted: impl Fn(&Transaction) -> bool,
+        is_wanted: impl Fn(&Transaction) -> bool + Send + Sync + 'static,
     ) -> Result<Vec<(Arc<str>, i64, TransactionState)>, KafkaError> {
-        self.shards.read_all(|coordinator| {
-            let wanted = coordinator.transactions().filter(|(_, it)| is_wanted(it));
-            let mut listed: Vec<_> = wanted.map(|(id, it)| (Arc::clone(id), it.producer.id, it.state)).collect();
-            hash_order(&mut listed, |(id, ..)| java_string_hash(id));
-            listed
-        })
+        let listing = self.shards.read_all(
+            Arc::new(is_wanted),
+            |coordinator, _| coordinator.transactions().take(STEPS_LARGE).count(),
+            |coordinator, is_wanted| {
+                let wanted = coordinator.transactions().filter(|(_, it)| is_wanted(it));
+                let mut listed: Vec<_> = wanted.map(|(id, it)| (Arc::clone(id), it.producer.id, it.state)).collect();
+                hash_order(&mut listed, |(id, ..)| java_string_hash(id));
+                listed
+            },
+        );
+        Ok(self.shards.host.runtime.block_on(listing)?.into_iter().flatten().collect())
     }
 }
 

@@ -21,6 +21,9 @@ pub trait Record: Debug + Sized {
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError>;
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, CoordinatorRecordError>;
+
+    /// Whose record it is, for a log line: `group "orders"`.
+    fn owner(&self) -> String;
 }
 
 /// The end of a transaction, as each of its partitions gets it.
@@ -50,6 +53,8 @@ impl Marker {
 #[derive(Debug)]
 pub enum Entries<R> {
     Records(Vec<R>),
+    /// One batch if the log takes it. Otherwise a batch may begin at each of these places: they ascend, and none is 0.
+    Divisible(Vec<R>, Vec<usize>),
     /// Records that count once this producer's transaction commits.
     Transactional(Vec<R>, Producer, TxnCheck),
     Marker(Marker),
@@ -58,9 +63,22 @@ pub enum Entries<R> {
 impl<R: Record> Entries<R> {
     pub fn records(&self) -> &[R] {
         match self {
-            Entries::Records(records) | Entries::Transactional(records, ..) => records,
+            Entries::Records(records) | Entries::Divisible(records, _) | Entries::Transactional(records, ..) => records,
             Entries::Marker(_) => &[],
         }
+    }
+
+    /// Whether they are tried again in smaller batches when the log refuses them with `error`.
+    pub fn are_divided_at(&self, error: KafkaError) -> bool {
+        error == KafkaError::RecordListTooLarge && matches!(self, Entries::Divisible(_, cuts) if !cuts.is_empty())
+    }
+
+    /// Takes away about the second half, if they can be divided.
+    pub(super) fn split_off(&mut self) -> Option<Entries<R>> {
+        let Entries::Divisible(records, cuts) = self else { return None };
+        let later = cuts.split_off(cuts.len() / 2);
+        let (at, later) = later.split_first()?;
+        Some(Entries::Divisible(records.split_off(*at), later.iter().map(|cut| cut - at).collect()))
     }
 
     /// The batch, and what it is appended with.
@@ -68,7 +86,7 @@ impl<R: Record> Entries<R> {
         let mut builder = BatchBuilder::new(0);
         let check = match self {
             Entries::Marker(marker) => return marker.batch(wall_ms),
-            Entries::Records(_) => {
+            Entries::Records(_) | Entries::Divisible(..) => {
                 builder.producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH, R::BASE_SEQUENCE);
                 TxnCheck::None
             }

@@ -8,6 +8,7 @@ pub mod entries;
 pub mod group;
 pub mod loading;
 pub mod memory;
+pub mod meter;
 pub mod runtime;
 pub mod share_state;
 pub mod timers;

@@ -6,6 +6,7 @@
 //!   to [`Shard::settle`] before any other call.
 //! - After each call the shell looks at [`Shard::next_deadline`]; one that is due already wants [`Shard::on_timer`] at once.
 //! - Before each call it tells [`StateMachine::on_metadata`], and afterwards it carries out [`Shard::take_calls`].
+//! - It may ask how much work a call will be ([`StateMachine::steps`]), to choose the thread that makes it.
 //! - Parked requests are known by the [`RequestToken`] that the shell chose, and each token is answered at most once.
 //!
 //! Invariants
@@ -26,6 +27,13 @@ use std::sync::Arc;
 
 /// `RecordBatch.NO_PRODUCER_ID`.
 pub const NO_PRODUCER_ID: i64 = -1;
+
+/// Work of so many steps takes about a millisecond, and must not hold a thread that serves connections. A step is what
+/// is done for one member, topic, partition or record.
+pub const STEPS_LARGE: usize = 2_000;
+
+/// What any timer counts for: most of them append.
+const TIMER_STEPS: usize = 20;
 
 /// Names a request that waits in a shard. Chosen by the shell, unique among those that wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -69,6 +77,19 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// The cluster, at least as new as the image that made this node the partition's leader.
     fn on_metadata(&mut self, _image: &Arc<MetadataImage>) {}
 
+    /// About how many steps `request` would take now. It takes few to say so, and counting may end at [`STEPS_LARGE`].
+    fn steps(&self, _request: &Self::Request, _now: Now) -> usize {
+        1
+    }
+
+    /// The same for a timer.
+    fn timer_steps(&self, _key: &Self::TimerKey) -> usize {
+        1
+    }
+
+    /// The call that was made at `began` has taken until `ended`. A shell need not tell this of small ones.
+    fn on_finished(&mut self, _began: Now, _ended: Now) {}
+
     /// Carries out an operation. Answers through `cx`, now or later.
     fn handle(&mut self, token: RequestToken, request: Self::Request, cx: &mut Cx<'_, Self>);
 
@@ -103,7 +124,7 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
 /// Why a write did not become committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteFailure {
-    /// The log did not take it: nothing of it exists.
+    /// The log did not take it: nothing of it exists, but for earlier parts of [`Entries::Divisible`].
     Refused(KafkaError),
     /// It is in the log, and may be committed later; but the time for waiting is over.
     TimedOut,
@@ -149,7 +170,8 @@ pub struct Outcome<S: StateMachine> {
 }
 
 impl<S: StateMachine> Outcome<S> {
-    fn empty() -> Self {
+    /// Nothing. Settling it fires the timers that are due.
+    pub fn empty() -> Self {
         Outcome { writes: Vec::new(), replies: Vec::new() }
     }
 }
@@ -292,6 +314,11 @@ impl<S: StateMachine> Shard<S> {
         self.end_offset
     }
 
+    /// Records that are in the log, and not known to be committed.
+    pub fn uncommitted(&self) -> usize {
+        usize::try_from(self.end_offset - self.high_watermark).unwrap_or(0)
+    }
+
     /// Loading: applies one data record of the log. Call [`Shard::on_high_watermark`] with what is known before the
     /// first, so that committed records are not kept twice.
     pub fn replay(&mut self, offset: i64, producer_id: i64, record: S::Record, now: Now) {
@@ -345,7 +372,7 @@ impl<S: StateMachine> Shard<S> {
     fn appended(&mut self, write: PlannedWrite<S>, base_offset: i64, now: Now) {
         let mut offset = base_offset;
         let (records, producer_id) = match write.entries {
-            Entries::Records(records) => (records, NO_PRODUCER_ID),
+            Entries::Records(records) | Entries::Divisible(records, _) => (records, NO_PRODUCER_ID),
             Entries::Transactional(records, producer, _) => (records, producer.id),
             Entries::Marker(marker) => {
                 self.state.replay_end_transaction_marker(offset, marker.producer.id, marker.result);
@@ -411,28 +438,73 @@ impl<S: StateMachine> Shard<S> {
         &mut self,
         outcome: Outcome<S>,
         now: Now,
+        append: impl FnMut(&Entries<S::Record>) -> Result<Appended, KafkaError>,
+    ) -> Vec<(RequestToken, S::Response)> {
+        self.settle_within(outcome, now, usize::MAX, append)
+    }
+
+    /// As [`Shard::settle`], but timers stay due once they would take more than `timer_steps` together.
+    pub fn settle_within(
+        &mut self,
+        outcome: Outcome<S>,
+        now: Now,
+        mut timer_steps: usize,
         mut append: impl FnMut(&Entries<S::Record>) -> Result<Appended, KafkaError>,
     ) -> Vec<(RequestToken, S::Response)> {
         let mut replies = outcome.replies;
         let mut writes = VecDeque::from(outcome.writes);
         loop {
             while let Some(write) = writes.pop_front() {
-                let more = match append(&write.entries) {
-                    Ok(appended) => {
-                        self.appended(write, appended.base_offset, now);
-                        self.on_high_watermark(appended.high_watermark, now)
-                    }
-                    Err(error) => self.fail(write.waits, WriteFailure::Refused(error), now),
-                };
+                let more = self.append(write, now, &mut append);
                 replies.extend(more.replies);
                 writes.extend(more.writes);
             }
-            if self.next_deadline().is_none_or(|deadline| deadline > now.mono_ms) {
+            if !self.is_due(now) {
                 return replies;
             }
+            let steps = TIMER_STEPS + self.timers.due(now.mono_ms).map_or(0, |key| self.state.timer_steps(key));
+            let Some(left) = timer_steps.checked_sub(steps) else { return replies };
+            timer_steps = left;
             let more = self.on_timer(now);
             replies.extend(more.replies);
             writes.extend(more.writes);
+        }
+    }
+
+    /// Whether [`Shard::on_timer`] has something to do.
+    pub fn is_due(&self, now: Now) -> bool {
+        self.next_deadline().is_some_and(|deadline| deadline <= now.mono_ms)
+    }
+
+    /// Appends a write, in parts if it has to and may. Who waits for it waits for the last part.
+    fn append(
+        &mut self,
+        mut write: PlannedWrite<S>,
+        now: Now,
+        append: &mut impl FnMut(&Entries<S::Record>) -> Result<Appended, KafkaError>,
+    ) -> Outcome<S> {
+        let (mut later, mut high_watermark) = (Vec::new(), self.high_watermark);
+        loop {
+            match append(&write.entries) {
+                Ok(appended) => {
+                    high_watermark = appended.high_watermark;
+                    let Some(next) = later.pop() else {
+                        self.appended(write, appended.base_offset, now);
+                        return self.on_high_watermark(high_watermark, now);
+                    };
+                    let entries = std::mem::replace(&mut write.entries, next);
+                    let waits = Waits { followup: None, replies: Vec::new() };
+                    self.appended(PlannedWrite { entries, replay: write.replay, waits }, appended.base_offset, now);
+                }
+                Err(error) if write.entries.are_divided_at(error) => later.extend(write.entries.split_off()),
+                Err(error) => {
+                    let mut outcome = self.on_high_watermark(high_watermark, now);
+                    let failed = self.fail(write.waits, WriteFailure::Refused(error), now);
+                    outcome.writes.extend(failed.writes);
+                    outcome.replies.extend(failed.replies);
+                    return outcome;
+                }
+            }
         }
     }
 

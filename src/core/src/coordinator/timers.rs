@@ -54,6 +54,11 @@ impl<K: Ord + Clone, T> Timers<K, T> {
         self.by_deadline.first_key_value().map(|((deadline, _), _)| *deadline)
     }
 
+    /// The key that [`Timers::pop_due`] would take.
+    pub fn due(&self, mono_ms: u64) -> Option<&K> {
+        self.by_deadline.first_key_value().filter(|((deadline, _), _)| *deadline <= mono_ms).map(|(_, key)| key)
+    }
+
     /// Takes the earliest timer whose deadline is at or before `mono_ms`.
     pub fn pop_due(&mut self, mono_ms: u64) -> Option<(K, T)> {
         let (&(deadline, sequence), _) = self.by_deadline.first_key_value()?;

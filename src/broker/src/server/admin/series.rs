@@ -195,11 +195,12 @@ fn partitions(page: &mut Page<'_>, local: &[Local]) -> fmt::Result {
 
 fn groups(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     // Not known while a coordinator loads.
-    let Ok(groups) = node.groups.list(&[], &["classic".to_owned()]) else { return Ok(()) };
+    let Ok(shards) = node.groups.census() else { return Ok(()) };
+    let groups: Vec<_> = shards.iter().flat_map(|it| &it.groups).filter(|group| group.0.name() == "classic").collect();
     let name = "kafka.coordinator.group:GroupMetadataManager:NumGroups";
     page.gauge(name, groups.len() as f64)?;
     for state in ["Stable", "PreparingRebalance", "CompletingRebalance", "Empty", "Dead"] {
-        page.gauge(&format!("{name}{state}"), groups.iter().filter(|group| group.group_state == state).count() as f64)?;
+        page.gauge(&format!("{name}{state}"), groups.iter().filter(|group| group.1 == state).count() as f64)?;
     }
     Ok(())
 }

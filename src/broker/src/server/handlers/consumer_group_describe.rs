@@ -12,7 +12,7 @@ use kafka_protocol::messages::consumer_group_describe_response::{Assignment, Des
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::ApiError;
-use ottla_core::coordinator::group::modern::{Described, DescribedMember, NamedPartitions};
+use ottla_core::coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
 use ottla_core::errors::KafkaError;
 
 typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
@@ -20,28 +20,37 @@ typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, han
 async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> DescribedGroups {
     let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
     for id in &request.group_ids {
-        let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
-        match describe(&context, id, &mut room).await {
-            Err(ApiError { error, message }) => {
-                (group.error_code, group.error_message) = (error.code(), message.map(text))
-            }
-            Ok(described) => {
-                group.group_state = text(described.state);
-                (group.group_epoch, group.assignment_epoch) = (described.group_epoch, described.assignment_epoch);
-                group.assignor_name = text(described.assignor);
-                group.members = described.members.into_iter().map(|it| member(it, context.version())).collect();
-                if request.include_authorized_operations {
-                    group.authorized_operations = context.authorized_operations(Resource::Group(id));
+        let found = find(&context, id, &mut room).await;
+        let steps = found.as_ref().map_or(0, |found| found.steps);
+        let add = || {
+            let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
+            match found.and_then(|found| describe(&context, found, &mut room)) {
+                Err(ApiError { error, message }) => {
+                    (group.error_code, group.error_message) = (error.code(), message.map(text))
+                }
+                Ok(described) => {
+                    group.group_state = text(described.state);
+                    (group.group_epoch, group.assignment_epoch) = (described.group_epoch, described.assignment_epoch);
+                    group.assignor_name = text(described.assignor);
+                    group.members = described.members.into_iter().map(|it| member(it, context.version())).collect();
+                    if request.include_authorized_operations {
+                        group.authorized_operations = context.authorized_operations(Resource::Group(id));
+                    }
                 }
             }
-        }
-        let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
-        groups.add(&ConsumerGroupDescribeResponse::default().with_groups(vec![group]), context.version(), is_denied);
+            let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
+            groups.add(
+                &ConsumerGroupDescribeResponse::default().with_groups(vec![group]),
+                context.version(),
+                is_denied,
+            );
+        };
+        context.node().groups.make_answer(steps, add).await;
     }
     groups
 }
 
-async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result<Described, ApiError> {
+async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<Undescribed, ApiError> {
     let groups = &context.node().groups;
     if !groups.has_consumer_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
@@ -52,12 +61,12 @@ async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result
     } else if !room.is_left().await {
         return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
     }
-    let described = groups.describe_consumer_group(id).await?;
-    check_members(context, &described, room).map(|()| described)
+    groups.describe_consumer_group(id).await
 }
 
-/// Whether the caller may know of their topics. They take room.
-pub(super) fn check_members(context: &RequestContext, described: &Described, room: &mut Room) -> Result<(), ApiError> {
+/// Refused unless the caller may know of the members' topics. They take room.
+pub(super) fn describe(context: &RequestContext, group: Undescribed, room: &mut Room) -> Result<Described, ApiError> {
+    let described = (group.describe)();
     for member in &described.members {
         let texts = [&member.instance_id, &member.rack_id, &member.topic_regex].into_iter().flatten();
         let texts = texts.chain([&member.member_id, &member.client_id]).chain(&member.topic_names);
@@ -69,7 +78,7 @@ pub(super) fn check_members(context: &RequestContext, described: &Described, roo
             })?;
         }
     }
-    Ok(())
+    Ok(described)
 }
 
 fn member(described: DescribedMember, version: i16) -> Member {

@@ -18,12 +18,15 @@ async fn handle(context: RequestContext, request: ListGroupsRequest) -> ListGrou
     let states: Vec<String> = request.states_filter.iter().map(|s| s.to_string()).collect();
     let types: Vec<String> = request.types_filter.iter().map(|t| t.to_string()).collect();
     let mut response = ListGroupsResponse::default();
-    match context.node().groups.list(&states, &types) {
+    let coordinators = &context.node().groups;
+    match coordinators.list(states, types).await {
         Err(error) => response.error_code = error.code(),
-        Ok(groups) => {
+        Ok(shards) => {
             let sees_all = context.may(Operation::Describe, Resource::Cluster);
-            response.groups = groups
+            let steps = shards.iter().map(Vec::len).sum();
+            let listed = shards
                 .into_iter()
+                .flatten()
                 .filter(|g| sees_all || context.may(Operation::Describe, Resource::Group(&g.group_id)))
                 .map(|g| {
                     let mut group = ListedGroup::default();
@@ -36,8 +39,8 @@ async fn handle(context: RequestContext, request: ListGroupsRequest) -> ListGrou
                         group.group_type = text(g.group_type);
                     }
                     group
-                })
-                .collect();
+                });
+            response.groups = coordinators.make_answer(steps, || listed.collect()).await;
         }
     }
     response

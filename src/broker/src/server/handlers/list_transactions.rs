@@ -36,11 +36,13 @@ fn list(context: &RequestContext, request: &ListTransactionsRequest) -> Result<L
         request.state_filters.iter().filter(|name| states.insert(name.as_str())).cloned().collect::<Vec<_>>();
     unknown.retain(|name| !STATE_NAMES.contains(&name.as_str()));
     let producers: BTreeSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
-    let mut listed = context.node().transactions.list(|transaction| {
-        let age_ms = context.received.wall_ms.saturating_sub(transaction.start_ms);
+    let states: BTreeSet<String> = states.into_iter().map(str::to_owned).collect();
+    let (now_ms, duration_filter) = (context.received.wall_ms, request.duration_filter);
+    let mut listed = context.node().transactions.list(move |transaction| {
+        let age_ms = now_ms.saturating_sub(transaction.start_ms);
         (producers.is_empty() || producers.contains(&transaction.producer.id))
             && (states.is_empty() || states.contains(transaction.state.name()))
-            && (request.duration_filter < 0 || age_ms > request.duration_filter)
+            && (duration_filter < 0 || age_ms > duration_filter)
     })?;
     if let Some(pattern) = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty()) {
         let pattern = re2::whole(pattern).map_err(|_| KafkaError::InvalidRegularExpression)?;

@@ -3,7 +3,7 @@
 //! Behaviour
 //! - A group with an assigned topic that the caller may not describe is refused as a whole.
 
-use super::consumer_group_describe::check_members;
+use super::consumer_group_describe::describe;
 use super::described_groups::DescribedGroups;
 use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
@@ -11,7 +11,7 @@ use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Me
 use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::ApiError;
-use ottla_core::coordinator::group::modern::{Described, DescribedMember};
+use ottla_core::coordinator::group::modern::{Described, DescribedMember, Undescribed};
 use ottla_core::errors::KafkaError;
 
 typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
@@ -25,30 +25,36 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
             groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), true);
             continue;
         }
-        match describe(&context, id, &mut room).await {
-            Err(failure) => (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text)),
-            Ok(Described { state, group_epoch, assignment_epoch, assignor, members }) => {
-                (group.group_state, group.assignor_name) = (text(state), text(assignor));
-                (group.group_epoch, group.assignment_epoch) = (group_epoch, assignment_epoch);
-                group.members = members.into_iter().map(member).collect();
-                if request.include_authorized_operations {
-                    group.authorized_operations = context.authorized_operations(Resource::Group(id));
+        let found = find(&context, id, &mut room).await;
+        let steps = found.as_ref().map_or(0, |found| found.steps);
+        let add = || {
+            match found.and_then(|found| describe(&context, found, &mut room)) {
+                Err(failure) => {
+                    (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text))
+                }
+                Ok(Described { state, group_epoch, assignment_epoch, assignor, members }) => {
+                    (group.group_state, group.assignor_name) = (text(state), text(assignor));
+                    (group.group_epoch, group.assignment_epoch) = (group_epoch, assignment_epoch);
+                    group.members = members.into_iter().map(member).collect();
+                    if request.include_authorized_operations {
+                        group.authorized_operations = context.authorized_operations(Resource::Group(id));
+                    }
                 }
             }
-        }
-        groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), false);
+            groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), false);
+        };
+        context.node().groups.make_answer(steps, add).await;
     }
     groups
 }
 
-async fn describe(context: &RequestContext, id: &str, room: &mut Room) -> Result<Described, ApiError> {
+async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<Undescribed, ApiError> {
     if id.is_empty() {
         return Err(ApiError::bare(KafkaError::InvalidGroupId));
     } else if !room.is_left().await {
         return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
     }
-    let described = context.node().groups.describe_share_group(id).await.map_err(with_own_text)??;
-    check_members(context, &described, room).map(|()| described)
+    context.node().groups.describe_share_group(id).await.map_err(with_own_text)?
 }
 
 fn member(described: DescribedMember) -> Member {

@@ -29,25 +29,30 @@ const NOT_STORED: i8 = 1;
 async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> DescribedGroups {
     let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
     for id in &request.group_ids {
-        let mut group = match Box::pin(find(&context, id, &mut room)).await {
-            Ok(group) => described(&group),
-            Err(ApiError { error, message }) => {
-                DescribedGroup { error_code: error.code(), error_message: message.map(text), ..Default::default() }
+        let found = Box::pin(find(&context, id, &mut room)).await;
+        let steps = found.as_ref().map_or(0, StreamsGroup::steps_to_describe);
+        let add = || {
+            let mut group = match found.and_then(|group| admit(&context, group, &mut room)) {
+                Ok(group) => described(&group),
+                Err(ApiError { error, message }) => {
+                    DescribedGroup { error_code: error.code(), error_message: message.map(text), ..Default::default() }
+                }
+            };
+            group.group_id = text(id.as_str());
+            if group.error_code == 0 && request.include_authorized_operations {
+                group.authorized_operations = context.authorized_operations(Resource::Group(id));
             }
+            if group.error_code == 0 && request.include_topology_description {
+                group.topology_description_status = NOT_STORED;
+            }
+            let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
+            groups.add(
+                &StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() },
+                context.version(),
+                is_denied,
+            );
         };
-        group.group_id = text(id.as_str());
-        if group.error_code == 0 && request.include_authorized_operations {
-            group.authorized_operations = context.authorized_operations(Resource::Group(id));
-        }
-        if group.error_code == 0 && request.include_topology_description {
-            group.topology_description_status = NOT_STORED;
-        }
-        let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
-        groups.add(
-            &StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() },
-            context.version(),
-            is_denied,
-        );
+        context.node().groups.make_answer(steps, add).await;
     }
     groups
 }
@@ -63,7 +68,11 @@ async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<Str
         () if !room.is_left().await => return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM)),
         () => {}
     }
-    let group = groups.describe_streams_group(id).await?;
+    groups.describe_streams_group(id).await
+}
+
+/// Refused unless the caller may know of its topics. It takes room.
+fn admit(context: &RequestContext, group: StreamsGroup, room: &mut Room) -> Result<StreamsGroup, ApiError> {
     room.use_up(group.bytes());
     for name in group.topology().into_iter().flat_map(|topology| topic_names(topology)) {
         context.authorize(Operation::Describe, Resource::Topic(name)).map_err(|error| {

@@ -49,9 +49,10 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
             let topics = std::mem::take(&mut standing.to_create);
             if let Some(status) = standing.status.iter_mut().find(|it| it.code == StatusCode::MissingInternalTopics) {
                 let pause = 2 * Duration::from_millis(standing.heartbeat_interval_ms.unsigned_abs().into());
-                status.detail.extend(begin_to_create(context, topics, pause));
+                status.detail.extend(begin_to_create(context.clone(), topics, pause));
             }
-            response(*standing)
+            let steps = standing.endpoints.iter().flatten().map(|it| 1 + it.active.len() + it.standby.len()).sum();
+            context.node().groups.make_answer(steps, || response(*standing)).await
         }
     }
 }
@@ -199,11 +200,14 @@ fn response(standing: Standing) -> StreamsGroupHeartbeatResponse {
     let tasks = |(id, partitions): (String, _)| told::TaskIds { subtopology_id: text(id), partitions };
     let [active_tasks, standby_tasks, warmup_tasks] =
         standing.tasks.map(|lists| lists.map(|list| Some(list.into_iter().map(tasks).collect()))).unwrap_or_default();
-    let topic = |(name, partitions): (String, _)| told::TopicPartition { topic: text(name), partitions };
-    let served = |Served { endpoint, active, standby }| told::EndpointToPartitions {
-        user_endpoint: told::Endpoint { host: text(endpoint.host), port: endpoint.port },
-        active_partitions: active.into_iter().map(topic).collect(),
-        standby_partitions: standby.into_iter().map(topic).collect(),
+    let topic = |(name, partitions): &(String, Vec<i32>)| told::TopicPartition {
+        topic: text(name),
+        partitions: partitions.clone(),
+    };
+    let served = |Served { endpoint, active, standby }: &Served| told::EndpointToPartitions {
+        user_endpoint: told::Endpoint { host: text(&endpoint.host), port: endpoint.port },
+        active_partitions: active.iter().map(topic).collect(),
+        standby_partitions: standby.iter().map(topic).collect(),
     };
     let status = standing.status.into_iter();
     let status = status.map(|it| told::Status { status_code: it.code as i8, status_detail: text(it.detail) });
@@ -218,7 +222,7 @@ fn response(standing: Standing) -> StreamsGroupHeartbeatResponse {
         standby_tasks,
         warmup_tasks,
         endpoint_information_epoch: standing.endpoint_epoch,
-        partitions_by_user_endpoint: standing.endpoints.map(|all| all.into_iter().map(served).collect()),
+        partitions_by_user_endpoint: standing.endpoints.map(|all| all.iter().map(|it| served(it)).collect()),
         ..Default::default()
     }
 }

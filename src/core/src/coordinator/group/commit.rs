@@ -71,6 +71,7 @@ impl GroupCoordinator {
             }
             topics.push(TopicResult { name: topic.name.clone(), topic_id: topic.topic_id, partitions });
         }
+        self.config.meters.offset_commits.mark(records.len());
         let entries = match transaction {
             Some((producer, check)) => Entries::Transactional(records, producer, check),
             None => Entries::Records(records),
@@ -211,6 +212,7 @@ impl GroupCoordinator {
             }
             topics.push((topic.clone(), results));
         }
+        self.config.meters.offset_deletions.mark(records.len());
         Ok((records, OffsetDeleteResponse { error: KafkaError::None, topics }))
     }
 
@@ -301,6 +303,7 @@ impl GroupCoordinator {
                 && !self.offsets.is_open(group_id, topic, partition)
                 && expiry.is_expired(offset, now.wall_ms, self.config.offsets_retention_ms);
             if expired {
+                self.config.meters.offset_expirations.mark(1);
                 records.push(offset_commit_tombstone(group_id, topic, partition));
             } else {
                 all_expired = false;

@@ -1,8 +1,9 @@
 //! What the group coordinator reads from the broker's configuration. Kafka's defaults.
 //!
-//! Plain data, but for the memory that all shards share; the shell hands a new one to each shard when a dynamic key changes.
+//! Plain data, but for the memory and the meters that all shards share; the shell hands a new one to each shard when a dynamic key changes.
 
 use super::consumer::ConsumerConfig;
+use super::meters::GroupMeters;
 use super::share::ShareConfig;
 use super::streams::StreamsConfig;
 use crate::coordinator::memory::Memory;
@@ -28,6 +29,7 @@ pub struct GroupConfig {
     pub max_pending_members: usize,
     /// What members may keep in memory, all groups of the node together. Kafka has no bound.
     pub memory: Arc<Memory>,
+    pub meters: Arc<GroupMeters>,
     /// `offset.metadata.max.bytes`, counted in UTF-16 units as Kafka does.
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`, in milliseconds.
@@ -49,6 +51,7 @@ impl Default for GroupConfig {
             new_member_join_timeout_ms: 5 * 60 * 1_000,
             max_pending_members: 100_000,
             memory: Arc::new(Memory::new(MEMBERS_BYTES_MAX)),
+            meters: Arc::default(),
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             offsets_retention_check_interval_ms: 600_000,

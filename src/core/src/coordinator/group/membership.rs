@@ -109,6 +109,7 @@ impl ClassicGroup {
                 self.assigned = write.memory;
                 let assignment = write.assignment;
                 self.set_and_propagate_assignment(|id| assignment.get(id).cloned().unwrap_or_default(), env);
+                env.config.meters.classic_rebalances.mark(1);
             }
             Err(failure) => {
                 let error = operation_error(failure.error());

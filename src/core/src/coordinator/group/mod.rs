@@ -3,7 +3,7 @@
 //! Modules in reading order: [`api`] (requests and responses), [`config`], [`records`] (what is in the log), `classic` and
 //! `member` (a group), `join`, `membership`, `rebalance` (its life), [`modern`] with [`consumer`], [`share`] and [`streams`]
 //! (groups whose work it assigns itself), [`offsets`] and `commit` (committed offsets),
-//! `registry` (the groups of the shard), `versioned`.
+//! `registry` (the groups of the shard), `versioned`, `steps` (how much work an operation is), [`meters`].
 //! Owned by the shard of its partition and run by [`super::runtime::Shard`].
 //!
 //! Invariants
@@ -22,12 +22,14 @@ pub mod consumer;
 mod join;
 mod member;
 mod membership;
+pub mod meters;
 pub mod modern;
 pub mod offsets;
 mod rebalance;
 pub mod records;
 mod registry;
 pub mod share;
+mod steps;
 pub mod streams;
 mod versioned;
 
@@ -63,6 +65,7 @@ use crate::coordinator::memory::Held;
 use crate::errors::KafkaError;
 use crate::metadata::MetadataImage;
 use bytes::Bytes;
+use ottla_base::clock::Now;
 use ottla_record::generated::group::{CoordinatorRecordKey, CoordinatorRecordValue};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -85,6 +88,8 @@ pub struct GroupCoordinator {
     topics: Topics,
     /// Deleted topics whose offsets are still there, for the log did not take their end. It is tried again when it takes something.
     undeleted: Vec<DeletedTopic>,
+    /// The group whose targets were computed last, until it is told how long that took.
+    assigned_last: Option<Arc<str>>,
 }
 
 /// A group of any type.
@@ -221,6 +226,7 @@ impl GroupCoordinator {
             offsets: OffsetStore::default(),
             topics: Topics::default(),
             undeleted: Vec::new(),
+            assigned_last: None,
         }
     }
 
@@ -380,6 +386,18 @@ impl StateMachine for GroupCoordinator {
         self.topics.follow(image);
     }
 
+    fn steps(&self, request: &GroupRequest, now: Now) -> usize {
+        self.steps_of_request(request, now)
+    }
+
+    fn timer_steps(&self, key: &TimerKey) -> usize {
+        self.steps_of_timer(key)
+    }
+
+    fn on_finished(&mut self, began: Now, ended: Now) {
+        self.note_end_of_assignment(began, ended);
+    }
+
     fn handle(&mut self, token: RequestToken, request: GroupRequest, cx: &mut GroupCx<'_>) {
         if let Some(response) = request.refusal(&self.config) {
             return cx.reply(token, response);
@@ -466,7 +484,10 @@ impl StateMachine for GroupCoordinator {
             },
             GroupRequest::DeleteGroups(group_ids) => {
                 let (records, results) = self.delete_groups(group_ids);
-                cx.write(records, Replay::Yes, None);
+                // A group that has lost some of its offsets can be deleted again.
+                let is_offset = |at: &usize| matches!(records[*at].key, CoordinatorRecordKey::OffsetCommit(_));
+                let cuts = (1..records.len()).filter(is_offset).collect();
+                cx.write_entries(Entries::Divisible(records, cuts), Replay::Yes, None);
                 cx.reply_when_committed(token, GroupResponse::DeleteGroups(results));
             }
             GroupRequest::TopicsDeleted(topics) => {

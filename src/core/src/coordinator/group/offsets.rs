@@ -50,6 +50,10 @@ type Partitions<V> = BTreeMap<i32, V>;
 type Topics<V> = BTreeMap<Arc<str>, Partitions<V>>;
 type Groups<V> = BTreeMap<Arc<str>, Topics<V>>;
 
+fn count<V>(topics: &Topics<V>) -> usize {
+    topics.values().map(BTreeMap::len).sum()
+}
+
 /// All offsets of a shard.
 #[derive(Debug, Default)]
 pub struct OffsetStore {
@@ -71,6 +75,16 @@ impl OffsetStore {
     /// The offset at the high watermark.
     pub fn committed(&self, group: &str, topic: &str, partition: i32) -> Option<&OffsetAndMetadata> {
         self.stable.get(group)?.get(topic)?.get(&partition)?.committed()
+    }
+
+    /// How many offsets a group has, with those whose beginning or end is not committed yet.
+    pub fn count_of_group(&self, group: &str) -> usize {
+        self.stable.get(group).map_or(0, count)
+    }
+
+    /// How many offsets wait for the end of a producer's transaction.
+    pub fn count_of_transaction(&self, producer_id: i64) -> usize {
+        self.transactional.get(&producer_id).map_or(0, |groups| groups.values().map(count).sum())
     }
 
     /// Every (topic, partition, offset) of a group at the chosen point, by topic and partition.

@@ -37,6 +37,35 @@ impl Record for CoordinatorRecord {
         let value = value.map(|value| CoordinatorRecordValue::decode(key.record_type(), value)).transpose()?;
         Ok(CoordinatorRecord { key, value })
     }
+
+    fn owner(&self) -> String {
+        use CoordinatorRecordKey as Key;
+        let group_id = match &self.key {
+            Key::LegacyOffsetCommit(key) => &key.group,
+            Key::OffsetCommit(key) => &key.group,
+            Key::GroupMetadata(key) => &key.group,
+            Key::ConsumerGroupMetadata(key) => &key.group_id,
+            Key::ConsumerGroupPartitionMetadata(key) => &key.group_id,
+            Key::ConsumerGroupMemberMetadata(key) => &key.group_id,
+            Key::ConsumerGroupTargetAssignmentMetadata(key) => &key.group_id,
+            Key::ConsumerGroupTargetAssignmentMember(key) => &key.group_id,
+            Key::ConsumerGroupCurrentMemberAssignment(key) => &key.group_id,
+            Key::ConsumerGroupRegularExpression(key) => &key.group_id,
+            Key::ShareGroupMemberMetadata(key) => &key.group_id,
+            Key::ShareGroupMetadata(key) => &key.group_id,
+            Key::ShareGroupTargetAssignmentMetadata(key) => &key.group_id,
+            Key::ShareGroupTargetAssignmentMember(key) => &key.group_id,
+            Key::ShareGroupCurrentMemberAssignment(key) => &key.group_id,
+            Key::ShareGroupStatePartitionMetadata(key) => &key.group_id,
+            Key::StreamsGroupMetadata(key) => &key.group_id,
+            Key::StreamsGroupMemberMetadata(key) => &key.group_id,
+            Key::StreamsGroupTargetAssignmentMetadata(key) => &key.group_id,
+            Key::StreamsGroupTargetAssignmentMember(key) => &key.group_id,
+            Key::StreamsGroupCurrentMemberAssignment(key) => &key.group_id,
+            Key::StreamsGroupTopology(key) => &key.group_id,
+        };
+        format!("group {group_id:?}")
+    }
 }
 
 impl CoordinatorRecord {

@@ -23,10 +23,12 @@ pub use api::{
 };
 
 use super::memory::{Held, Memory};
+use super::meter::Meter;
 use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFailure, operation_error};
 use crate::controller::ApiError;
 use crate::errors::KafkaError;
 use crate::metadata::MetadataImage;
+use ottla_base::clock::Now;
 use records::{Change, Progress, ShareStateRecord, Snapshot};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -48,6 +50,8 @@ pub struct ShareCoordinatorConfig {
     pub prune_interval_ms: u32,
     /// For all shards of the node.
     pub memory: Arc<Memory>,
+    /// Kafka's `write-total`, of all shards: writes of a state, and reads that record a new leader.
+    pub writes: Arc<Meter>,
 }
 
 impl Default for ShareCoordinatorConfig {
@@ -57,6 +61,7 @@ impl Default for ShareCoordinatorConfig {
             cold_snapshot_interval_ms: 300_000,
             prune_interval_ms: 300_000,
             memory: Arc::new(Memory::new(BYTES_MAX)),
+            writes: Arc::default(),
         }
     }
 }
@@ -205,11 +210,24 @@ impl StateMachine for ShareCoordinator {
         }
     }
 
+    fn steps(&self, request: &ShareStateRequest, _: Now) -> usize {
+        match request {
+            ShareStateRequest::Operation(..) => 1,
+            ShareStateRequest::TopicsDeleted(topic_ids) => self.partitions.len() * topic_ids.len(),
+        }
+    }
+
+    fn timer_steps(&self, _: &Timer) -> usize {
+        self.partitions.len()
+    }
+
     fn handle(&mut self, token: RequestToken, request: ShareStateRequest, cx: &mut Cx<'_, Self>) {
         let response = match request {
             ShareStateRequest::Operation(key, operation) => {
+                let is_counted = matches!(operation, Operation::Write(_) | Operation::Read { .. });
                 self.decide(&key, operation, cx.now.wall_ms).map(|(answer, change)| {
                     if let Some(change) = change {
+                        self.config.writes.mark(is_counted.into());
                         write(key, change, cx);
                     }
                     answer

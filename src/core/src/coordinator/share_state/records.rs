@@ -75,6 +75,10 @@ macro_rules! progress {
 impl Record for ShareStateRecord {
     const BASE_SEQUENCE: i32 = 0;
 
+    fn owner(&self) -> String {
+        format!("share partition {:?}", self.key.to_string())
+    }
+
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
         let (group_id, topic_id, partition) =
             (String::from(&*self.key.group_id), self.key.topic_id, self.key.partition);

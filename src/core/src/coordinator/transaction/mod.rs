@@ -328,6 +328,10 @@ impl StateMachine for TransactionCoordinator {
         }
     }
 
+    fn timer_steps(&self, key: &TimerKey) -> usize {
+        if *key == TimerKey::Expiry { self.ids.len() } else { 1 }
+    }
+
     fn handle(&mut self, token: RequestToken, request: TransactionRequest, cx: &mut TransactionCx<'_>) {
         match request {
             TransactionRequest::Operation(id, operation) => {

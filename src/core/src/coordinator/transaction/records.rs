@@ -153,6 +153,10 @@ impl TransactionRecord {
 }
 
 impl Record for TransactionRecord {
+    fn owner(&self) -> String {
+        format!("transactional id {:?}", self.transactional_id)
+    }
+
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
         let key = CoordinatorRecordKey::from(TransactionLogKey { transactional_id: self.transactional_id.to_string() });
         let value = self.value.as_ref().map(|(transaction, version)| {

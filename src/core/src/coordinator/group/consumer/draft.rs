@@ -121,6 +121,14 @@ impl Draft<'_> {
 
     /// Begins a new epoch if one is needed, or if the group's topics have changed.
     pub fn update_epoch(&mut self, is_needed: bool) {
+        let before = self.group.epoch;
+        self.record_epoch(is_needed);
+        if self.group.epoch != before {
+            self.config.meters.consumer_rebalances.mark(1);
+        }
+    }
+
+    fn record_epoch(&mut self, is_needed: bool) {
         if !is_needed && self.group.is_hashed_with(self.topics) {
             return;
         }
@@ -204,7 +212,7 @@ impl Draft<'_> {
         regexes.sort_unstable();
         regexes.dedup();
         regexes.into_iter().for_each(|regex| self.drop_regex(regex));
-        self.update_epoch(true);
+        self.record_epoch(true);
         if self.group.members.is_empty() {
             self.change(Change::TargetEpoch(Some((self.group.epoch, 0))));
         }

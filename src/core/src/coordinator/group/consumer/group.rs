@@ -8,9 +8,10 @@ use super::member::{Current, Member, Subscription, regex_of};
 use super::records::Change;
 use crate::controller::ApiError;
 use crate::coordinator::group::modern::{
-    Assigned, Counts, Described, DescribedMember, Instances, ModernGroup, Partitions, is_among,
+    Assigned, Counts, Described, DescribedMember, Instances, ModernGroup, Partitions, Topics, is_among,
 };
 use crate::coordinator::memory::Memory;
+use crate::coordinator::runtime::STEPS_LARGE;
 use crate::metadata::MetadataImage;
 use imbl::OrdMap;
 use ottla_base::ids::{Uuid, hash_order, java_hash_bucket, java_string_hash};
@@ -156,6 +157,19 @@ impl ConsumerGroup {
         names
     }
 
+    /// Of computing its targets, if a member also names the topics `more`.
+    pub(in crate::coordinator::group) fn steps(&self, more: &[String], topics: &Topics) -> usize {
+        let matched = || self.resolved.values().take(STEPS_LARGE).map(|resolved| &resolved.topics);
+        let subscribed = self.topic_names.len() + matched().map(Vec::len).sum::<usize>() + more.len();
+        let steps = (self.members.len() + 1) * subscribed.max(1);
+        if steps >= STEPS_LARGE {
+            return steps;
+        }
+        let others = matched().flatten().chain(more.iter().filter(|name| self.topic_names.of(name.as_str()) == 0));
+        let names = self.topic_names.iter().map(|(name, _)| &**name).chain(others.map(String::as_str));
+        steps + topics.steps(names).max(self.holders.len())
+    }
+
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.topic_names.of(topic) > 0 || self.resolved.values().any(|resolved| is_among(&resolved.topics, topic))
     }
@@ -188,7 +202,7 @@ impl ConsumerGroup {
         changes
     }
 
-    pub(super) fn describe(&self, config: &ConsumerConfig, image: &MetadataImage) -> Described {
+    pub(super) fn describe(&self, assignor: Assignor, image: &MetadataImage) -> Described {
         let describe = |member: &Arc<Member>| {
             let Subscription {
                 instance_id,
@@ -214,6 +228,6 @@ impl ConsumerGroup {
                 is_classic: member.classic().is_some(),
             }
         };
-        self.described(self.state(), self.assignor(config).name(), self.members.values().map(describe).collect())
+        self.described(self.state(), assignor.name(), self.members.values().map(describe).collect())
     }
 }

@@ -7,8 +7,9 @@ use super::records::Change;
 use crate::controller::ApiError;
 use crate::coordinator::group::modern::{Deadline, LEAVE_EPOCH, Partitions, Plan, check_epoch, sorted_names};
 use crate::coordinator::group::{Group, GroupCoordinator, GroupCx, GroupResponse, GroupType, Requester};
-use crate::coordinator::runtime::RequestToken;
+use crate::coordinator::runtime::{RequestToken, STEPS_LARGE};
 use crate::errors::KafkaError;
+use ottla_base::clock::Now;
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use std::sync::Arc;
 
@@ -37,6 +38,27 @@ impl GroupCoordinator {
                 cx.reply_when_committed(token, GroupResponse::ConsumerHeartbeat(Ok(standing)));
             }
         }
+    }
+
+    pub(in crate::coordinator::group) fn steps_of_consumer_heartbeat(&self, request: &Heartbeat, now: Now) -> usize {
+        let names = request.topic_names.as_deref().unwrap_or_default();
+        let group = match self.groups.latest(&request.group_id) {
+            Some(Group::Consumer(group)) => group,
+            // An upgrade.
+            Some(Group::Classic(group)) if !group.members.is_empty() => return STEPS_LARGE,
+            _ => return self.topics.steps(names.iter().map(String::as_str)),
+        };
+        let says_nothing_new = request.member_epoch > 0
+            && (request.topic_names.is_none() && request.topic_regex.is_none() && request.assignor.is_none());
+        if !says_nothing_new
+            || !group.is_hashed_with(&self.topics)
+            || group.needs_targets(&self.config.consumer.membership, &self.topics, now)
+        {
+            return group.steps(names, &self.topics);
+        }
+        let member = group.members.get(request.member_id.as_str());
+        let moving = member.filter(|member| !member.current.is_reconciled_to(group.target_epoch));
+        moving.map_or(1, |member| member.current.held().count() + group.target(&member.id).all().len())
     }
 
     fn draft_for(&self, request: &Heartbeat, cx: &GroupCx<'_>) -> Result<Draft<'_>, ApiError> {

@@ -5,6 +5,7 @@
 //!
 //! Invariants
 //! - All of a group's state is recorded. It changes only by replay, and an operation's records are one batch.
+//!   Only targets that are too large for that are written in parts (`modern/plan.rs`).
 //! - No partition is held by two members, unless the leader of a classic group has made it so before an upgrade.
 //! - A member's session runs from the replay of its record to that of its tombstone.
 
@@ -28,7 +29,7 @@ pub use member::{Current, Member, State};
 pub(super) use records::Change;
 
 use self::draft::Draft;
-use super::modern::{Deadline, Described, Plan};
+use super::modern::{Deadline, Plan, Undescribed};
 use super::{ClassicState, CoordinatorRecord, Group, GroupCoordinator, GroupCx, TimerKey, TimerTask};
 use crate::controller::ApiError;
 use crate::coordinator::runtime::ReplayEnv;
@@ -60,9 +61,13 @@ impl GroupCoordinator {
     }
 
     /// ConsumerGroupDescribe of one group, at the high watermark.
-    pub fn describe_consumer_group(&self, group_id: &str) -> Result<Described, ApiError> {
+    pub fn describe_consumer_group(&self, group_id: &str) -> Result<Undescribed, ApiError> {
         let text = match self.groups.committed(group_id) {
-            Some(Group::Consumer(group)) => return Ok(group.describe(&self.config.consumer, &self.topics.image)),
+            Some(Group::Consumer(group)) => {
+                let (steps, assignor) = (group.steps(&[], &self.topics), group.assignor(&self.config.consumer));
+                let (group, image) = (group.clone(), Arc::clone(&self.topics.image));
+                return Ok(Undescribed { steps, describe: Box::new(move || group.describe(assignor, &image)) });
+            }
             Some(_) => format!("Group {group_id} is not a consumer group."),
             None => format!("Group {group_id} not found."),
         };

@@ -1,6 +1,7 @@
 //! A consumer or share group as it is described, free of wire versions.
 
 use super::NamedPartitions;
+use std::fmt;
 
 /// A group in ConsumerGroupDescribe or ShareGroupDescribe.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,4 +29,17 @@ pub struct DescribedMember {
     pub target: Vec<NamedPartitions>,
     /// It uses JoinGroup.
     pub is_classic: bool,
+}
+
+/// A copy of a group, from which its description can be made without its shard.
+pub struct Undescribed {
+    /// How much work that is.
+    pub steps: usize,
+    pub describe: Box<dyn FnOnce() -> Described + Send>,
+}
+
+impl fmt::Debug for Undescribed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Undescribed").field("steps", &self.steps).finish_non_exhaustive()
+    }
 }

@@ -36,6 +36,8 @@ pub struct Soft {
     pub initializing_since_ms: u64,
     /// When a share group next has its states checked at the share coordinator. Monotonic clock.
     pub check_states_at_ms: u64,
+    /// When a long computation of targets began, which is what their record says, and when it ended. Wall clock.
+    pub computed_ms: (i64, i64),
 }
 
 impl PartialEq for Soft {
@@ -137,8 +139,11 @@ impl<M: Clone, T: Clone> ModernGroup<M, T> {
         topics: &Topics,
         now: Now,
     ) -> bool {
+        // From the end of the computation: one that takes longer than the interval would leave no pause.
+        let (began_ms, ended_ms) = self.soft.computed_ms;
+        let since_ms = if began_ms == self.target_timestamp_ms { ended_ms } else { self.target_timestamp_ms };
         // A clock that was set back holds nothing up.
-        let age_ms = now.wall_ms.saturating_sub(self.target_timestamp_ms);
+        let age_ms = now.wall_ms.saturating_sub(since_ms);
         self.target_epoch < self.epoch
             && !(0..config.assignment_interval_ms(&topics.image, &self.id).into()).contains(&age_ms)
     }

@@ -18,7 +18,7 @@ mod topics;
 pub use config::{Bounded, MembershipConfig, group_setting};
 pub(super) use counts::Counts;
 pub use deadlines::Deadline;
-pub use described::{Described, DescribedMember};
+pub use described::{Described, DescribedMember, Undescribed};
 pub use group::ModernGroup;
 pub(super) use group::{Part, Soft};
 pub use identity::PAUSE_EPOCH;

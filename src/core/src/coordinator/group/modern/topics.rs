@@ -1,5 +1,6 @@
 //! The cluster's topics as a shard sees them, and the hash by which a group notices that its own have changed (KIP-1101).
 
+use crate::coordinator::runtime::STEPS_LARGE;
 use crate::metadata::{MetadataImage, TopicImage};
 use ottla_base::ids::Uuid;
 use std::cell::RefCell;
@@ -42,6 +43,11 @@ impl Topics {
             bytes.extend(hash.to_le_bytes());
         }
         if bytes.is_empty() { 0 } else { xxh3_64(&bytes).cast_signed() }
+    }
+
+    /// One for each of `names`, and for each of their partitions.
+    pub fn steps<'a>(&self, names: impl Iterator<Item = &'a str>) -> usize {
+        names.take(STEPS_LARGE).map(|name| 1 + self.image.topic(name).map_or(0, |it| it.partition_count())).sum()
     }
 
     fn hash_of(&self, topic: &TopicImage) -> u64 {

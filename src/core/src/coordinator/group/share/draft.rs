@@ -91,6 +91,9 @@ impl Draft<'_> {
         let epoch = self.group.epoch;
         let has_other_topics = self.subscribe(&before, request)?;
         self.update_epoch(has_other_topics || self.has_unassigned_partitions());
+        if self.group.epoch != epoch {
+            self.config.meters.share_rebalances.mark(1);
+        }
         self.update_targets();
         self.reconcile(&before.id, self.group.epoch != epoch);
         let to_initialize = self.begin_to_initialize();

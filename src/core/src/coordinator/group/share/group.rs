@@ -6,8 +6,11 @@ use super::assignor;
 use super::records::Change;
 use super::states::States;
 use crate::coordinator::group::CoordinatorRecord;
-use crate::coordinator::group::modern::{Counts, Described, DescribedMember, LEAVE_EPOCH, ModernGroup, Partitions};
+use crate::coordinator::group::modern::{
+    Counts, Described, DescribedMember, LEAVE_EPOCH, ModernGroup, Partitions, Topics,
+};
 use crate::coordinator::memory::{Held, Memory};
+use crate::coordinator::runtime::STEPS_LARGE;
 use crate::metadata::MetadataImage;
 use ottla_base::ids::{hash_order, java_string_hash};
 use std::ops::{Deref, DerefMut};
@@ -106,6 +109,16 @@ impl ShareGroup {
     /// The partitions that may be assigned.
     pub fn initialized(&self) -> &Partitions {
         &self.states().initialized
+    }
+
+    /// Of computing its targets, if a member also names the topics `more`.
+    pub(in crate::coordinator::group) fn steps(&self, more: &[String], topics: &Topics) -> usize {
+        let steps = (self.members.len() + 1) * (self.topic_names.len() + more.len()).max(1);
+        if steps >= STEPS_LARGE {
+            return steps;
+        }
+        let names = self.topic_names.iter().map(|(name, _)| &**name).chain(more.iter().map(String::as_str));
+        steps + topics.steps(names).max(self.initialized().all().len() + self.states().initializing.all().len())
     }
 
     /// Whether it has no members, and all its states are given up.

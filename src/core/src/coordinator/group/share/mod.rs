@@ -5,6 +5,7 @@
 //!
 //! Invariants
 //! - All of a group's state is recorded. It changes only by replay, and an operation's records are one batch.
+//!   Only targets that are too large for that are written in parts (`modern/plan.rs`).
 //! - A partition is assigned only after the share coordinator has initialized its state, and is initialized again by a heartbeat only
 //!   if the share coordinator has lost it.
 //! - What the share coordinator is asked to do is committed here first, so what a failure interrupts is done again.
@@ -24,7 +25,7 @@ pub(super) use records::Change;
 use self::api::{Answer, Operation, Request};
 use self::draft::Draft;
 use super::api::DeletedTopic;
-use super::modern::{Deadline, Described, LEAVE_EPOCH, MembershipConfig, Partitions, Plan};
+use super::modern::{Deadline, LEAVE_EPOCH, MembershipConfig, Partitions, Plan, Undescribed};
 use super::{CoordinatorRecord, Group, GroupCoordinator, GroupCx, GroupResponse, GroupType, TimerKey, TimerTask};
 use crate::controller::ApiError;
 use crate::coordinator::runtime::{ReplayEnv, RequestToken};
@@ -58,13 +59,28 @@ impl GroupCoordinator {
     }
 
     /// ShareGroupDescribe of one group, at the high watermark.
-    pub fn describe_share_group(&self, group_id: &str) -> Result<Described, ApiError> {
-        Ok(as_share_group(self.groups.committed(group_id), group_id)?.describe(&self.topics.image))
+    pub fn describe_share_group(&self, group_id: &str) -> Result<Undescribed, ApiError> {
+        let group = as_share_group(self.groups.committed(group_id), group_id)?.clone();
+        let (steps, image) = (group.steps(&[], &self.topics), Arc::clone(&self.topics.image));
+        Ok(Undescribed { steps, describe: Box::new(move || group.describe(&image)) })
     }
 
     /// Those for which a share group has offsets; none for any other group.
     pub fn initialized_partitions(&self, group_id: &str) -> Partitions {
         self.share_group(group_id).map(|group| group.initialized().clone()).unwrap_or_default()
+    }
+
+    /// Each heartbeat looks at all targets, and at all partitions of the group.
+    pub(super) fn steps_of_share_request(&self, request: &Request) -> usize {
+        let (names, partitions) = match &request.operation {
+            Operation::Heartbeat(heartbeat) => (heartbeat.topic_names.as_deref().unwrap_or_default(), 0),
+            Operation::Alter(partitions) => (&[][..], partitions.all().len()),
+            _ => (&[][..], 0),
+        };
+        match self.share_group(&request.group_id) {
+            Some(group) => partitions + group.steps(names, &self.topics),
+            None => partitions + self.topics.steps(names.iter().map(String::as_str)),
+        }
     }
 
     pub(super) fn share_request(&mut self, token: RequestToken, request: Request, cx: &mut GroupCx<'_>) {

@@ -7,6 +7,7 @@ use crate::controller::requests::CreatableTopic;
 use crate::coordinator::group::modern::{PAUSE_EPOCH, is_blank};
 use crate::errors::KafkaError;
 pub use ottla_record::generated::group::{Endpoint, KeyValue};
+use std::sync::Arc;
 
 /// StreamsGroupHeartbeat. `None` and −1 mean "as before".
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -98,7 +99,7 @@ pub struct Standing {
     pub tasks: Option<TaskLists>,
     pub endpoint_epoch: i32,
     /// If the member knows those of another epoch.
-    pub endpoints: Option<Vec<Served>>,
+    pub endpoints: Option<Vec<Arc<Served>>>,
     /// Internal topics that are to be made, if this member may do that.
     pub to_create: Vec<CreatableTopic>,
 }
@@ -110,6 +111,13 @@ pub struct Served {
     /// (topic, partitions).
     pub active: Vec<(String, Vec<i32>)>,
     pub standby: Vec<(String, Vec<i32>)>,
+}
+
+impl Served {
+    /// How many partitions it names.
+    pub fn partition_count(&self) -> usize {
+        self.active.iter().chain(&self.standby).map(|(_, partitions)| partitions.len()).sum()
+    }
 }
 
 /// Something that a member should know of its group.

@@ -159,6 +159,7 @@ impl Draft<'_> {
         let terms = Terms { validated_topology_epoch, config, description_epochs: old.description_epochs };
         if let Some(epoch) = self.group.next_epoch(is_needed, hash, self.topics) {
             self.record(Change::Epoch(Some((epoch, terms))));
+            self.config.meters.streams_rebalances.mark(1);
         }
     }
 

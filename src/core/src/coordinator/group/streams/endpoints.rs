@@ -6,18 +6,66 @@ use super::group::StreamsGroup;
 use super::member::Member;
 use super::tasks::{Role, Task, Tasks};
 use super::topology::{Topology, inputs, sorted};
+use crate::coordinator::memory::{Held, Memory};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
-/// Of all members that have an endpoint, that of who asks last.
-pub(super) fn all(group: &StreamsGroup, topology: &Topology, asker: &Member, existing: Existing<'_>) -> Vec<Served> {
-    let others = group.members.values().map(|member| &**member).filter(|member| member.id != asker.id);
-    let served = others.chain([asker]).filter_map(|member| {
-        let endpoint = member.profile.user_endpoint.clone()?;
-        let (active, copies) = member.current.assigned.split(&|task| task.role == Role::Active);
-        let copies = Tasks::new(copies.all().iter().map(|task| Task { role: Role::Standby, ..task.clone() }).collect());
-        let [active, standby] = [active, copies].map(|tasks| partitions_of(&tasks, topology, existing));
-        Some(Served { endpoint, active, standby })
-    });
-    served.collect()
+/// What each member served when somebody last asked. In a rebalance each heartbeat begins an endpoint epoch and asks
+/// for all members, of which only one has changed. A copy is cheap.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Endpoints {
+    /// Of the group's topics, as they were then.
+    hash: i64,
+    by_member: Arc<BTreeMap<Arc<str>, Known>>,
+}
+
+#[derive(Clone, Debug)]
+struct Known {
+    /// A member that changes is another allocation.
+    of: Weak<Member>,
+    served: Arc<Served>,
+    _memory: Held,
+}
+
+impl Endpoints {
+    /// Of all members that have an endpoint, that of who asks last. `hash` is that of the topics in `existing`.
+    pub fn all(
+        &mut self,
+        group: &StreamsGroup,
+        asker: &Arc<Member>,
+        (hash, existing): (i64, Existing<'_>),
+        memory: &Arc<Memory>,
+    ) -> Vec<Arc<Served>> {
+        let (mut all, mut by_member) = (Vec::new(), BTreeMap::new());
+        for member in group.members.values().filter(|member| member.id != asker.id).chain([asker]) {
+            let is_valid = |known: &&Known| self.hash == hash && known.of.as_ptr() == Arc::as_ptr(member);
+            if let Some(known) = self.by_member.get(&member.id).filter(is_valid) {
+                all.push(Arc::clone(&known.served));
+                by_member.insert(Arc::clone(&member.id), known.clone());
+            } else if let Some(served) = group.topology().and_then(|topology| served_by(member, topology, existing)) {
+                let served = Arc::new(served);
+                all.push(Arc::clone(&served));
+                if let Some(_memory) = memory.try_hold(bytes_of(&served), &Held::default()) {
+                    by_member.insert(Arc::clone(&member.id), Known { of: Arc::downgrade(member), served, _memory });
+                }
+            }
+        }
+        *self = Endpoints { hash, by_member: Arc::new(by_member) };
+        all
+    }
+}
+
+fn served_by(member: &Member, topology: &Topology, existing: Existing<'_>) -> Option<Served> {
+    let endpoint = member.profile.user_endpoint.clone()?;
+    let (active, copies) = member.current.assigned.split(&|task| task.role == Role::Active);
+    let copies = Tasks::new(copies.all().iter().map(|task| Task { role: Role::Standby, ..task.clone() }).collect());
+    let [active, standby] = [active, copies].map(|tasks| partitions_of(&tasks, topology, existing));
+    Some(Served { endpoint, active, standby })
+}
+
+fn bytes_of(served: &Served) -> usize {
+    let topics = served.active.iter().chain(&served.standby).map(|topic| size_of_val(topic) + topic.0.len());
+    size_of::<Served>() + served.endpoint.host.len() + topics.sum::<usize>() + 4 * served.partition_count()
 }
 
 fn partitions_of(tasks: &Tasks, topology: &Topology, existing: Existing<'_>) -> Vec<(String, Vec<i32>)> {

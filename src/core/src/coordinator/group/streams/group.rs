@@ -5,13 +5,15 @@
 use super::api::TaskOffset;
 use super::config::AssignmentConfig;
 use super::configured::Configured;
+use super::endpoints::Endpoints;
 use super::member::{Current, Member};
 use super::records::{Change, Terms};
 use super::tasks::Tasks;
 use super::topology::{Topology, inputs, measure};
 use crate::coordinator::group::CoordinatorRecord;
-use crate::coordinator::group::modern::{Instances, ModernGroup};
+use crate::coordinator::group::modern::{Instances, ModernGroup, Topics};
 use crate::coordinator::memory::{Held, Memory};
+use crate::coordinator::runtime::STEPS_LARGE;
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -44,6 +46,7 @@ pub(super) struct Live {
     pub shut_down_by: Option<Arc<str>>,
     /// Grows when endpoints change, or what they serve.
     pub endpoint_epoch: i32,
+    pub endpoints: Endpoints,
     pub reported: OrdMap<Arc<str>, Arc<Reported>>,
 }
 
@@ -137,7 +140,7 @@ impl StreamsGroup {
         }
         self.live.reported.remove(id);
         if self.members.is_empty() {
-            self.live.shut_down_by = None;
+            (self.live.shut_down_by, self.live.endpoints) = (None, Endpoints::default());
         }
     }
 
@@ -172,6 +175,31 @@ impl StreamsGroup {
 
     pub fn reported(&self, member_id: &str) -> Option<&Reported> {
         self.live.reported.get(member_id).map(|reported| &**reported)
+    }
+
+    /// Of a look at its topology, its members and their tasks.
+    pub fn steps_to_describe(&self) -> usize {
+        let tasks = |member: &Arc<Member>| {
+            let reported = self.reported(&member.id).map_or(0, |reported| reported.offsets.len());
+            member.current.assigned.all().len().max(reported)
+        };
+        self.steps_of_topology() + self.members.values().take(STEPS_LARGE).map(|it| 1 + tasks(it)).sum::<usize>()
+    }
+
+    pub(super) fn steps_of_topology(&self) -> usize {
+        const STEP_BYTES: usize = 256;
+        self.topology.as_ref().map_or(0, |kept| kept.memory.bytes() / STEP_BYTES)
+    }
+
+    /// Of computing its targets. For each task the assignor may compare the loads of all members.
+    pub(in crate::coordinator::group) fn steps(&self, topics: &Topics) -> usize {
+        let steps = self.steps_to_describe();
+        match &self.topology {
+            Some(kept) if steps < STEPS_LARGE => {
+                steps + topics.steps(kept.readers.keys().map(String::as_str)) * (1 + self.members.len() / 16)
+            }
+            _ => steps,
+        }
     }
 
     /// About what it takes in memory.

@@ -3,10 +3,10 @@
 use super::api::{Heartbeat, KeyValue, Standing, Status, StatusCode};
 use super::configured::Configured;
 use super::draft::Draft;
-use super::endpoints;
 use super::group::StreamsGroup;
 use super::member::{Current, Member, Profile, State};
 use super::tasks::{TaskLists, entries};
+use super::topology::topic_names;
 use crate::controller::ApiError;
 use crate::coordinator::group::modern::{Deadline, LEAVE_EPOCH, PAUSE_EPOCH, check_epoch};
 use crate::coordinator::group::records::group_metadata_tombstone;
@@ -33,6 +33,23 @@ impl GroupCoordinator {
             Ok(standing) => cx.reply_when_committed(token, GroupResponse::StreamsHeartbeat(Ok(Box::new(standing)))),
             Err(error) => cx.reply(token, GroupResponse::StreamsHeartbeat(Err(error))),
         }
+    }
+
+    pub(in crate::coordinator::group) fn steps_of_streams_heartbeat(
+        &self,
+        sender: &Requester,
+        request: &Heartbeat,
+    ) -> usize {
+        let said = request.topology.as_ref().map_or(0, |it| self.topics.steps(topic_names(it).into_iter()));
+        let Some(group) = self.streams_group(&request.group_id) else { return said };
+        let is_at_rest = request.member_epoch > 0
+            && (group.is_hashed_with(&self.topics) && group.target_epoch == group.epoch)
+            && request.endpoint_epoch == group.live.endpoint_epoch
+            && group.members.get(request.member_id.as_str()).is_some_and(|member| {
+                member.current.is_reconciled_to(group.epoch) && *member.profile == profile(member, sender, request)
+            });
+        let reported = request.task_offsets.as_ref().map_or(0, Vec::len);
+        reported + if is_at_rest { group.steps_of_topology() } else { said + group.steps(&self.topics) }
     }
 
     fn leave_streams_group(&mut self, request: Heartbeat, cx: &mut GroupCx<'_>) -> Result<Standing, ApiError> {
@@ -144,6 +161,12 @@ impl Draft<'_> {
         }
         // Kafka says them once, so that a member which has missed that answer never runs its tasks.
         let is_behind = owned.is_some_and(|owned| !after.current.assigned.are_those_of(&owned));
+        let endpoints = (live.endpoint_epoch != request.endpoint_epoch).then(|| {
+            let mut known = std::mem::take(&mut self.group.live.endpoints);
+            let all = known.all(&self.group, &after, (hash, &|topic| self.existing(topic)), &self.config.memory);
+            self.group.live.endpoints = known;
+            all
+        });
         let (group, existing) = (&self.group, &|topic: &str| self.existing(topic));
         Ok(Standing {
             member_id: request.member_id,
@@ -154,8 +177,7 @@ impl Draft<'_> {
             status: self.status(&after, &configured, is_delayed, sender.api_version),
             tasks: (joins || has_other_tasks || is_behind).then(|| after.current.assigned.hashed_lists()),
             endpoint_epoch: group.live.endpoint_epoch,
-            endpoints: (group.live.endpoint_epoch != request.endpoint_epoch)
-                .then(|| endpoints::all(group, &topology, &after, existing)),
+            endpoints,
             to_create: configured.missing(&topology, existing),
         })
     }

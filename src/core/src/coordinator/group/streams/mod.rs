@@ -6,6 +6,7 @@
 //!
 //! Invariants
 //! - What is recorded changes only by replay, and an operation's records are one batch.
+//!   Only targets that are too large for that are written in parts (`modern/plan.rs`).
 //! - No task is active at two members, and no two members of a process have the same task.
 //! - No task is given while a topic of the topology is missing or has the wrong number of partitions.
 //!

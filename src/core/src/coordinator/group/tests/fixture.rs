@@ -26,6 +26,10 @@ pub struct Fixture {
     pub commits_at_once: bool,
     /// The log refuses with this.
     pub refuse: Option<KafkaError>,
+    /// A batch with more records is too large.
+    pub batch_records_max: usize,
+    /// The log refuses when it has so many.
+    pub log_records_max: usize,
     answers: BTreeMap<RequestToken, GroupResponse>,
     next_token: u64,
     config: GroupConfig,
@@ -44,6 +48,8 @@ impl Fixture {
             high_watermark: 0,
             commits_at_once: true,
             refuse: None,
+            batch_records_max: usize::MAX,
+            log_records_max: usize::MAX,
             answers: BTreeMap::new(),
             next_token: 0,
             config,
@@ -113,10 +119,15 @@ impl Fixture {
     }
 
     pub fn settle(&mut self, outcome: Outcome<GroupCoordinator>) {
+        let (batch_records_max, log_records_max) = (self.batch_records_max, self.log_records_max);
         let Fixture { shard, log, high_watermark, commits_at_once, refuse, now, .. } = self;
         let replies = shard.settle(outcome, *now, |entries| {
             if let Some(error) = *refuse {
                 return Err(error);
+            } else if entries.records().len() > batch_records_max {
+                return Err(KafkaError::RecordListTooLarge);
+            } else if log.len() >= log_records_max {
+                return Err(KafkaError::NotEnoughReplicas);
             }
             let base_offset = log.len() as i64;
             for record in entries.records() {

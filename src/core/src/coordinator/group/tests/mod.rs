@@ -5,6 +5,7 @@ mod consumers;
 mod fixture;
 mod golden;
 mod joining;
+mod large;
 mod loading;
 mod offsets;
 mod reading;

@@ -18,6 +18,9 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
         share(other, one).cmp(&share(one, other)).then(counts).then(signed(one).cmp(&signed(other)))
     });
     for &at in &order {
+        if topics[at].owners.iter().all(Option::is_some) {
+            continue;
+        }
         let mut ranking = Ranking::new(&topics[at], &loads);
         for owner in topics[at].owners.iter_mut().filter(|owner| owner.is_none()) {
             let member = *owner.insert(ranking.next_lightest(&loads));
@@ -42,11 +45,12 @@ fn subscribers(topic: &Topic) -> &[usize] {
 
 /// Whether a partition has moved.
 fn even_out(topic: &mut Topic, loads: &mut [isize]) -> bool {
-    let mut ranking = Ranking::new(topic, loads);
-    // Both are one beyond what there is.
-    if ranking.heavy_load - ranking.light_load <= 3 {
+    // Before they are ranked: most topics are even already, and ranking sorts.
+    let of_subscribers = || subscribers(topic).iter().map(|member| loads[*member]);
+    if of_subscribers().max().zip(of_subscribers().min()).is_none_or(|(most, least)| most - least <= 1) {
         return false;
     }
+    let mut ranking = Ranking::new(topic, loads);
     let mut held: HashMap<usize, Vec<usize>> = HashMap::new();
     for (partition, owner) in topic.owners.iter().enumerate() {
         held.entry(owner.unwrap_or(usize::MAX)).or_default().push(partition);

@@ -89,21 +89,22 @@ impl Topic {
 
 fn subscribed(members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'_>) -> Vec<Topic> {
     let (mut topics, mut places) = (Vec::new(), HashMap::new());
+    // The places of the topics of each subscription. Members with the same pattern share the list of its topics.
+    let mut resolved: HashMap<(&[String], *const [String]), Vec<usize>> = HashMap::new();
     for (member, subscriber) in members.iter().enumerate().take(if is_homogeneous { 1 } else { usize::MAX }) {
-        let names: Vec<&String> = subscriber.topics.into_iter().flatten().collect();
-        let order = java_order(names.len(), copied(names.len()), &|at| java_string_hash(names[at]));
-        let found: Vec<(Uuid, usize)> = order.into_iter().filter_map(|at| lookup(names[at])).collect();
-        for at in java_order(found.len(), copied(names.len()), &|at| uuid_hash(found[at].0)) {
-            let (id, partitions) = found[at];
-            let place = *places.entry(id).or_insert_with(|| {
-                topics.push(Topic {
-                    id,
-                    subscribers: (!is_homogeneous).then(Vec::new),
-                    owners: vec![None; partitions],
-                });
-                topics.len() - 1
-            });
-            if let Some(subscribers) = topics[place].subscribers.as_mut().filter(|all| all.last() != Some(&member)) {
+        let [named, matched] = subscriber.topics;
+        let own = resolved.entry((named, std::ptr::from_ref(matched))).or_insert_with(|| {
+            let place = |(id, partitions): (Uuid, usize)| {
+                *places.entry(id).or_insert_with(|| {
+                    let subscribers = (!is_homogeneous).then(Vec::new);
+                    topics.push(Topic { id, subscribers, owners: vec![None; partitions] });
+                    topics.len() - 1
+                })
+            };
+            existing(subscriber, lookup).map(place).collect()
+        });
+        for place in own.iter() {
+            if let Some(subscribers) = topics[*place].subscribers.as_mut().filter(|all| all.last() != Some(&member)) {
                 subscribers.push(member);
             }
         }
@@ -118,6 +119,15 @@ fn subscribed(members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'
         }
     }
     topics
+}
+
+/// The topics of a member that exist, in the order in which Kafka walks them.
+fn existing(subscriber: &Subscriber<'_>, lookup: Lookup<'_>) -> impl Iterator<Item = (Uuid, usize)> + use<> {
+    let names: Vec<&String> = subscriber.topics.into_iter().flatten().collect();
+    let order = java_order(names.len(), copied(names.len()), &|at| java_string_hash(names[at]));
+    let found: Vec<(Uuid, usize)> = order.into_iter().filter_map(|at| lookup(names[at])).collect();
+    let order = java_order(found.len(), copied(names.len()), &|at| uuid_hash(found[at].0));
+    order.into_iter().map(move |at| found[at])
 }
 
 /// The code that sorts is in the binary once.

@@ -1,0 +1,88 @@
+//! How much work an operation will be, so that the shell can keep large ones off the threads that serve connections.
+//!
+//! Estimates, in the steps of [`STEPS_LARGE`]. A wrong one costs time, and changes no result. The usual heartbeat and
+//! the usual commit are small in a group of any size.
+
+use super::api::{GroupRequest, OffsetFetchRequest};
+use super::{Group, GroupCoordinator, TimerKey};
+use crate::coordinator::runtime::STEPS_LARGE;
+use ottla_base::clock::Now;
+
+impl GroupCoordinator {
+    pub(super) fn steps_of_request(&self, request: &GroupRequest, now: Now) -> usize {
+        match request {
+            GroupRequest::Heartbeat(_) => 1,
+            GroupRequest::JoinGroup(_, request) => match self.groups.latest(&request.group_id) {
+                // Its topics are not known before its subscription is read, and may have any number of partitions.
+                Some(Group::Consumer(_)) => STEPS_LARGE,
+                _ => self.steps_of_group(&request.group_id),
+            },
+            GroupRequest::SyncGroup(request) => self.steps_of_group(&request.group_id),
+            GroupRequest::LeaveGroup(request) => self.steps_of_group(&request.group_id),
+            GroupRequest::Share(request) => self.steps_of_share_request(request),
+            GroupRequest::ConsumerHeartbeat(_, request) => self.steps_of_consumer_heartbeat(request, now),
+            GroupRequest::Matches(matches) => {
+                let names = matches.topics.iter().flat_map(|(_, names)| names).map(String::as_str);
+                self.steps_of_group(&matches.group_id) + self.topics.steps(names)
+            }
+            GroupRequest::StreamsHeartbeat(sender, request) => self.steps_of_streams_heartbeat(sender, request),
+            GroupRequest::OffsetCommit(_, request) | GroupRequest::TxnOffsetCommit(_, request, ..) => {
+                request.topics.iter().map(|topic| topic.partitions.len()).sum()
+            }
+            GroupRequest::CompleteTransaction(marker) => self.offsets.count_of_transaction(marker.producer.id),
+            GroupRequest::OffsetFetchStable(request) => self.steps_of_fetch(request),
+            GroupRequest::OffsetDelete(request) => request.topics.iter().map(|(_, partitions)| partitions.len()).sum(),
+            GroupRequest::DeleteGroups(group_ids) => self.steps_of_groups(&mut group_ids.iter().map(String::as_str)),
+            GroupRequest::TopicsDeleted(topics) => topics.len() + self.steps_of_all(),
+        }
+    }
+
+    pub(super) fn steps_of_timer(&self, key: &TimerKey) -> usize {
+        match key {
+            TimerKey::Expiry | TimerKey::Undeleted => self.steps_of_all(),
+            TimerKey::Join(group_id)
+            | TimerKey::InitialDelay(group_id)
+            | TimerKey::Sync(group_id)
+            | TimerKey::Heartbeat(group_id, _)
+            | TimerKey::Member(group_id, ..) => self.steps_of_group(group_id),
+        }
+    }
+
+    /// Of [`GroupCoordinator::offset_fetch`].
+    pub fn steps_of_fetch(&self, request: &OffsetFetchRequest) -> usize {
+        match &request.topics {
+            Some(topics) => topics.iter().map(|topic| topic.partitions.len()).sum(),
+            None => self.offsets.count_of_group(&request.group_id),
+        }
+    }
+
+    /// Of the most that an operation may do with a group as it is.
+    pub fn steps_of_group(&self, group_id: &str) -> usize {
+        match self.groups.latest(group_id) {
+            None => 1,
+            Some(Group::Classic(group)) => {
+                // Its members assign. Here their subscriptions are only read.
+                let topics = group.subscribed_topics.as_ref().map_or(0, |topics| topics.len());
+                1 + group.members.len() * (1 + topics / 16)
+            }
+            Some(Group::Share(group)) => group.steps(&[], &self.topics),
+            Some(Group::Consumer(group)) => group.steps(&[], &self.topics),
+            Some(Group::Streams(group)) => group.steps(&self.topics),
+        }
+    }
+
+    /// Of a look at each group and offset of the shard.
+    pub fn steps_of_all(&self) -> usize {
+        self.steps_of_groups(&mut self.group_ids().map(|group_id| &**group_id))
+    }
+
+    fn steps_of_groups(&self, group_ids: &mut dyn Iterator<Item = &str>) -> usize {
+        let mut steps = 0;
+        while steps < STEPS_LARGE
+            && let Some(group_id) = group_ids.next()
+        {
+            steps += self.steps_of_group(group_id) + self.offsets.count_of_group(group_id);
+        }
+        steps
+    }
+}
