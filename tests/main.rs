@@ -20,6 +20,7 @@ mod fixture;
 mod floors;
 mod followers;
 mod fuzz;
+mod group_metrics;
 mod groups;
 mod hostile;
 mod inspection;

@@ -340,7 +340,8 @@ pub fn acknowledge(
     let led = find(node, &key_of(&member.group_id, id))?;
     let mut state = led.state.lock();
     let Phase::Active(partition) = &mut state.phase else { return None };
-    let acknowledged = match partition.acknowledge(&member.member_id, all, settings, node.clock.now()) {
+    let taken = partition.acknowledge(&member.member_id, all, settings, node.clock.now());
+    let acknowledged = match taken.inspect(|_| node.metrics.acknowledged(all)) {
         Ok(Some(write)) => {
             let (answer, answered) = oneshot::channel();
             state.acknowledgements.push((write, answer));
@@ -363,6 +364,7 @@ pub fn close_session(node: &Arc<Node>, member: &MemberKey) {
 /// A connection that has opened sessions is gone. The partitions of a group without any are dropped.
 pub fn on_disconnected(node: &Arc<Node>, connection: u64) {
     let members = node.shares.sessions.lock().of_connection(connection);
+    node.metrics.share_session_evictions.mark(members.len());
     members.iter().for_each(|member| close_session(node, member));
     let sessions = node.shares.sessions.lock();
     let partitions = node.shares.partitions.lock();

@@ -5,29 +5,16 @@
 //! Invariant: it grows with the node's topics and APIs, not with anything that a client names.
 
 use ottla_base::ids::Uuid;
+pub use ottla_core::coordinator::meter::Meter;
 use ottla_core::log::AppendBatch;
+use ottla_core::share_partition::Acknowledgement;
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Quantiles are those of so many of the latest requests of a kind.
 const SAMPLES: usize = 1024;
-
-/// A number that only grows.
-#[derive(Debug, Default)]
-pub struct Meter(AtomicU64);
-
-impl Meter {
-    pub fn mark(&self, count: usize) {
-        self.0.fetch_add(count as u64, Ordering::Relaxed);
-    }
-
-    pub fn count(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
 
 /// What is counted for each topic (`BrokerTopicMetrics`).
 #[derive(Clone, Copy, Debug)]
@@ -121,6 +108,10 @@ pub struct Metrics {
     pub isr_expands: Meter,
     pub failed_isr_updates: Meter,
     pub unclean_elections: Meter,
+    /// Share sessions that ended with their connection.
+    pub share_session_evictions: Meter,
+    /// Records that members of share groups have accepted, released, rejected and renewed.
+    pub share_acknowledgements: [Meter; 4],
     topics: Mutex<Topics>,
     requests: Mutex<BTreeMap<&'static str, Requests>>,
 }
@@ -133,6 +124,15 @@ impl Metrics {
     /// The meters of a topic that has a replica here.
     pub fn topic(&self, id: Uuid, name: &Arc<str>) -> Arc<TopicMeters> {
         Arc::clone(&self.topics.lock().by_id.entry(id).or_insert_with(|| (Arc::clone(name), Arc::default())).1)
+    }
+
+    /// A share partition has taken these. Gaps are no records.
+    pub fn acknowledged(&self, all: &[Acknowledgement]) {
+        for (offsets, kind) in all.iter().flat_map(Acknowledgement::pieces) {
+            if let Some(meter) = usize::try_from(kind - 1).ok().and_then(|at| self.share_acknowledgements.get(at)) {
+                meter.mark(usize::try_from(offsets.last.saturating_sub(offsets.first)).map_or(0, |more| more + 1));
+            }
+        }
     }
 
     pub fn topic_deleted(&self, id: Uuid) {

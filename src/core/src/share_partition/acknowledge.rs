@@ -28,7 +28,7 @@ pub struct Acknowledgement {
 
 impl Acknowledgement {
     /// Neighbours of the same type together.
-    fn pieces(&self) -> impl Iterator<Item = (Span, i8)> {
+    pub fn pieces(&self) -> impl Iterator<Item = (Span, i8)> {
         let mut first = self.offsets.first;
         self.types.chunk_by(|one, next| one == next).map(move |same| {
             let last = if self.types.len() == 1 { self.offsets.last } else { first + (same.len() as i64 - 1) };

@@ -110,6 +110,11 @@ impl SharePartition {
         self.window.drop_below(offset);
     }
 
+    /// From the start offset to the last record that was handed out.
+    pub fn records_in_flight(&self) -> i64 {
+        self.window.end().saturating_sub(self.window.start())
+    }
+
     /// A member is gone: what it holds is free again. Says whether it held any.
     pub fn release(&mut self, member_id: &str, settings: &Settings) -> bool {
         self.give_back(&|run| run.holder() == Some(member_id), settings)

@@ -53,6 +53,11 @@ impl ShareSessions {
         ShareSessions { sessions: BTreeMap::new(), sessions_max, partitions: 0, partitions_max }
     }
 
+    /// How many sessions there are, and how many partitions they have together.
+    pub fn counts(&self) -> (usize, usize) {
+        (self.sessions.len(), self.partitions)
+    }
+
     /// A ShareFetch. Says what it reads, in which order.
     pub fn fetch(
         &mut self,

@@ -6,6 +6,7 @@
 //!
 //! Invariant: connections, their bytes and their time are bounded, and no request changes anything.
 
+mod groups;
 mod page;
 mod process;
 mod series;

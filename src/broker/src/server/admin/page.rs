@@ -40,7 +40,7 @@ impl Page<'_> {
     }
 
     pub fn family(&mut self, name: &str, kind: MetricType, samples: &mut dyn Iterator<Item = Sample>) -> fmt::Result {
-        let exported = name.trim_end_matches("PerSec").to_ascii_lowercase().replace(['.', ':', '-'], "_");
+        let exported = name.trim_end_matches("PerSec").to_ascii_lowercase().replace(['.', ':', '-', '='], "_");
         let mut family = self.0.encode_descriptor(&exported, name, None, kind)?;
         for (labels, value) in samples {
             let mut series = family.encode_family(&labels)?;

@@ -1,5 +1,6 @@
 //! What `/metrics` says of a node, by Kafka's names. It reads the registry, the image and the views of replicas, and waits for no partition.
 
+use super::groups;
 use super::page::{Counter, Gauge, Page};
 use crate::node::Node;
 use crate::replica::Replica;
@@ -27,7 +28,7 @@ pub fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
         topics(page, node)?;
         replica_manager(page, node, &local)?;
         partitions(page, &local)?;
-        groups(page, node)?;
+        groups::write(page, node)?;
     }
     Ok(())
 }
@@ -189,18 +190,6 @@ fn partitions(page: &mut Page<'_>, local: &[Local]) -> fmt::Result {
     let labels = |r: &Replica| vec![("partition", r.index.to_string()), ("topic", r.topic.to_string())];
     for (name, value) in values {
         page.family(name, Gauge, &mut local.iter().map(|r| (labels(&r.replica), value(r))))?;
-    }
-    Ok(())
-}
-
-fn groups(page: &mut Page<'_>, node: &Node) -> fmt::Result {
-    // Not known while a coordinator loads.
-    let Ok(shards) = node.groups.census() else { return Ok(()) };
-    let groups: Vec<_> = shards.iter().flat_map(|it| &it.groups).filter(|group| group.0.name() == "classic").collect();
-    let name = "kafka.coordinator.group:GroupMetadataManager:NumGroups";
-    page.gauge(name, groups.len() as f64)?;
-    for state in ["Stable", "PreparingRebalance", "CompletingRebalance", "Empty", "Dead"] {
-        page.gauge(&format!("{name}{state}"), groups.iter().filter(|group| group.1 == state).count() as f64)?;
     }
     Ok(())
 }

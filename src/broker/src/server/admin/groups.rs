@@ -1,0 +1,98 @@
+//! What `/metrics` says of groups: of their coordinator, of the share coordinator, and of share partitions.
+//!
+//! The JMX exporter's rules put the tag of a coordinator's metric into its name: `…:state=Stable:consumer-group-count`.
+
+use super::page::{Counter, Gauge, Page};
+use crate::node::Node;
+use crate::node::shares::Phase;
+use ottla_core::coordinator::group::GroupType;
+use std::fmt;
+
+const GROUPS: &str = "kafka.server:group-coordinator-metrics";
+const SHARE_STATES: &str = "kafka.server:share-coordinator-metrics";
+/// Kafka's older names, of classic groups alone.
+const CLASSIC: &str = "kafka.coordinator.group:GroupMetadataManager";
+
+const STATES: [(GroupType, &[&str]); 4] = [
+    (GroupType::Classic, &["Stable", "PreparingRebalance", "CompletingRebalance", "Empty", "Dead"]),
+    (GroupType::Consumer, &["Stable", "Assigning", "Reconciling", "Empty", "Dead"]),
+    (GroupType::Share, &["Stable", "Empty", "Dead"]),
+    (GroupType::Streams, &["Stable", "NotReady", "Assigning", "Reconciling", "Empty", "Dead"]),
+];
+
+pub fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    for (of, counts) in [(GROUPS, node.groups.counts()), (SHARE_STATES, node.share_coordinators.counts())] {
+        for (state, count) in ["loading", "active", "failed"].into_iter().zip(counts) {
+            page.gauge(&format!("{of}:state={state}:num-partitions"), count as f64)?;
+        }
+    }
+    census(page, node)?;
+    events(page, node)?;
+    page.counter(&format!("{SHARE_STATES}:write"), node.share_coordinators.writes() as f64)?;
+    share_sessions(page, node)?;
+    share_partitions(page, node)
+}
+
+fn census(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    // Not known while a coordinator loads.
+    let Ok(shards) = node.groups.census() else { return Ok(()) };
+    for (kind, states) in STATES {
+        let groups = || shards.iter().flat_map(|shard| &shard.groups).filter(|group| group.0 == kind);
+        let (protocol, count) = (kind.name(), groups().count() as f64);
+        page.gauge(&format!("{GROUPS}:protocol={protocol}:group-count"), count)?;
+        if kind == GroupType::Classic {
+            page.gauge(&format!("{CLASSIC}:NumGroups"), count)?;
+        }
+        for state in states {
+            let count = groups().filter(|group| group.1 == *state).count() as f64;
+            page.gauge(&format!("{GROUPS}:state={state}:{protocol}-group-count"), count)?;
+            if kind == GroupType::Classic {
+                page.gauge(&format!("{CLASSIC}:NumGroups{state}"), count)?;
+            }
+        }
+    }
+    let offsets = shards.iter().map(|shard| shard.offsets).sum::<usize>() as f64;
+    page.gauge(&format!("{GROUPS}:offset-count"), offsets)?;
+    page.gauge(&format!("{CLASSIC}:NumOffsets"), offsets)
+}
+
+/// They only grow, but the exporter makes gauges of them.
+fn events(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let meters = node.groups.meters();
+    let events = [
+        ("offset-commit", &meters.offset_commits),
+        ("offset-expiration", &meters.offset_expirations),
+        ("offset-deletion", &meters.offset_deletions),
+        ("group-completed-rebalance", &meters.classic_rebalances),
+        ("consumer-group-rebalance", &meters.consumer_rebalances),
+        ("share-group-rebalance", &meters.share_rebalances),
+        ("streams-group-rebalance", &meters.streams_rebalances),
+    ];
+    events.into_iter().try_for_each(|(name, meter)| page.gauge(&format!("{GROUPS}:{name}-count"), meter.count() as f64))
+}
+
+fn share_sessions(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let (sessions, partitions) = node.shares.sessions.lock().counts();
+    page.gauge("kafka.server:ShareSessionCache:ShareSessionsCount", sessions as f64)?;
+    page.gauge("kafka.server:ShareSessionCache:SharePartitionsCount", partitions as f64)?;
+    let evictions = node.metrics.share_session_evictions.count();
+    page.counter("kafka.server:ShareSessionCache:ShareSessionEvictionsPerSec", evictions as f64)?;
+    let types = ["Accept", "Release", "Reject", "Renew"].into_iter().zip(&node.metrics.share_acknowledgements);
+    let mut samples = types.map(|(name, meter)| (vec![("ackType", name.to_owned())], meter.count() as f64));
+    page.family("kafka.server:ShareGroupMetrics:RecordAcknowledgementsPerSec", Counter, &mut samples)
+}
+
+fn share_partitions(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let image = node.metadata.image_full();
+    let all: Vec<_> = node.shares.partitions.lock().values().cloned().collect();
+    let mut samples = all.iter().filter_map(|led| {
+        let Phase::Active(partition) = &led.state.lock().phase else { return None };
+        let labels = vec![
+            ("group", led.key.group_id.to_string()),
+            ("partition", led.key.partition.to_string()),
+            ("topic", image.topic_name(led.key.topic_id)?.to_string()),
+        ];
+        Some((labels, partition.records_in_flight() as f64))
+    });
+    page.family("kafka.server:SharePartitionMetrics:InFlightMessageCount", Gauge, &mut samples)
+}
