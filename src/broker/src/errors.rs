@@ -14,6 +14,7 @@ pub fn append(failure: &AppendFailure) -> KafkaError {
             AppendError::RecordBatchTooLarge { .. } => KafkaError::RecordListTooLarge,
             AppendError::InvalidProducerEpoch(_) => KafkaError::InvalidProducerEpoch,
             AppendError::OutOfOrderSequence(_) => KafkaError::OutOfOrderSequenceNumber,
+            AppendError::StillLooking { .. } => KafkaError::RequestTimedOut,
             AppendError::InvalidTxnState(_) => KafkaError::InvalidTxnState,
             AppendError::TransactionCoordinatorFenced(_) => KafkaError::TransactionCoordinatorFenced,
             AppendError::Corrupt(_) => KafkaError::CorruptMessage,
@@ -32,6 +33,7 @@ pub fn has_log_start_offset(failure: &AppendFailure) -> bool {
             AppendError::Storage(_) | AppendError::RecordBatchTooLarge { .. } | AppendError::Corrupt(_) => false,
             AppendError::InvalidProducerEpoch(_)
             | AppendError::OutOfOrderSequence(_)
+            | AppendError::StillLooking { .. }
             | AppendError::InvalidTxnState(_)
             | AppendError::TransactionCoordinatorFenced(_)
             | AppendError::OffsetsOutOfOrder { .. }

@@ -4,7 +4,7 @@
 use super::change::Flushed;
 use super::epochs::EpochCache;
 use super::error::{AppendError, StorageError};
-use super::producers::{AppendOrigin, Check, Checked, CompletedTxn, Pending};
+use super::producers::{AppendOrigin, Check, Checked, Pending};
 use super::segment::Segment;
 use super::tail::TailBatch;
 use super::txn_index::AbortedTxn;
@@ -312,7 +312,6 @@ impl Log {
             self.roll(Some(first_offset), now)?;
         }
         let mut work = Pending::default();
-        let check = Check { origin: request.origin, txn: request.txn, partition: &self.label };
         let staged_before = stage.batches.len();
         let mut offset = first_offset;
         for (batch, mut header) in request.batches.iter().zip(headers) {
@@ -320,7 +319,13 @@ impl Log {
             header.partition_leader_epoch = leader_epoch;
             offset = header.next_offset();
             if header.has_producer_id() {
-                let checked = self.producers.analyze(&stage.pending, &mut work, &header, &batch.records, check);
+                let check = Check { origin: request.origin, txn: request.txn, partition: &self.label };
+                let checked = match self.producers.analyze(&stage.pending, &mut work, &header, &batch.records, check) {
+                    Err(refusal) if request.origin == AppendOrigin::Client => {
+                        self.find_retried(&header).and_then(|found| found.map(Checked::Duplicate).ok_or(refusal))
+                    }
+                    checked => checked,
+                };
                 match checked {
                     Ok(Checked::New) => {}
                     Ok(Checked::Duplicate(duplicate)) => {
@@ -493,8 +498,9 @@ impl Log {
         }
         self.log_end_offset = stage.end_offset;
         self.snapshot = None;
-        for (txn, last_stable_offset) in self.producers.commit(stage.pending, stage.end_offset) {
-            if let Err(error) = index_aborted(&segment, txn, last_stable_offset) {
+        let ended = self.producers.commit(stage.pending, stage.end_offset, now.wall_ms);
+        for txn in ended.into_iter().filter_map(AbortedTxn::of) {
+            if let Err(error) = segment.with_indexes(|indexes, files| indexes.txn.append(files, txn)) {
                 // Readers would take aborted data for committed: nothing more until a restart has rebuilt the index.
                 self.offline = true;
                 return Err(error);
@@ -579,18 +585,4 @@ fn appended_now(batch: &AppendBatch, now: Now) -> Result<BatchHeader, AppendErro
     let mut patch = BatchPatch::from_header(&batch.header);
     patch.max_timestamp(TimestampType::LogAppendTime, now.wall_ms, &batch.records);
     patch.header().map_err(|e| AppendError::Corrupt(e.to_string()))
-}
-
-/// Notes an aborted transaction in the index of the segment that holds its marker.
-pub(super) fn index_aborted(segment: &Segment, txn: CompletedTxn, last_stable_offset: i64) -> Result<(), StorageError> {
-    if !txn.aborted {
-        return Ok(());
-    }
-    let entry = AbortedTxn {
-        producer_id: txn.producer_id,
-        first_offset: txn.first_offset,
-        last_offset: txn.last_offset,
-        last_stable_offset,
-    };
-    segment.with_indexes(|indexes, files| indexes.txn.append(files, entry))
 }

@@ -3,11 +3,11 @@
 use super::append::Stage;
 use super::error::{LogError, ReadError, StorageError};
 use super::files::{
-    DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
-    remove_if_exists,
+    DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX,
+    file_name, remove_if_exists,
 };
-use super::replay::rebuild_producer_state;
-use super::segment::{BatchPosition, Segment};
+use super::replay::{forget_compacted_transactions, restore_producer_state};
+use super::segment::{BatchPosition, Indexes, Segment};
 use super::{Active, Log};
 use ottla_base::clock::Now;
 use ottla_base::storage::{File, OpenMode, Storage};
@@ -133,6 +133,15 @@ impl Log {
     /// Closes the active segment and begins a new one at the log's end, or at `expected_next_offset` if that is higher.
     /// The old one is to be flushed.
     pub fn roll(&mut self, expected_next_offset: Option<i64>, now: Now) -> Result<(), StorageError> {
+        self.roll_with(Indexes::seal, expected_next_offset, now)
+    }
+
+    fn roll_with(
+        &mut self,
+        seal: fn(&mut Indexes, &LogFiles, i64) -> io::Result<()>,
+        expected_next_offset: Option<i64>,
+        now: Now,
+    ) -> Result<(), StorageError> {
         self.check_online()?;
         let base = expected_next_offset.unwrap_or(0).max(self.log_end_offset);
         let old = self.active_segment()?;
@@ -147,7 +156,7 @@ impl Log {
                 remove_if_exists(self.files.storage.as_ref(), &path).map_err(|e| StorageError::new(&path, e))?;
             }
         }
-        old.with_indexes(|indexes, files| indexes.seal(files, old.base_offset))?;
+        old.with_indexes(|indexes, files| seal(indexes, files, old.base_offset))?;
         let segment = Arc::new(Segment::create(self.files.clone(), base, now.wall_ms)?);
         Arc::make_mut(&mut self.segments).push(segment);
         // Everything of the old segment may have been flushed already, but not these, nor that the log file was cut back
@@ -355,6 +364,10 @@ impl Log {
             }
             Err(error) => return Err(log_error_of_read(error)),
         };
+        if self.producers.is_empty() && has_marker(&segment, cut, &removed).map_err(log_error_of_read)? {
+            // Its producer has expired, and its transaction is open again: the replay must not be skipped.
+            self.producers.invalidate();
+        }
         self.lower_recovery_point(offset);
         self.delete_segments(&removed, now)?;
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, segment.base_offset, offset))?;
@@ -370,16 +383,10 @@ impl Log {
         segment.recompute_max_timestamp().map_err(log_error_of_read)?;
         self.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
         self.log_start_offset = self.log_start_offset.min(offset);
-        rebuild_producer_state(
-            &mut self.producers,
-            &self.files,
-            &self.segments,
-            (self.log_start_offset, offset),
-            now,
-            &self.label,
-        )?;
-        // This replica may lead at once, and is sent again whatever producers had in flight.
-        super::window::refill(&mut self.producers, &self.segments, self.log_start_offset)?;
+        restore_producer_state(&mut self.producers, &self.files, &self.segments, self.log_start_offset..offset, now)?;
+        // The part that is cut off may have had the hole that tells of a compacted marker.
+        let first_base = self.segments.first().map_or(offset, |s| s.base_offset);
+        forget_compacted_transactions(&mut self.producers, &self.segments, first_base..offset)?;
         self.high_watermark = self.high_watermark.min(offset);
         // Transactions that end below it are decided, also those that have just been read again.
         self.producers.on_high_watermark(self.high_watermark);
@@ -570,6 +577,8 @@ impl Log {
             match self.roll(None, now) {
                 // The others make room for it.
                 Err(error) if error.is_disk_full() && count > 1 => count -= 1,
+                // The only segment may be what fills the disk, and its indexes go with it.
+                Err(error) if error.is_disk_full() => self.roll_with(Indexes::seal_if_room, None, now)?,
                 rolled => rolled?,
             }
         }
@@ -611,14 +620,18 @@ impl Log {
 
     /// Puts everything on the medium as a clean stop needs it. Takes as long as the disk does. The log can be used again afterwards.
     pub fn close_clean(&mut self, now: Now) -> Result<(), StorageError> {
-        self.seal()?;
+        let sealed = match self.seal() {
+            // The stop is not clean then, but the records are synced all the same.
+            Err(error) if error.is_disk_full() => Err(error),
+            sealed => Ok(sealed?),
+        };
         if let Some(request) = self.flush_request(self.log_end_offset)? {
             request.run().map_err(|e| self.files.error("", e))?;
             self.on_flushed(request.token(), now);
         }
         self.effects.retain(|effect| !matches!(effect, LogEffect::Flush(_)));
         self.release_idle();
-        Ok(())
+        sealed
     }
 
     /// Renames the partition's directory within its log directory (for deletion, or a future replica that takes over). That is on the
@@ -644,6 +657,19 @@ impl Log {
         self.note_change(None);
         Ok(())
     }
+}
+
+/// Whether a transaction ends in `segment` from `position` on, or in one of the `later` ones.
+fn has_marker(segment: &Arc<Segment>, position: u64, later: &[Arc<Segment>]) -> Result<bool, ReadError> {
+    for (segment, start) in std::iter::once((segment, position)).chain(later.iter().map(|later| (later, 0))) {
+        let mut scan = segment.scan(start, segment.size())?;
+        while let Some(batch) = scan.next_whole()? {
+            if batch.header.is_control() && batch.header.has_producer_id() {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// A log that cannot be read: the disk, or bytes that are not batches.

@@ -5,7 +5,8 @@
 //! readers go on), [`Cleaning::advance`] is called with the log by its owner and takes the time of a few renames.
 //!
 //! 1. Everything up to the first uncleanable offset is flushed: a record that goes must have a newer one on the medium.
-//! 2. The keys of the dirty part go into an [`OffsetMap`], as many as fit.
+//! 2. The keys of the dirty part go into an [`OffsetMap`], as many as fit. If there are transactions, the indexes of
+//!    the aborted ones are compared with the markers; after a correction the map is made again.
 //! 3. Each group of segments is written into one `.cleaned` segment, which is synced; renamed to `.swap`, synced; the old
 //!    files become `.deleted` and the new segment takes their place, synced; it loses its suffix. A start that finds
 //!    `.cleaned` files drops them, and completes what `.swap` files stand for (`load`).
@@ -28,11 +29,12 @@ mod transactions;
 
 pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 
+use super::abort_check::{self, Correction};
 use super::change::FlushRequest;
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
 use super::reader::{BatchReader, Next};
-use super::segment::Segment;
+use super::segment::{SCAN_BYTES, Segment};
 use super::{Log, LogConfig, LogEffect, LogSnapshot};
 use filter::{Filter, Kept, LastRecord};
 use ottla_base::clock::Now;
@@ -233,6 +235,8 @@ pub struct CleanerStats {
 enum Stage {
     Flush(Option<FlushRequest>),
     Map,
+    /// The map was made by indexes of aborted transactions that are wrong.
+    Correct(Vec<Correction>),
     /// The first group is to be written.
     Write,
     /// Written and synced.
@@ -257,6 +261,9 @@ pub struct Cleaning {
     max_entries: usize,
     groups: VecDeque<Vec<Arc<Segment>>>,
     transactions: Transactions,
+    /// The map has met a batch of a transaction.
+    has_met_transaction: bool,
+    has_compared_aborts: bool,
     last_records: BTreeMap<i64, LastRecord>,
     now_ms: i64,
     end_offset: i64,
@@ -302,6 +309,8 @@ impl Log {
             map: OffsetMap::new(slots, seed),
             groups: VecDeque::new(),
             transactions: Transactions::default(),
+            has_met_transaction: false,
+            has_compared_aborts: false,
             last_records: BTreeMap::new(),
             now_ms: now.wall_ms,
             end_offset: candidate.first_dirty_offset,
@@ -402,12 +411,17 @@ impl Cleaning {
             self.check()?;
         }
         match &self.stage {
-            Stage::Flush(None) | Stage::Written(_) | Stage::Done => Ok(()),
+            Stage::Flush(None) | Stage::Correct(_) | Stage::Written(_) | Stage::Done => Ok(()),
             Stage::Flush(Some(request)) => {
                 request.run().map_err(|source| of_sync(StorageError::Io { path: self.files.dir(), source }))
             }
             Stage::Map => {
                 self.build_map(pace)?;
+                let corrections = self.compare_aborts(pace)?;
+                if !corrections.is_empty() {
+                    self.stage = Stage::Correct(corrections);
+                    return Ok(());
+                }
                 self.end_offset = self.map.latest_offset() + 1;
                 self.stats.buffer_utilization = self.map.utilization();
                 self.group_segments()
@@ -436,6 +450,11 @@ impl Cleaning {
                 Stage::Map
             }
             Stage::Map => self.next_group(log),
+            Stage::Correct(corrections) => {
+                log.correct_aborts(corrections)?;
+                self.map.clear();
+                Stage::Map
+            }
             // Nothing has been written yet.
             Stage::Write => Stage::Write,
             Stage::Written(new) => {
@@ -499,6 +518,27 @@ impl Cleaning {
         Ok(())
     }
 
+    /// What is wrong in the indexes of aborted transactions, as far as this cleaning goes by them. An entry that is lost
+    /// would let an aborted record replace a committed one; a wrong one would remove committed records.
+    fn compare_aborts(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<Vec<Correction>, CleanError> {
+        let (start, end) = (self.candidate.first_dirty_offset, self.candidate.first_uncleanable_offset);
+        let indexed = self.log.aborted_transactions(0, end)?;
+        if std::mem::replace(&mut self.has_compared_aborts, true) || (indexed.is_empty() && !self.has_met_transaction) {
+            return Ok(Vec::new());
+        }
+        let from = indexed.iter().map(|txn| txn.first_offset).fold(start, i64::min);
+        let until = indexed.iter().map(|txn| txn.last_offset.saturating_add(1)).fold(end, i64::max);
+        let first = self.log.segments.partition_point(|s| s.base_offset <= from).saturating_sub(1);
+        let mut since_pace = 0;
+        abort_check::compare(&self.log, (first, 0), until, |batch_bytes| {
+            since_pace += batch_bytes.min(SCAN_BYTES);
+            if since_pace >= PACE_BYTES && !pace(std::mem::take(&mut since_pace)) {
+                return Err(CleanError::Aborted);
+            }
+            self.check()
+        })
+    }
+
     /// Puts a segment's keys into the map. True when it is full.
     fn map_segment(
         &mut self,
@@ -510,6 +550,7 @@ impl Cleaning {
         let mut batches = Batches::open(segment, start, self.guard.clone())?;
         while let Some((header, batch)) = batches.next(pace)? {
             self.stats.map_bytes_read += batch.len() as u64;
+            self.has_met_transaction |= header.is_transactional();
             let corrupt = |reason: String| uncleanable(segment, &header, &reason);
             let upgraded = filter::upgraded(&header, batch).map_err(corrupt)?;
             let (header, batch) =

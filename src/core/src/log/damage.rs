@@ -80,7 +80,7 @@ fn leads_to(file: &dyn File, mut position: u64, end: u64) -> io::Result<bool> {
     Ok(position == end)
 }
 
-fn header_at(file: &dyn File, position: u64, size: u64) -> io::Result<Option<BatchHeader>> {
+pub(super) fn header_at(file: &dyn File, position: u64, size: u64) -> io::Result<Option<BatchHeader>> {
     let mut head = [0; RECORD_BATCH_OVERHEAD];
     let there = RECORD_BATCH_OVERHEAD.min(usize::try_from(size.saturating_sub(position)).unwrap_or(usize::MAX));
     let head = head.get_mut(..there).unwrap_or(&mut []);

@@ -8,7 +8,7 @@
 //!
 //! Owned by the segment's mutex; searches in the part that is on disk happen after it has been released.
 
-use super::files::LogFiles;
+use super::files::{LogFiles, remove_if_exists};
 use ottla_base::storage::{File, OpenMode};
 use std::io;
 use std::sync::Arc;
@@ -117,6 +117,16 @@ impl<const N: usize> IndexFile<N> {
             self.open(files)?.set_len(u64::from(self.on_disk) * N as u64)?;
             self.ragged = false;
         }
+        Ok(())
+    }
+
+    /// Removes the file, and has `entries` in memory alone.
+    pub fn withdraw(&mut self, files: &LogFiles, entries: &[[u8; N]]) -> io::Result<()> {
+        if self.exists {
+            remove_if_exists(files.storage.as_ref(), &files.path(&self.name))?;
+        }
+        *self = IndexFile::new(std::mem::take(&mut self.name), None);
+        self.pending = entries.as_flattened().to_vec();
         Ok(())
     }
 

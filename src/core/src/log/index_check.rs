@@ -9,11 +9,15 @@ use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 /// See [`index_is_whole`].
 const MAX_UNINDEXED_BYTES: u64 = 4 << 20;
 
-/// Whether a segment's indexes can be used as they are. Looks into the files only if `thorough`.
-pub(super) fn index_is_sane(segment: &Segment, thorough: bool) -> Result<bool, LogError> {
-    let size = segment.size();
+/// Whether a segment's indexes can be used as they are. `next` is where the next segment begins; offsets and times
+/// are looked at only in the last one.
+pub(super) fn index_is_sane(segment: &Segment, next: Option<i64>) -> Result<bool, LogError> {
+    let (size, thorough) = (segment.size(), next.is_none());
     let sane = segment.with_indexes(|indexes, files| {
         if indexes.offset.is_ragged() || indexes.time.is_ragged() {
+            return Ok(false);
+        }
+        if !indexes.txn.is_sane(files, segment.base_offset..next.unwrap_or(i64::MAX))? {
             return Ok(false);
         }
         if size == 0 {
@@ -25,9 +29,6 @@ pub(super) fn index_is_sane(segment: &Segment, thorough: bool) -> Result<bool, L
             return Ok(false);
         }
         if !fits(indexes.offset.entries()) || !fits(indexes.time.entries()) {
-            return Ok(false);
-        }
-        if !indexes.txn.is_sane(files, segment.base_offset) {
             return Ok(false);
         }
         let entries = indexes.offset.entries();
@@ -84,8 +85,10 @@ pub(super) fn index_is_whole(segment: &Segment, end: i64) -> Result<bool, LogErr
         let Some(ends) = ends else { return Ok(false) };
         ends
     };
-    // Batches after the last entry are found by a walk; a long one means that entries are missing.
-    if size - last_position > MAX_UNINDEXED_BYTES {
+    // Batches after the last entry are found by a walk; a long one means that entries are missing. The last batch
+    // may be of any size.
+    let found = segment.read_end().map_err(log_error_of_read)?;
+    if found.last.map_or(size, |last| last.position).saturating_sub(last_position) > MAX_UNINDEXED_BYTES {
         return Ok(false);
     }
     let known = max.map_or(-1, |m| m.timestamp);
@@ -115,5 +118,5 @@ pub(super) fn index_is_whole(segment: &Segment, end: i64) -> Result<bool, LogErr
     if walked != size {
         return Ok(false);
     }
-    Ok(segment.read_next_offset().map_err(log_error_of_read)? <= end)
+    Ok(found.next_offset <= end)
 }

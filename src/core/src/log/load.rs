@@ -12,7 +12,7 @@ use super::files::{
     SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists,
 };
 use super::producers::{ProducerStateManager, snapshot_offsets};
-use super::replay::{epochs_of_batches, rebuild_producer_state};
+use super::replay::{epochs_of_batches, restore_producer_state};
 use super::segment::{Segment, SegmentEnd, SegmentFiles};
 use super::tail::TailCache;
 use super::{Active, EpochCache, Log, LogConfig};
@@ -135,6 +135,9 @@ impl Log {
         if loaded.epochs_changed {
             log.write_epochs_if_room()?;
         }
+        if params.clean_shutdown {
+            log.check_newest_aborts()?;
+        }
         // A node has more logs than it writes to.
         log.release_idle();
         Ok(log)
@@ -220,11 +223,10 @@ impl Loader<'_> {
             self.unsynced.push(PARTITION_METADATA.to_owned());
         }
         let (mut epochs, mut epochs_changed) = self.load_epochs(has(LEADER_EPOCH_CHECKPOINT), &segments)?;
-        let snapshots = snapshot_offsets(names());
-        let mut producers = ProducerStateManager::new(snapshots.clone(), self.params.producer_id_expiration_ms);
+        let mut producers = ProducerStateManager::new(snapshot_offsets(names()), self.params.producer_id_expiration_ms);
 
         let before = epochs.clone();
-        self.recover(&mut segments, &mut epochs, snapshots)?;
+        self.recover(&mut segments, &mut epochs, &mut producers)?;
         let known = segments.len();
         let log_end = match segments.last().cloned() {
             Some(last) => Some(self.end_of(&last, &mut segments)?),
@@ -264,23 +266,11 @@ impl Loader<'_> {
         epochs.truncate_from_start(start);
         epochs_changed |= epochs != before;
 
-        // Recovery may have written and removed snapshots.
         if had_log {
-            let listing = self.list()?;
-            let found = snapshot_offsets(listing.iter().map(|e| e.name.as_str()));
-            producers = ProducerStateManager::new(found, self.params.producer_id_expiration_ms);
             let bases: Vec<i64> = segments.iter().map(|s| s.base_offset).collect();
             producers.remove_stray_snapshots(&self.files, &bases).map_err(|e| self.io("producer snapshot", e))?;
-            rebuild_producer_state(
-                &mut producers,
-                &self.files,
-                &segments,
-                (log_start_offset, log_end_offset),
-                self.now,
-                self.label,
-            )?;
+            restore_producer_state(&mut producers, &self.files, &segments, log_start_offset..log_end_offset, self.now)?;
             producers.take_snapshot(&self.files).map_err(|e| self.io("producer snapshot", e))?;
-            super::window::refill(&mut producers, &segments, log_start_offset)?;
         }
         if self.gave_up {
             // Else another power cut could bring back what is given up here, behind what the log ends with from now on.

@@ -4,7 +4,8 @@
 //! (one segment and how to find a batch in it), `tail` (newest batches in memory), [`snapshot`] (what readers see),
 //! this file (the log as its owner sees it), `topic_id`, `append`, `change` (roll, truncate, delete, flush), `load` (opening),
 //! `index_check`, `reader` and `walk` (over damage), `recovery` (batch by batch), `damage` (where a log goes on behind it), `replay` and `window` (producers and epochs
-//! after it), [`cleaner`] (compaction) and [`moving`] (to another log directory).
+//! after it), `damaged_markers` and `abort_check` (transactions whose marker or index entry is damaged),
+//! [`cleaner`] (compaction) and [`moving`] (to another log directory).
 //!
 //! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the
 //! owner publishes. Writes go to the page cache inline. What may block for long leaves as a [`LogEffect`]: syncs (whose
@@ -21,11 +22,13 @@
 //! Deliberately absent: tiered storage, splitting of segments whose offsets overflow
 //! (KAFKA-6264; such a log is reported as corrupt).
 
+mod abort_check;
 pub mod append;
 pub mod change;
 pub mod cleaner;
 pub mod config;
 mod damage;
+mod damaged_markers;
 pub mod epochs;
 pub mod error;
 mod files;
@@ -54,6 +57,8 @@ mod damage_tests;
 mod interop_tests;
 #[cfg(test)]
 mod moving_tests;
+#[cfg(test)]
+mod restart_tests;
 #[cfg(test)]
 mod tests;
 

@@ -4,6 +4,8 @@
 //! Owned by the log. An append first works on copies ([`Pending`]) which are put in place after the bytes have been
 //! written, so a failed write changes nothing.
 
+mod restore;
+
 use super::error::AppendError;
 use super::files::{LogFiles, SNAPSHOT_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists};
 use super::verification::{Producer, TxnCheck, Verification, Verifications};
@@ -18,6 +20,13 @@ use std::path::PathBuf;
 
 /// Batches per producer among which duplicates are found.
 pub const NUM_BATCHES_TO_RETAIN: usize = 5;
+
+/// How long a producer is kept after its last write, however old its timestamps are. Longer than clients retry by
+/// default, and short enough that a start, or a replica that copies a week's records, does not keep all for a day.
+const KEPT_AFTER_WRITE_MS: i64 = 3_600_000;
+
+/// In place of the time of a write that was read from a file.
+const UNDATED: i64 = i64::MIN;
 
 /// One batch of a producer (`BatchMetadata`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +66,10 @@ pub struct ProducerStateEntry {
     /// Where its open transaction starts.
     pub current_txn_first_offset: Option<i64>,
     batches: SmallVec<[BatchMetadata; NUM_BATCHES_TO_RETAIN]>,
+    /// When this broker last wrote for it. Its timestamps may be those of records that are years old.
+    written_ms: i64,
+    /// Its batches below this offset have not been read since it was loaded from a snapshot; 0 if it was not.
+    unread_below: i64,
 }
 
 impl ProducerStateEntry {
@@ -68,6 +81,8 @@ impl ProducerStateEntry {
             last_timestamp: -1,
             current_txn_first_offset: None,
             batches: SmallVec::new(),
+            written_ms: UNDATED,
+            unread_below: 0,
         }
     }
 
@@ -100,6 +115,7 @@ impl ProducerStateEntry {
     fn set_epoch(&mut self, epoch: i16) {
         if self.producer_epoch != epoch {
             self.batches.clear();
+            self.unread_below = 0;
             self.producer_epoch = epoch;
         }
     }
@@ -111,11 +127,6 @@ impl ProducerStateEntry {
         }
         self.batches.push(batch);
         self.last_timestamp = batch.timestamp;
-    }
-
-    /// Fewer batches than duplicates may be looked for in, although there have been older ones.
-    fn is_short(&self) -> bool {
-        self.batches.len() < NUM_BATCHES_TO_RETAIN && self.batches.first().is_some_and(|b| b.first_seq() != 0)
     }
 
     fn find_duplicate(&self, header: &BatchHeader) -> Option<BatchMetadata> {
@@ -244,7 +255,10 @@ pub(crate) struct ProducerStateManager {
     /// Offsets of snapshot files.
     snapshots: BTreeSet<i64>,
     last_map_offset: i64,
-    last_snap_offset: i64,
+    /// Where the log starts, as far as it has told.
+    start_offset: i64,
+    /// See [`Self::take_last_hole`].
+    last_hole: i64,
     expiration_ms: i64,
 }
 
@@ -278,10 +292,6 @@ impl ProducerStateManager {
         self.last_map_offset = offset;
     }
 
-    pub fn latest_snapshot_offset(&self) -> Option<i64> {
-        self.snapshots.last().copied()
-    }
-
     /// The first offset that a read_committed reader must not pass.
     pub fn first_unstable_offset(&self) -> Option<i64> {
         let ongoing = self.ongoing.first_key_value().map(|(offset, _)| *offset);
@@ -301,11 +311,13 @@ impl ProducerStateManager {
     pub fn on_log_start_incremented(&mut self, log_start_offset: i64) {
         self.unreplicated.retain(|_, last| *last >= log_start_offset);
         self.last_map_offset = self.last_map_offset.max(log_start_offset);
-        self.last_snap_offset = self.latest_snapshot_offset().unwrap_or(log_start_offset);
+        self.start_offset = log_start_offset;
     }
 
     fn is_expired(&self, entry: &ProducerStateEntry, now_ms: i64) -> bool {
-        entry.current_txn_first_offset.is_none() && now_ms.saturating_sub(entry.last_timestamp) >= self.expiration_ms
+        entry.current_txn_first_offset.is_none()
+            && now_ms.saturating_sub(entry.last_timestamp) >= self.expiration_ms
+            && now_ms.saturating_sub(entry.written_ms) >= self.expiration_ms.min(KEPT_AFTER_WRITE_MS)
     }
 
     /// Forgets producers that have been silent for `producer.id.expiration.ms`, never one with an open transaction.
@@ -361,6 +373,10 @@ impl ProducerStateManager {
             if let Some(marker) = EndTxnMarker::read(header, records)? {
                 let completed = end_txn(&mut entry, header, marker, check)?;
                 work.completed.extend(completed);
+            } else if header.record_count == 0 && header.producer_epoch > entry.producer_epoch {
+                // Compaction has kept this much of a marker for the epoch that fences older ones.
+                entry.set_epoch(header.producer_epoch);
+                entry.last_timestamp = header.max_timestamp;
             }
         } else {
             check_epoch(&entry, header.producer_epoch, header.base_offset, check, 0)?;
@@ -396,8 +412,9 @@ impl ProducerStateManager {
 
     /// Puts in place what appends worked out; call after their bytes have been written. Returns ended transactions
     /// with the last stable offset that each brought; the caller indexes the aborted ones.
-    pub fn commit(&mut self, pending: Pending, end_offset: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
-        for entry in pending.producers {
+    pub fn commit(&mut self, pending: Pending, end_offset: i64, wall_ms: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
+        for mut entry in pending.producers {
+            entry.written_ms = wall_ms;
             self.producers.insert(entry.producer_id, entry);
         }
         self.ongoing.extend(pending.started);
@@ -425,97 +442,26 @@ impl ProducerStateManager {
         let check = Check { origin: AppendOrigin::Replication, txn: TxnCheck::None, partition };
         let mut work = Pending::default();
         self.analyze(&Pending::default(), &mut work, header, records, check)?;
-        Ok(self.commit(work, header.next_offset()).into_iter().next())
-    }
-
-    /// Whether some producer's window has room for a batch older than those that it holds.
-    pub fn has_short_window(&self) -> bool {
-        self.producers.values().any(ProducerStateEntry::is_short)
-    }
-
-    /// Puts a batch that was read from the log below the batches that its producer's window holds, if it belongs there.
-    /// Batches come newest first.
-    pub fn add_older(&mut self, header: &BatchHeader) {
-        if !header.has_producer_id() || header.is_control() {
-            return;
+        if header.is_control() && header.record_count == 0 {
+            self.last_hole = header.base_offset;
         }
-        let Some(entry) = self.producers.get_mut(&header.producer_id) else { return };
-        let below = entry.batches.first().is_some_and(|b| header.last_offset() < b.first_offset());
-        if below && entry.is_short() && entry.producer_epoch == header.producer_epoch {
-            let batch = BatchMetadata {
-                last_seq: header.last_sequence(),
-                last_offset: header.last_offset(),
-                offset_delta: header.last_offset_delta,
-                timestamp: header.max_timestamp,
-            };
-            entry.batches.insert(0, batch);
-        }
+        Ok(self.commit(work, header.next_offset(), UNDATED).into_iter().next())
     }
 
     fn clear(&mut self) {
         self.producers.clear();
         self.ongoing.clear();
         self.unreplicated.clear();
+        self.last_hole = 0;
         self.verifications.remove_until(i64::MAX);
     }
 
     /// Forgets everybody and every snapshot; the log starts anew at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, files: &LogFiles, offset: i64) -> io::Result<()> {
         self.clear();
-        for snapshot in std::mem::take(&mut self.snapshots) {
-            remove_snapshot(files, snapshot)?;
-        }
-        self.last_snap_offset = 0;
+        self.remove_snapshots(files, ..)?;
+        self.start_offset = 0;
         self.last_map_offset = offset;
-        Ok(())
-    }
-
-    /// Drops snapshots outside the log and reloads from the newest that is left, unless the state is already that of
-    /// `log_end_offset`. The caller replays the log from [`Self::map_end_offset`].
-    pub fn truncate_and_reload(
-        &mut self,
-        files: &LogFiles,
-        log_start_offset: i64,
-        log_end_offset: i64,
-        now_ms: i64,
-    ) -> io::Result<()> {
-        let outside: Vec<i64> =
-            self.snapshots.iter().copied().filter(|s| *s > log_end_offset || *s <= log_start_offset).collect();
-        for snapshot in outside {
-            self.snapshots.remove(&snapshot);
-            remove_snapshot(files, snapshot)?;
-        }
-        if log_end_offset == self.last_map_offset {
-            self.on_log_start_incremented(log_start_offset);
-            return Ok(());
-        }
-        self.clear();
-        while let Some(offset) = self.latest_snapshot_offset() {
-            let path = files.path(&file_name(offset, SNAPSHOT_SUFFIX));
-            let bytes = match files.storage.read(&path) {
-                // The file is as it was, and knows producers of which no record is left.
-                Err(error) if Failure::of(&error).passes() => return Err(error),
-                read => read.ok(),
-            };
-            if let Some(entries) = bytes.and_then(|b| decode_snapshot(&b)) {
-                for entry in entries {
-                    if !self.is_expired(&entry, now_ms) {
-                        if let Some(first) = entry.current_txn_first_offset {
-                            self.ongoing.insert(first, entry.producer_id);
-                        }
-                        self.producers.insert(entry.producer_id, entry);
-                    }
-                }
-                self.last_snap_offset = offset;
-                self.last_map_offset = offset;
-                return Ok(());
-            }
-            tracing::warn!("Failed to load producer snapshot from '{}'; it is rebuilt", path.display());
-            self.snapshots.remove(&offset);
-            remove_snapshot(files, offset)?;
-        }
-        self.last_snap_offset = log_start_offset;
-        self.last_map_offset = log_start_offset;
         Ok(())
     }
 
@@ -534,19 +480,30 @@ impl ProducerStateManager {
     }
 
     /// Writes a snapshot of the state at [`Self::map_end_offset`], unless there is one. Not synced; returns the file's
-    /// name.
+    /// name. On a full disk it is left out, and the next start has more to replay.
     pub fn take_snapshot(&mut self, files: &LogFiles) -> io::Result<Option<String>> {
-        if self.last_map_offset <= self.last_snap_offset {
+        let offset = self.last_map_offset;
+        let tells_nothing = self.producers.is_empty() && self.snapshots.is_empty() && offset <= self.start_offset;
+        if offset == 0 || tells_nothing || self.has_snapshot(offset) {
             return Ok(None);
         }
-        let name = file_name(self.last_map_offset, SNAPSHOT_SUFFIX);
+        let name = file_name(offset, SNAPSHOT_SUFFIX);
         let bytes = encode_snapshot(self.producers.values());
-        let file = files.open(&name, OpenMode::Create)?;
-        file.set_len(0)?;
-        file.write_all_at(&bytes, 0)?;
-        self.snapshots.insert(self.last_map_offset);
-        self.last_snap_offset = self.last_map_offset;
-        Ok(Some(name))
+        let written = files.open(&name, OpenMode::Create).and_then(|file| {
+            file.set_len(0)?;
+            file.write_all_at(&bytes, 0)
+        });
+        match written {
+            Ok(()) => {
+                self.snapshots.insert(offset);
+                Ok(Some(name))
+            }
+            Err(error) if matches!(Failure::of(&error), Failure::Room) => {
+                tracing::warn!("{}: no room for the producer snapshot at offset {offset}", files.label());
+                remove_snapshot(files, offset).map(|()| None)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Marks the snapshot at `offset` for deletion; returns the file to remove later.

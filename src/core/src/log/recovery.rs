@@ -5,32 +5,34 @@
 //! ([`super::walk`]).
 
 use super::EpochCache;
-use super::append::index_aborted;
+use super::change::log_error_of_read;
 use super::damage::{copy_aside, rename_aside};
-use super::error::LogError;
+use super::damaged_markers::{end_transactions, was_marker};
+use super::error::{LogError, StorageError};
 use super::files::{
     DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
-    remove_if_exists, rename_if_exists,
+    rename_if_exists,
 };
 use super::index_check::{index_is_sane, index_is_whole};
 use super::load::Loader;
 use super::producers::ProducerStateManager;
 use super::reader::Next;
-use super::replay::rebuild_producer_state;
+use super::replay::{finish_segment, replay_up_to, snapshot_error};
 use super::segment::{BatchPosition, Segment, SegmentEnd};
+use super::txn_index::AbortedTxn;
 use super::walk::Walk;
 use ottla_record::batch::RECORDS_OFFSET;
-use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 impl Loader<'_> {
     /// Checks and rebuilds what has to be: after an unclean stop every segment from the recovery point on, always those
-    /// whose indexes are missing or not sane.
+    /// whose indexes are missing or not sane. `producers` is left with what was replayed for that.
     pub(super) fn recover(
         &mut self,
         segments: &mut Vec<Arc<Segment>>,
         epochs: &mut EpochCache,
-        snapshots: BTreeSet<i64>,
+        producers: &mut ProducerStateManager,
     ) -> Result<(), LogError> {
         let recovery_point = self.params.recovery_point;
         let unflushed = self.first_unflushed(segments);
@@ -40,57 +42,68 @@ impl Loader<'_> {
             // The checkpoint may be older or newer than what the disk kept; the batches know.
             epochs.truncate_from_end(first.base_offset);
         }
-        // A start that the first segment begins with takes no snapshot away: that of this segment may be the only one that knows producers
-        // of which no record is left.
-        let first_base = segments.first().map_or(0, |s| s.base_offset);
-        let log_start_offset = if self.params.log_start_offset > first_base { self.params.log_start_offset } else { 0 };
-        let mut producers = ProducerStateManager::new(snapshots, self.params.producer_id_expiration_ms);
-        let mut ready_at = None;
         let mut index = 0;
         while index < segments.len() {
             let Some(segment) = segments.get(index).cloned() else { break };
             // The segment before a recovery point that is its end may have been sealed without a sync.
-            let after = segments.get(index + 1);
-            let at_edge = !self.params.clean_shutdown && after.is_some_and(|s| s.base_offset == recovery_point);
+            let next = segments.get(index + 1).map(|s| s.base_offset);
+            let at_edge = !self.params.clean_shutdown && next == Some(recovery_point);
             let must = index >= unflushed
-                || !index_is_sane(&segment, index + 1 == segments.len())?
+                || !index_is_sane(&segment, next)?
                 || (at_edge && !index_is_whole(&segment, recovery_point)?);
             if must || at_edge {
                 // The process that stopped may have left it to the page cache, sound as it is now.
-                let suffixes = [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX];
+                let suffixes = [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX];
                 self.unsynced.extend(suffixes.map(|suffix| file_name(segment.base_offset, suffix)));
             }
             if must {
-                if ready_at != Some(index) {
-                    let before = segments.get(..index).unwrap_or(&[]);
-                    let bounds = (log_start_offset, segment.base_offset);
-                    rebuild_producer_state(&mut producers, &self.files, before, bounds, self.now, self.label)?;
-                    producers.take_snapshot(&self.files).map_err(|e| self.io("producer snapshot", e))?;
-                }
-                let next = segments.get(index + 1).map(|s| s.base_offset);
-                let recovered = self.recover_segment(&segment, next, index >= unflushed, &mut producers, epochs);
-                let cut = recovered.inspect_err(|_| self.drop_indexes(&segment))?;
-                producers.take_snapshot(&self.files).map_err(|e| self.io("producer snapshot", e))?;
-                ready_at = Some(index + 1);
-                if cut && index + 1 < segments.len() {
-                    for later in segments.split_off(index + 1) {
-                        self.set_aside(&later)?;
-                    }
-                }
+                self.recover_at(segments, index, index >= unflushed, producers, epochs)?;
             }
             index += 1;
         }
         Ok(())
     }
 
-    /// Those of a segment that was not checked to its end say that it was: the next look has to miss them.
-    fn drop_indexes(&self, segment: &Segment) {
-        for suffix in [INDEX_SUFFIX, TIME_INDEX_SUFFIX] {
-            let path = self.files.path(&file_name(segment.base_offset, suffix));
-            if let Err(error) = remove_if_exists(self.files.storage.as_ref(), &path) {
-                tracing::warn!("{} cannot be removed: {error}", path.display());
-            }
+    /// Recovers one segment, between the producer states at its base and at its end. If it is cut, later segments go.
+    fn recover_at(
+        &mut self,
+        segments: &mut Vec<Arc<Segment>>,
+        index: usize,
+        unflushed: bool,
+        producers: &mut ProducerStateManager,
+        epochs: &mut EpochCache,
+    ) -> Result<(), LogError> {
+        let Some(segment) = segments.get(index).cloned() else { return Ok(()) };
+        let files = Arc::clone(&self.files);
+        let failed = |source| snapshot_error(&files, source);
+        if unflushed {
+            // They may tell of batches that the disk has lost.
+            producers.remove_snapshots(&files, segment.base_offset + 1..).map_err(failed)?;
         }
+        replay_up_to(producers, &files, segments, segment.base_offset)?;
+        producers.take_snapshot(&files).map_err(failed)?;
+        let next = segments.get(index + 1).map(|s| s.base_offset);
+        let mut last_epoch = epochs.epoch_for_offset(segment.base_offset).unwrap_or(-1);
+        if unflushed {
+            // A batch with a lower epoch ends the log. A wrong number in the checkpoint must not decide that.
+            last_epoch = last_epoch.min(epoch_of_last_batch(&segments[..index])?);
+        }
+        let cut = self.recover_segment(&segment, next, unflushed, last_epoch, producers, epochs)?;
+        let end = next.filter(|_| !cut).unwrap_or(producers.map_end_offset());
+        if cut {
+            for later in segments.split_off(index + 1) {
+                self.set_aside(&later)?;
+            }
+            producers.remove_snapshots(&files, end.max(segment.base_offset + 1)..).map_err(failed)?;
+        }
+        finish_segment(producers, segments, end)?;
+        if end > segment.base_offset && producers.has_snapshot(end) {
+            // It knows what compaction or damage has taken from the segment since.
+            producers.invalidate();
+        } else {
+            producers.take_snapshot(&files).map_err(failed)?;
+        }
+        Ok(())
     }
 
     /// Takes a segment out of the log, and keeps its records.
@@ -164,14 +177,15 @@ impl Loader<'_> {
         segment: &Segment,
         next_segment: Option<i64>,
         unflushed: bool,
+        mut last_epoch: i32,
         producers: &mut ProducerStateManager,
         epochs: &mut EpochCache,
     ) -> Result<bool, LogError> {
-        segment.with_indexes(|indexes, files| indexes.reset(files))?;
+        let indexed = segment.with_indexes(|indexes, files| indexes.reset(files).and(indexes.txn.salvage(files)))?;
+        let mut aborts = Aborts { indexed, ..Aborts::default() };
         let log_end = self.params.clean_shutdown.then_some(self.params.recovery_point);
         let mut walk = Walk::new(segment, next_segment.or(log_end))?;
         let mut last_index_entry = 0;
-        let mut last_epoch = epochs.epoch_for_offset(segment.base_offset).unwrap_or(-1);
         let (mut overlap, mut is_damaged) = (false, false);
         let path = self.files.path(&segment.log_name());
         let bad = loop {
@@ -211,6 +225,7 @@ impl Loader<'_> {
                     }
                     let position = walk.reader.position();
                     if walk.step_over()? {
+                        aborts.damage.push(position);
                         tracing::error!(
                             "Found invalid messages in log segment {} at byte offset {position}: {reason}. Offset {next_offset} \
                              cannot be read; the log goes on at byte offset {}",
@@ -221,10 +236,15 @@ impl Loader<'_> {
                         continue;
                     }
                     // Only where more of the log follows, or the stop was clean, is it certain to be more than a torn tail.
+                    // But a marker is not cut: nobody would write it again.
                     let later = next_segment.is_some_and(|base| base <= self.params.recovery_point);
-                    if !later && !self.params.clean_shutdown {
+                    if !later
+                        && !self.params.clean_shutdown
+                        && !was_marker(segment, position, next_offset, &aborts.indexed)?
+                    {
                         break Some(reason);
                     }
+                    aborts.damage.push(position);
                     tracing::error!(
                         "Found invalid messages in log segment {} at byte offset {position}: {reason}",
                         path.display()
@@ -254,11 +274,12 @@ impl Loader<'_> {
             if add_entry {
                 last_index_entry = position;
             }
+            aborts.pass_damage(producers, segment, next_offset..header.base_offset)?;
+            producers.replay_reaches(header.base_offset);
             if header.has_producer_id() {
                 let payload = walk.reader.batch().get(RECORDS_OFFSET..).unwrap_or(&[]);
                 match producers.replay(&header, payload, self.label) {
-                    Ok(Some((txn, last_stable_offset))) => index_aborted(segment, txn, last_stable_offset)?,
-                    Ok(None) => {}
+                    Ok(ended) => ended.and_then(AbortedTxn::of).into_iter().for_each(|txn| aborts.add(txn)),
                     Err(error) if !is_flushed => break Some(error.to_string()),
                     Err(error) => tracing::error!("{}: offset {}: {error}", path.display(), header.base_offset),
                 }
@@ -271,6 +292,9 @@ impl Loader<'_> {
             }
         };
         let (valid, next_offset) = (walk.reader.position(), walk.next_offset);
+        producers.set_map_end_offset(next_offset);
+        let behind = next_segment.unwrap_or(self.params.recovery_point).max(next_offset + 1);
+        aborts.pass_damage(producers, segment, next_offset..behind)?;
         let cut = bad.is_some();
         if let Some(reason) = bad {
             tracing::warn!(
@@ -288,9 +312,76 @@ impl Loader<'_> {
             // Before anything is written behind it.
             walk.file.sync().map_err(|e| segment.error(e))?;
         }
-        segment.with_indexes(|indexes, files| indexes.seal(files, segment.base_offset))?;
+        segment.with_indexes(|indexes, _| {
+            indexes.txn.replace(aborts.found);
+            Ok(())
+        })?;
+        if !unflushed {
+            self.sync_aborted(segment)?;
+        }
+        segment.with_indexes(|indexes, files| indexes.seal_if_room(files, segment.base_offset))?;
         let end = SegmentEnd { next_offset, is_damaged, last: None };
         self.recovered = Some((segment.base_offset, end));
         Ok(cut)
+    }
+
+    /// No later start looks at a flushed segment whose offset index is there, so its aborted transactions have to be on
+    /// the medium before that.
+    fn sync_aborted(&self, segment: &Segment) -> Result<(), StorageError> {
+        match segment.with_indexes(|indexes, files| indexes.txn.write_out(files)) {
+            Ok(true) => {}
+            Err(error) if !error.is_disk_full() => return Err(error),
+            _ => return Ok(()),
+        }
+        let (file, path) = (segment.with_indexes(|indexes, files| indexes.txn.file_to_sync(files))?, self.files.dir());
+        let synced = file.map_or(Ok(()), |file| file.sync()).and_then(|()| self.files.storage.sync_dir(&path));
+        synced.map_err(|source| StorageError::Io { path, source })
+    }
+}
+
+/// The leader epoch that these segments end with; -1 if they have no batch.
+fn epoch_of_last_batch(segments: &[Arc<Segment>]) -> Result<i32, LogError> {
+    let Some(segment) = segments.iter().rfind(|s| s.size() > 0) else { return Ok(-1) };
+    let last = segment.read_end().map_err(log_error_of_read)?.last;
+    Ok(last.map_or(-1, |batch| batch.header.partition_leader_epoch))
+}
+
+/// The aborted transactions of a segment that is being recovered.
+#[derive(Default)]
+struct Aborts {
+    /// What its index had.
+    indexed: Vec<AbortedTxn>,
+    found: Vec<AbortedTxn>,
+    /// Positions of damage since the last whole batch.
+    damage: Vec<u64>,
+    /// Where the last damage ended; 0 before the first.
+    damage_end_offset: i64,
+}
+
+impl Aborts {
+    /// The walk goes on behind `lost`, which are the offsets of the damage, if there was any.
+    fn pass_damage(
+        &mut self,
+        producers: &mut ProducerStateManager,
+        segment: &Segment,
+        lost: Range<i64>,
+    ) -> Result<(), StorageError> {
+        if !self.damage.is_empty() {
+            self.damage_end_offset = lost.end;
+            let ended = end_transactions(producers, segment, &std::mem::take(&mut self.damage), lost, &self.indexed)?;
+            ended.into_iter().for_each(|txn| self.add(txn));
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, mut txn: AbortedTxn) {
+        // The damage may have hidden a commit of the same producer. The index knows where the next transaction began.
+        let is_same = |old: &&AbortedTxn| (old.producer_id, old.last_offset) == (txn.producer_id, txn.last_offset);
+        if txn.first_offset < self.damage_end_offset
+            && let Some(old) = self.indexed.iter().find(is_same)
+        {
+            txn.first_offset = old.first_offset;
+        }
+        self.found.push(txn);
     }
 }

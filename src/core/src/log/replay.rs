@@ -2,81 +2,148 @@
 
 use super::EpochCache;
 use super::change::log_error_of_read;
-use super::error::{AppendError, LogError};
+use super::damaged_markers::end_transactions;
+use super::error::{LogError, ReadError};
 use super::files::LogFiles;
 use super::producers::ProducerStateManager;
 use super::segment::Segment;
 use ottla_base::clock::Now;
-use ottla_record::batch::RECORD_BATCH_OVERHEAD;
+use ottla_record::batch::RECORDS_OFFSET;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
-/// Replays the log into the producer state until it is that at `bounds.1`, from the newest usable snapshot on
-/// (`UnifiedLog.rebuildProducerState`). `bounds.0` is the log's start.
-pub(super) fn rebuild_producer_state(
+/// Makes the producer state that of a log which has just been opened or truncated, and has these `offsets`.
+pub(super) fn restore_producer_state(
     producers: &mut ProducerStateManager,
     files: &LogFiles,
     segments: &[Arc<Segment>],
-    bounds: (i64, i64),
+    offsets: Range<i64>,
     now: Now,
-    label: &str,
 ) -> Result<(), LogError> {
-    let (log_start_offset, last_offset) = bounds;
-    let snapshot_error = |e: io::Error| LogError::Storage(files.error("producer snapshot", e));
-    let nothing_to_forget = producers.is_empty() && producers.map_end_offset() >= last_offset;
-    producers.truncate_and_reload(files, log_start_offset, last_offset, now.wall_ms).map_err(snapshot_error)?;
-    if last_offset > producers.map_end_offset() && !nothing_to_forget {
-        let from = producers.map_end_offset();
-        let first = segments.partition_point(|s| s.base_offset <= from).saturating_sub(1);
-        let snapshot_from = segments.len().saturating_sub(2);
-        for (index, segment) in segments.iter().enumerate().skip(first) {
-            if segment.base_offset >= last_offset {
-                break;
-            }
-            let start = segment.base_offset.max(producers.map_end_offset()).max(log_start_offset);
-            producers.set_map_end_offset(start);
-            if index >= snapshot_from && start == segment.base_offset {
-                producers.take_snapshot(files).map_err(snapshot_error)?;
-            }
-            replay_segment(producers, segment, start, last_offset, label)?;
-        }
-    }
-    producers.set_map_end_offset(last_offset);
-    Ok(())
+    // The snapshot at the first segment's base stays, wherever the log starts: no other file may know the producers
+    // whose records are deleted.
+    let first_base = segments.first().map_or(offsets.start, |s| s.base_offset);
+    producers.remove_snapshots(files, ..first_base).map_err(|e| snapshot_error(files, e))?;
+    producers.remove_snapshots(files, offsets.end + 1..).map_err(|e| snapshot_error(files, e))?;
+    replay_up_to(producers, files, segments, offsets.end)?;
+    producers.on_log_start_incremented(offsets.start);
+    let modified_ms = |offset: i64| segments.get(index_of(segments, offset)).map_or(0, |s| s.modified_ms());
+    producers.date_and_expire(modified_ms, now.wall_ms);
+    super::window::refill(producers, segments)
 }
 
-fn replay_segment(
+/// Makes the producer state that at `end`: from the present state or the newest snapshot on, whichever is nearer
+/// (`UnifiedLog.rebuildProducerState`). Later snapshots stay.
+pub(super) fn replay_up_to(
     producers: &mut ProducerStateManager,
-    segment: &Segment,
-    start: i64,
+    files: &LogFiles,
+    segments: &[Arc<Segment>],
     end: i64,
-    label: &str,
 ) -> Result<(), LogError> {
-    let size = segment.size();
-    let Some(first) = segment.position_of(start, size).map_err(log_error_of_read)? else { return Ok(()) };
-    let mut scan = segment.scan(first, size).map_err(log_error_of_read)?;
-    while let Some(batch) = scan.next_whole().map_err(log_error_of_read)? {
-        let header = batch.header;
-        if header.base_offset >= end {
-            break;
+    let knew_nobody = producers.is_empty() && producers.map_end_offset() >= end;
+    let first_base = segments.first().map_or(end, |s| s.base_offset);
+    producers.reload(files, first_base, end).map_err(|e| snapshot_error(files, e))?;
+    if end > producers.map_end_offset() && !(knew_nobody && producers.is_empty()) {
+        let first = index_of(segments, producers.map_end_offset());
+        let snapshot_from = segments.iter().filter(|s| s.base_offset < end).count().saturating_sub(2);
+        for (index, segment) in segments.iter().enumerate().skip(first).take_while(|(_, s)| s.base_offset < end) {
+            if index >= snapshot_from && producers.map_end_offset() == segment.base_offset {
+                producers.take_snapshot(files).map_err(|e| snapshot_error(files, e))?;
+            }
+            let segment_end = segments.get(index + 1).map_or(end, |next| next.base_offset.min(end));
+            replay_segment(producers, segment, segment_end).map_err(log_error_of_read)?;
+            finish_segment(producers, segments, segment_end)?;
         }
-        if !header.has_producer_id() {
-            continue;
+    }
+    producers.set_map_end_offset(end);
+    Ok(())
+}
+
+pub(super) fn snapshot_error(files: &LogFiles, source: io::Error) -> LogError {
+    LogError::Storage(files.error("producer snapshot", source))
+}
+
+/// Of the segment that holds `offset`, or of the first one.
+fn index_of(segments: &[Arc<Segment>], offset: i64) -> usize {
+    segments.partition_point(|s| s.base_offset <= offset).saturating_sub(1)
+}
+
+/// Replays a segment's batches from the state's end up to `end`.
+fn replay_segment(producers: &mut ProducerStateManager, segment: &Segment, end: i64) -> Result<(), ReadError> {
+    let (size, label) = (segment.size(), segment.files.label());
+    let Some(first) = segment.position_of(producers.map_end_offset(), size)? else { return Ok(()) };
+    let mut scan = segment.scan(first, size)?;
+    let mut damage = Vec::new();
+    loop {
+        let batch = match scan.next_with_marker() {
+            Ok(batch) => batch.filter(|(header, _)| header.base_offset < end),
+            Err(ReadError::Corrupt { position, .. }) => {
+                damage.push(position);
+                continue;
+            }
+            Err(error) => return Err(error),
+        };
+        if !damage.is_empty() {
+            let lost = producers.map_end_offset()..batch.as_ref().map_or(end, |(header, _)| header.base_offset);
+            end_transactions(producers, segment, &std::mem::take(&mut damage), lost, &segment.aborted()?)?;
         }
-        let mut payload = Vec::new();
-        if header.is_control() {
-            payload.resize(header.size_in_bytes() - RECORD_BATCH_OVERHEAD, 0);
-            let file = segment.log_file().map_err(|e| segment.error(e))?;
-            let at = batch.position + RECORD_BATCH_OVERHEAD as u64;
-            file.read_exact_at(&mut payload, at).map_err(|e| segment.error(e))?;
+        let Some((header, marker)) = batch else { return Ok(()) };
+        producers.replay_reaches(header.base_offset);
+        if header.has_producer_id() {
+            let replayed = producers.replay(&header, marker.get(RECORDS_OFFSET..).unwrap_or(&[]), &label);
+            if let Err(error) = replayed {
+                // Only its header was read, and that may be what is damaged.
+                tracing::error!("{label}: offset {}: {error}", header.base_offset);
+            }
         }
-        producers.replay(&header, &payload, label).map_err(|error| corrupt_record(segment, batch.position, &error))?;
+        producers.set_map_end_offset(header.next_offset());
+    }
+}
+
+/// A replay has read all batches below `end`. Where it has passed a hole, compaction may have removed the marker of a
+/// transaction that a snapshot had as open.
+pub(super) fn finish_segment(
+    producers: &mut ProducerStateManager,
+    segments: &[Arc<Segment>],
+    end: i64,
+) -> Result<(), LogError> {
+    producers.replay_reaches(end);
+    let hole = producers.take_last_hole();
+    forget_compacted_transactions(producers, segments, 0..hole)
+}
+
+/// Each open transaction that begins within `offsets` begins at its first batch that is still in the log. Without one
+/// it is not open: compaction removes a marker only after all batches of its transaction.
+pub(super) fn forget_compacted_transactions(
+    producers: &mut ProducerStateManager,
+    segments: &[Arc<Segment>],
+    offsets: Range<i64>,
+) -> Result<(), LogError> {
+    for (first, producer_id) in producers.open_transactions(offsets) {
+        let found = first_transactional_batch(segments, producer_id, first..producers.map_end_offset());
+        producers.move_transaction(first, found.map_err(log_error_of_read)?);
     }
     Ok(())
 }
 
-fn corrupt_record(segment: &Segment, position: u64, error: &AppendError) -> LogError {
-    log_error_of_read(segment.corrupt(position, error.to_string()))
+fn first_transactional_batch(
+    segments: &[Arc<Segment>],
+    producer_id: i64,
+    offsets: Range<i64>,
+) -> Result<Option<i64>, ReadError> {
+    for segment in segments.iter().skip(index_of(segments, offsets.start)).take_while(|s| s.base_offset < offsets.end) {
+        let Some(start) = segment.position_of(offsets.start.max(segment.base_offset), segment.size())? else {
+            continue;
+        };
+        let mut scan = segment.scan(start, segment.size())?;
+        while let Some(header) = scan.next_whole()?.map(|batch| batch.header).filter(|h| h.base_offset < offsets.end) {
+            if header.producer_id == producer_id && header.is_transactional() && !header.is_control() {
+                return Ok(Some(header.base_offset));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// The epochs that batches below `end` carry. Stops where the log cannot be read: recovery will find out.

@@ -3,7 +3,8 @@
 //! Shared by the log's owner, who writes, and by readers. Files are opened when they are needed and can be closed at
 //! any time; a reader that holds a handle goes on reading. The owner alone changes sizes.
 
-use super::damage::{next_whole_batch, whole_batch_at};
+use super::damage::{header_at, next_whole_batch, whole_batch_at};
+use super::damaged_markers::may_be_marker;
 use super::error::{ReadError, StorageError};
 use super::files::{
     CLEANED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
@@ -13,7 +14,7 @@ use super::index::{IndexFile, OffsetEntry, TimeEntry};
 use super::reader::Next;
 use super::txn_index::{AbortedTxn, TxnIndex};
 use super::walk::Walk;
-use ottla_base::storage::{File, OpenMode};
+use ottla_base::storage::{Failure, File, OpenMode};
 use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify_stored_crc};
 use std::io;
 use std::path::PathBuf;
@@ -44,6 +45,8 @@ pub(crate) struct Indexes {
     /// The last entries, once known.
     last_offset: Option<i64>,
     last_time: Option<TimestampOffset>,
+    /// They are being rebuilt. Until that is done they have no files, so that a start that ends early leaves no doubt.
+    is_rebuilding: bool,
 }
 
 /// One segment of a log.
@@ -89,6 +92,7 @@ impl Segment {
                 max_timestamp: None,
                 last_offset: None,
                 last_time: None,
+                is_rebuilding: false,
             }),
         }
     }
@@ -242,36 +246,56 @@ impl Segment {
         self.relative(offset).is_some()
     }
 
-    /// The file position from which to look for the batch that holds `offset`. Never past it if the index is sound.
-    fn index_position(&self, offset: i64) -> io::Result<u64> {
+    /// The index entry from which to look for the batch that holds `offset`. Never past it if the index is sound.
+    fn index_entry(&self, offset: i64) -> io::Result<Option<OffsetEntry>> {
         let before = |e: &[u8; 8]| self.base_offset + i64::from(OffsetEntry::decode(e).relative_offset) <= offset;
         let search = lock(&self.indexes).offset.search(&self.files, before)?;
-        let entry = search.finish(before)?.map(|e| OffsetEntry::decode(&e));
-        Ok(entry.and_then(|e| u64::try_from(e.position).ok()).unwrap_or(0))
+        Ok(search.finish(before)?.map(|e| OffsetEntry::decode(&e)))
     }
 
     /// The offset of the first index entry at or behind `position`: an upper bound for what lies before it. `None` when
-    /// the index ends earlier.
+    /// the index ends earlier, or the entry is damaged.
     pub fn offset_at_or_after(&self, position: u64) -> io::Result<Option<i64>> {
-        let mut indexes = lock(&self.indexes);
-        let at = |e: &[u8; 8]| OffsetEntry::decode(e);
-        let n = indexes
-            .offset
-            .partition_point(&self.files, |e| u64::try_from(at(e).position).is_ok_and(|p| p < position))?;
-        if n >= indexes.offset.entries() {
-            return Ok(None);
+        let entry = {
+            let index = &mut lock(&self.indexes).offset;
+            let before = |e: &[u8; 8]| u64::try_from(OffsetEntry::decode(e).position).is_ok_and(|p| p < position);
+            let n = index.partition_point(&self.files, before)?;
+            if n >= index.entries() {
+                return Ok(None);
+            }
+            OffsetEntry::decode(&index.entry(&self.files, n)?)
+        };
+        Ok(self.confirm(entry)?.map(|_| self.base_offset + i64::from(entry.relative_offset)))
+    }
+
+    /// Where a batch starts at or before `position`: the nearest one that the index knows, else the first.
+    pub fn batch_start_before(&self, position: u64) -> Result<u64, StorageError> {
+        if position == 0 {
+            return Ok(0);
         }
-        Ok(Some(self.base_offset + i64::from(at(&indexes.offset.entry(&self.files, n)?).relative_offset)))
+        let before = |e: &[u8; 8]| u64::try_from(OffsetEntry::decode(e).position).is_ok_and(|p| p <= position);
+        let find = || -> io::Result<Option<u64>> {
+            let search = lock(&self.indexes).offset.search(&self.files, before)?;
+            search.finish(before)?.map_or(Ok(None), |entry| self.confirm(OffsetEntry::decode(&entry)))
+        };
+        Ok(find().map_err(|e| self.error(e))?.unwrap_or(0))
+    }
+
+    /// The position of an index entry, if a batch starts there whose first offset is not above the entry's.
+    fn confirm(&self, entry: OffsetEntry) -> io::Result<Option<u64>> {
+        let size = self.size();
+        let Some(position) = u64::try_from(entry.position).ok().filter(|p| *p < size) else { return Ok(None) };
+        let offsets = self.base_offset + 1..=self.base_offset + i64::from(entry.relative_offset);
+        let fits = |h: &BatchHeader| offsets.contains(&h.base_offset) && position + h.size_in_bytes() as u64 <= size;
+        Ok(header_at(self.log_file()?.as_ref(), position, size)?.filter(fits).map(|_| position))
     }
 
     /// The first batch that reaches `offset`, within the first `limit` bytes; `None` when all of it lies below. Damage is an error only
     /// where `offset` may lie in it.
     pub fn locate(&self, offset: i64, limit: u64) -> Result<Option<BatchPosition>, ReadError> {
-        let start = match self.index_position(offset) {
-            Ok(position) if position < limit => position,
-            // An index that cannot be read or lies costs a scan, not the read.
-            _ => 0,
-        };
+        // An index that cannot be read or lies costs a scan, not the read.
+        let indexed = self.index_entry(offset).ok().flatten().and_then(|entry| u64::try_from(entry.position).ok());
+        let start = indexed.filter(|position| *position < limit).unwrap_or(0);
         match self.locate_by_headers(offset, (start, limit))? {
             Some(found) => Ok(Some(found)),
             None => self.locate_by_batches(offset, (start, limit)),
@@ -474,13 +498,13 @@ impl Segment {
     /// Where to start looking for records at or after `timestamp`.
     pub fn position_for_timestamp(&self, timestamp: i64, starting_offset: i64) -> Result<u64, StorageError> {
         let before = |e: &[u8; 12]| TimeEntry::decode(e).timestamp <= timestamp;
-        let find = || -> io::Result<u64> {
+        let find = || -> io::Result<Option<u64>> {
             let search = lock(&self.indexes).time.search(&self.files, before)?;
             let entry = search.finish(before)?.map(|e| TimeEntry::decode(&e));
             let offset = entry.map_or(self.base_offset, |e| self.base_offset + i64::from(e.relative_offset));
-            self.index_position(offset.max(starting_offset))
+            self.index_entry(offset.max(starting_offset))?.map_or(Ok(None), |entry| self.confirm(entry))
         };
-        find().map_err(|e| self.error(e))
+        Ok(find().map_err(|e| self.error(e))?.unwrap_or(0))
     }
 
     /// Aborted transactions of this segment.
@@ -558,10 +582,10 @@ impl Indexes {
         self.last_offset = Some(last_offset);
         let time_full = self.add_time(files, base_offset)?;
         // Pending entries that cannot be written stay pending; a roll or a clean stop tries again.
-        if full {
+        if full && !self.is_rebuilding {
             let _ = self.offset.write_out(files);
         }
-        if time_full {
+        if time_full && !self.is_rebuilding {
             let _ = self.time.write_out(files);
         }
         Ok(())
@@ -582,22 +606,34 @@ impl Indexes {
     /// What a roll or a clean close does: the largest timestamp gets its entry, and the files are whole
     /// (`onBecomeInactiveSegment`).
     pub fn seal(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
+        self.is_rebuilding = false;
         self.add_time(files, base_offset)?;
-        self.offset.trim(files)?;
-        self.time.trim(files)
+        // The offset index last: as long as it is missing, a start rebuilds all three.
+        self.txn.write_out(files)?;
+        self.time.trim(files)?;
+        self.offset.trim(files)
     }
 
-    /// Forgets all entries, to rebuild them.
+    /// As [`Self::seal`]. On a full disk the entries stay in memory, and the next start finds no files and rebuilds them.
+    pub fn seal_if_room(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
+        match self.seal(files, base_offset) {
+            Err(error) if matches!(Failure::of(&error), Failure::Room) => {
+                let (offsets, times) = (self.offset.all(files)?, self.time.all(files)?);
+                self.offset.withdraw(files, &offsets)?;
+                self.time.withdraw(files, &times)
+            }
+            sealed => sealed,
+        }
+    }
+
+    /// Forgets all offsets and times, to rebuild them.
     pub fn reset(&mut self, files: &LogFiles) -> io::Result<()> {
         self.max_timestamp = None;
         self.last_offset = None;
         self.last_time = None;
-        self.offset.truncate(files, 0)?;
-        self.time.truncate(files, 0)?;
-        // Also drops bytes beyond whole entries and, after Kafka, space that was allocated ahead.
-        self.offset.trim(files)?;
-        self.time.trim(files)?;
-        self.txn.reset(files)
+        self.is_rebuilding = true;
+        self.offset.withdraw(files, &[])?;
+        self.time.withdraw(files, &[])
     }
 
     /// Drops entries at or above `offset` (`truncateTo` of the three indexes). The caller sets the largest timestamp.
@@ -643,7 +679,8 @@ pub(crate) struct HeaderScan<'a> {
     buffer_start: u64,
 }
 
-const SCAN_BYTES: usize = 4096;
+/// What a [`HeaderScan`] reads at a time.
+pub(crate) const SCAN_BYTES: usize = 4096;
 
 /// How far a reader looks for a batch behind damage. Larger damage hides what lies before the next index entry.
 const REACH: u64 = 16 << 20;
@@ -692,6 +729,23 @@ impl HeaderScan<'_> {
                 other => return other,
             }
         }
+    }
+
+    /// As [`Self::next`], with the bytes of a batch that may be a transaction's marker; else with none. A marker whose
+    /// CRC is wrong is damage.
+    pub fn next_with_marker(&mut self) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
+        let Some(BatchPosition { header, position }) = self.next()? else { return Ok(None) };
+        if !may_be_marker(&header) {
+            return Ok(Some((header, Vec::new())));
+        }
+        let at = usize::try_from(position - self.buffer_start).unwrap_or(usize::MAX);
+        let mut bytes = vec![0; header.size_in_bytes()];
+        match self.buffer.get(at..at.saturating_add(bytes.len())) {
+            Some(buffered) => bytes.copy_from_slice(buffered),
+            None => self.file.read_exact_at(&mut bytes, position).map_err(|e| self.segment.error(e))?,
+        }
+        verify_stored_crc(&bytes).map_err(|error| self.segment.corrupt(position, error.to_string()))?;
+        Ok(Some((header, bytes)))
     }
 
     fn header_at(&mut self, position: u64) -> Result<Result<BatchHeader, BatchError>, ReadError> {

@@ -329,7 +329,7 @@ impl LogSnapshot {
                 if txn.first_offset < to {
                     out.push(*txn);
                 }
-                if txn.last_stable_offset >= to {
+                if txn.decided_below() >= to {
                     return Ok(out);
                 }
             }

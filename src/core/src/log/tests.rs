@@ -377,7 +377,8 @@ fn a_follower_keeps_offsets_and_checks_what_it_is_sent() {
     log.append_as_follower(&rest, 2, now(2)).unwrap();
     assert!(log.append_as_follower(&Bytes::new(), 2, now(2)).unwrap().is_none());
     assert_eq!(log.epochs(), leader.epochs());
-    assert_eq!(log.producer(7), leader.producer(7));
+    let state = |log: &Log| log.producer(7).map(|p| (p.producer_epoch, p.last_timestamp, p.batches().to_vec()));
+    assert_eq!(state(&log), state(&leader));
     let files = |d: &tempfile::TempDir| std::fs::read(d.path().join("topic-0").join(file_name(0, ".log"))).unwrap();
     assert_eq!(files(&dir), files(&leader_dir));
 }

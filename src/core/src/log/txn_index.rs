@@ -1,10 +1,13 @@
-//! The index of aborted transactions (`.txnindex`) of one segment. The file exists only once a transaction aborted.
+//! The index of aborted transactions (`.txnindex`) of one segment. The file exists only while it has an entry, so an
+//! empty one has lost its content.
 //!
 //! Owned by the segment's mutex. Entries are read into memory on first use; aborted transactions are few.
 
-use super::files::LogFiles;
+use super::files::{LogFiles, remove_if_exists};
+use super::producers::CompletedTxn;
 use ottla_base::storage::{File, OpenMode};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Bytes of an entry.
@@ -24,6 +27,17 @@ pub struct AbortedTxn {
 }
 
 impl AbortedTxn {
+    /// The entry for a transaction and the last stable offset that its end brought; `None` if it was committed.
+    pub(crate) fn of((txn, last_stable_offset): (CompletedTxn, i64)) -> Option<AbortedTxn> {
+        let CompletedTxn { producer_id, first_offset, last_offset, aborted } = txn;
+        aborted.then_some(AbortedTxn { producer_id, first_offset, last_offset, last_stable_offset })
+    }
+
+    /// No transaction that ends later begins below this offset. A last stable offset behind the marker is not believed.
+    pub(crate) fn decided_below(&self) -> i64 {
+        self.last_stable_offset.min(self.last_offset.saturating_add(1))
+    }
+
     /// The entry's bytes, version 0.
     pub(crate) fn encode(&self) -> [u8; ABORTED_TXN_SIZE] {
         let mut out = [0; ABORTED_TXN_SIZE];
@@ -60,11 +74,13 @@ pub(crate) struct TxnIndex {
     exists: bool,
     file: Option<Arc<dyn File>>,
     loaded: Option<Arc<Vec<AbortedTxn>>>,
+    /// `loaded` is right, and the file may not be.
+    is_unwritten: bool,
 }
 
 impl TxnIndex {
     pub fn new(name: String, exists: bool) -> TxnIndex {
-        TxnIndex { name, exists, file: None, loaded: None }
+        TxnIndex { name, exists, file: None, loaded: None, is_unwritten: false }
     }
 
     fn open(&mut self, files: &LogFiles) -> io::Result<Arc<dyn File>> {
@@ -88,7 +104,29 @@ impl TxnIndex {
 
     pub fn close(&mut self) {
         self.file = None;
-        self.loaded = None;
+        self.loaded.take_if(|_| !self.is_unwritten);
+    }
+
+    fn read(&self, files: &LogFiles) -> io::Result<Vec<u8>> {
+        if !self.exists {
+            return Ok(Vec::new());
+        }
+        let file = files.open(&self.name, OpenMode::ReadWrite)?;
+        let mut bytes = vec![0; usize::try_from(file.len()?).map_err(|_| io::ErrorKind::FileTooLarge)?];
+        file.read_exact_at(&mut bytes, 0)?;
+        Ok(bytes)
+    }
+
+    /// Cuts the file to so many entries.
+    fn keep(&mut self, files: &LogFiles, count: usize) -> io::Result<()> {
+        if count > 0 {
+            return self.open(files)?.set_len((count * ABORTED_TXN_SIZE) as u64);
+        }
+        if self.exists {
+            remove_if_exists(files.storage.as_ref(), &files.path(&self.name))?;
+            (self.exists, self.file) = (false, None);
+        }
+        Ok(())
     }
 
     /// All entries. `InvalidData` when the file holds something else.
@@ -99,12 +137,7 @@ impl TxnIndex {
         if !self.exists {
             return Ok(Arc::default());
         }
-        let file = files.open(&self.name, OpenMode::ReadWrite)?;
-        let len = usize::try_from(file.len()?).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        let mut bytes = vec![0; len - len % ABORTED_TXN_SIZE];
-        file.read_exact_at(&mut bytes, 0)?;
-        let (chunks, _) = bytes.as_chunks::<ABORTED_TXN_SIZE>();
-        let entries: Option<Vec<AbortedTxn>> = chunks.iter().map(AbortedTxn::decode).collect();
+        let entries: Option<Vec<AbortedTxn>> = decode_all(&self.read(files)?).collect();
         let entries = Arc::new(entries.ok_or(io::ErrorKind::InvalidData)?);
         self.loaded = Some(entries.clone());
         Ok(entries)
@@ -112,6 +145,7 @@ impl TxnIndex {
 
     /// Reads and opens it. After that [`Self::append`] needs no other file.
     pub fn prepare(&mut self, files: &LogFiles) -> io::Result<()> {
+        self.write_out(files)?;
         let entries = self.entries(files)?;
         self.open(files)?;
         self.loaded = Some(entries);
@@ -126,8 +160,8 @@ impl TxnIndex {
     }
 
     pub fn unreserve(&mut self, files: &LogFiles) -> io::Result<()> {
-        let end = self.entries(files)?.len() * ABORTED_TXN_SIZE;
-        self.open(files)?.set_len(end as u64)
+        let count = self.entries(files)?.len();
+        self.keep(files, count)
     }
 
     pub fn append(&mut self, files: &LogFiles, txn: AbortedTxn) -> io::Result<()> {
@@ -142,31 +176,74 @@ impl TxnIndex {
 
     /// Keeps transactions that ended below `offset`.
     pub fn truncate_to(&mut self, files: &LogFiles, offset: i64) -> io::Result<()> {
-        if !self.exists {
-            return Ok(());
-        }
         let mut entries = self.entries(files)?;
-        let keep = entries.iter().position(|txn| txn.last_offset >= offset).unwrap_or(entries.len());
-        if keep < entries.len() {
+        if let Some(keep) = entries.iter().position(|txn| txn.last_offset >= offset) {
+            if !self.is_unwritten {
+                self.keep(files, keep)?;
+            }
             self.loaded = None;
-            self.open(files)?.set_len((keep * ABORTED_TXN_SIZE) as u64)?;
             Arc::make_mut(&mut entries).truncate(keep);
             self.loaded = Some(entries);
         }
         Ok(())
     }
 
-    /// Empties it, whatever it holds.
-    pub fn reset(&mut self, files: &LogFiles) -> io::Result<()> {
-        if self.exists {
-            self.open(files)?.set_len(0)?;
-            self.loaded = Some(Arc::default());
-        }
-        Ok(())
+    /// What can be read of a file that may be damaged.
+    pub fn salvage(&self, files: &LogFiles) -> io::Result<Vec<AbortedTxn>> {
+        Ok(decode_all(&self.read(files)?).flatten().collect())
     }
 
-    /// Whether its content can belong to a segment that starts at `base_offset`.
-    pub fn is_sane(&mut self, files: &LogFiles, base_offset: i64) -> bool {
-        self.entries(files).is_ok_and(|entries| entries.iter().all(|txn| txn.last_offset >= base_offset))
+    /// These are its entries from now on. The file stays as it is until [`Self::write_out`].
+    pub fn replace(&mut self, entries: Vec<AbortedTxn>) {
+        self.loaded = Some(Arc::new(entries));
+        self.is_unwritten = true;
     }
+
+    /// Makes the file what [`Self::replace`] was given. What is right in it is not touched: it is all that tells of a
+    /// damaged marker, and writing it again may need room. True when entries were written.
+    pub fn write_out(&mut self, files: &LogFiles) -> io::Result<bool> {
+        if !self.is_unwritten {
+            return Ok(false);
+        }
+        let entries = self.entries(files)?;
+        let (found, wanted) = (self.read(files)?, entries.iter().flat_map(AbortedTxn::encode).collect::<Vec<u8>>());
+        let same = found.iter().zip(&wanted).take_while(|(found, wanted)| found == wanted).count();
+        if same < wanted.len() {
+            self.open(files)?.write_all_at(&wanted[same..], same as u64)?;
+        }
+        if found.len() > wanted.len() || wanted.is_empty() {
+            self.keep(files, entries.len())?;
+        }
+        self.is_unwritten = false;
+        Ok(same < wanted.len())
+    }
+
+    /// Whether its content can belong to a segment with these offsets.
+    pub fn is_sane(&mut self, files: &LogFiles, offsets: Range<i64>) -> io::Result<bool> {
+        if !self.exists {
+            return Ok(true);
+        }
+        let bytes = self.read(files)?;
+        let is_possible = |txn: &AbortedTxn| {
+            offsets.contains(&txn.last_offset)
+                && (0..txn.last_offset).contains(&txn.first_offset)
+                && txn.producer_id >= 0
+                && txn.last_stable_offset >= 0
+        };
+        let entries: Vec<AbortedTxn> = decode_all(&bytes).flatten().filter(is_possible).collect();
+        let is_sane = !entries.is_empty()
+            && entries.len() * ABORTED_TXN_SIZE == bytes.len()
+            && entries.is_sorted_by(|a, b| a.last_offset < b.last_offset);
+        if is_sane {
+            self.loaded = Some(Arc::new(entries));
+        } else {
+            tracing::warn!("{} is empty or damaged; it is rebuilt from the log", files.path(&self.name).display());
+        }
+        Ok(is_sane)
+    }
+}
+
+/// A ragged end is left out.
+fn decode_all(bytes: &[u8]) -> impl Iterator<Item = Option<AbortedTxn>> {
+    bytes.as_chunks::<ABORTED_TXN_SIZE>().0.iter().map(AbortedTxn::decode)
 }

@@ -2,71 +2,108 @@
 //!
 //! A producer snapshot keeps the last batch of each producer (Kafka's format has room for no more). A client that had
 //! five batches in flight when the broker died sends all five again. With a window of one, the first four would be out of
-//! order, and the client's way out, a new epoch, writes them a second time: Apache Kafka does that. So the newest batches
-//! are read once more, headers only, newest first, within a budget.
+//! order, and the client's way out, a new epoch, writes them a second time: Apache Kafka does that. So headers are read
+//! backwards: those of the log's end at once, before compaction or retention can take them, and older ones when a
+//! retry asks for them.
 //!
 //! Invariant: batches are only added below those that the entry knows, of the epoch that it has; the last sequence stays.
 
+use super::Log;
 use super::change::log_error_of_read;
-use super::error::LogError;
-use super::producers::ProducerStateManager;
-use super::segment::Segment;
+use super::error::{AppendError, LogError, ReadError};
+use super::producers::{BatchMetadata, ProducerStateManager};
+use super::segment::{SCAN_BYTES, Segment};
+use ottla_record::batch::BatchHeader;
 use std::sync::Arc;
 
-/// How much of the log's end is looked at: what is in flight at a crash is among its newest batches.
-const BUDGET_BYTES: u64 = 4 << 20;
-/// Read at a time; batches have to be walked forwards.
+/// How much of the log's end is looked at before anybody asks.
+const REFILL_BYTES: u64 = 4 << 20;
+/// How much is read for one retry, while the partition's other appends wait. The next retry goes on from there.
+const RETRY_BYTES: u64 = 16 << 20;
+/// Walked at a time; batches have to be walked forwards.
 const CHUNK_BYTES: u64 = 128 << 10;
 
-/// Looks for older batches of the producers whose windows are not full. `log_start_offset` bounds what belongs to the log.
-pub(super) fn refill(
-    producers: &mut ProducerStateManager,
-    segments: &[Arc<Segment>],
-    log_start_offset: i64,
-) -> Result<(), LogError> {
-    let mut budget = BUDGET_BYTES;
+/// Looks among the newest batches for those of the producers whose windows are not full.
+pub(super) fn refill(producers: &mut ProducerStateManager, segments: &[Arc<Segment>]) -> Result<(), LogError> {
+    let mut budget = REFILL_BYTES;
     for segment in segments.iter().rev() {
         let mut end = segment.size();
         while end > 0 {
             if !producers.has_short_window() {
                 return Ok(());
             }
-            let Some(start) = chunk_start(segment, end, budget)? else { return Ok(()) };
-            let mut headers = Vec::new();
-            let mut scan = segment.scan(start, end).map_err(log_error_of_read)?;
-            while let Some(batch) = scan.next_whole().map_err(log_error_of_read)? {
-                headers.push(batch.header);
-            }
-            for header in headers.iter().rev() {
-                if header.base_offset < log_start_offset {
-                    return Ok(());
-                }
-                producers.add_older(header);
-            }
-            budget = budget.saturating_sub(end - start);
-            end = start;
+            let start = segment.batch_start_before(end.saturating_sub(CHUNK_BYTES))?;
+            let Some(left) = budget.checked_sub(end - start) else { return Ok(()) };
+            let chunk = Chunk::read(segment, start, end, BatchHeader::has_producer_id).map_err(log_error_of_read)?;
+            chunk.headers.iter().rev().for_each(|header| producers.add_older(header));
+            (budget, end) = (left, start);
         }
     }
     Ok(())
 }
 
-/// The start of a batch about a chunk before `end`; `None` when there is none within the budget.
-fn chunk_start(segment: &Segment, end: u64, budget: u64) -> Result<Option<u64>, LogError> {
-    let mut chunk = CHUNK_BYTES;
-    loop {
-        let target = end.saturating_sub(chunk.min(budget));
-        if target == 0 {
-            return Ok(Some(0));
+impl Log {
+    /// The batch that a client's refused batch repeats, if that is one of its producer's last five and was only not
+    /// read again yet.
+    pub(super) fn find_retried(&mut self, retry: &BatchHeader) -> Result<Option<BatchMetadata>, AppendError> {
+        self.look_back(retry, RETRY_BYTES).map_err(|error| match error {
+            ReadError::Storage(error) => AppendError::Storage(error),
+            other => AppendError::Corrupt(other.to_string()),
+        })?;
+        if self.producers.unread_below(retry).is_some() {
+            return Err(AppendError::StillLooking { dir: self.label.clone(), producer_id: retry.producer_id });
         }
-        if let Some(offset) = segment.offset_at_or_after(target).map_err(|e| segment.error(e))?
-            && let Some(position) = segment.position_of(offset, end).map_err(log_error_of_read)?
-            && position < end
-        {
-            return Ok(Some(position));
+        Ok(self.producers.find_duplicate(retry))
+    }
+
+    /// Fills the window of `retry`'s producer until it reaches back to `retry`, reading about `budget` bytes at most.
+    pub(super) fn look_back(&mut self, retry: &BatchHeader, mut budget: u64) -> Result<(), ReadError> {
+        let id = retry.producer_id;
+        while let Some(below) = self.producers.unread_below(retry).filter(|_| budget > 0) {
+            let before = self.segments.partition_point(|s| s.base_offset < below);
+            let Some(segment) = before.checked_sub(1).and_then(|index| self.segments.get(index)) else {
+                self.producers.note_read_from(id, 0);
+                break;
+            };
+            let mut end = segment.position_of(below, segment.size())?.unwrap_or(segment.size());
+            while end > 0 && budget > 0 && self.producers.unread_below(retry).is_some() {
+                let start = segment.batch_start_before(end.saturating_sub(CHUNK_BYTES))?;
+                let chunk = Chunk::read(segment, start, end, |header| header.producer_id == id)?;
+                chunk.headers.iter().rev().for_each(|header| self.producers.add_older(header));
+                self.producers.note_read_from(id, chunk.first_offset.unwrap_or(below).max(segment.base_offset));
+                (budget, end) = (budget.saturating_sub(chunk.bytes_read), start);
+            }
+            if end == 0 {
+                self.producers.note_read_from(id, segment.base_offset);
+            }
         }
-        if chunk >= budget {
-            return Ok(None);
+        Ok(())
+    }
+}
+
+/// A stretch of a segment.
+#[derive(Default)]
+struct Chunk {
+    /// Those that were wanted, oldest first.
+    headers: Vec<BatchHeader>,
+    first_offset: Option<i64>,
+    bytes_read: u64,
+}
+
+impl Chunk {
+    fn read(
+        segment: &Segment,
+        start: u64,
+        end: u64,
+        is_wanted: impl Fn(&BatchHeader) -> bool,
+    ) -> Result<Chunk, ReadError> {
+        let mut chunk = Chunk::default();
+        let mut scan = segment.scan(start, end)?;
+        while let Some(batch) = scan.next_whole()? {
+            chunk.first_offset.get_or_insert(batch.header.base_offset);
+            chunk.bytes_read += batch.header.size_in_bytes().min(SCAN_BYTES) as u64;
+            chunk.headers.extend(Some(batch.header).filter(&is_wanted));
         }
-        chunk *= 2;
+        Ok(chunk)
     }
 }

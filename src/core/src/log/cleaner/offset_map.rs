@@ -28,6 +28,12 @@ impl OffsetMap {
         OffsetMap { slots: vec![[0; 3]; slots.max(2)], entries: 0, latest_offset: -1, seed }
     }
 
+    /// Makes it as it was at first.
+    pub fn clear(&mut self) {
+        self.slots.fill([0; 3]);
+        (self.entries, self.latest_offset) = (0, -1);
+    }
+
     /// How many entries fit.
     pub fn slots(&self) -> usize {
         self.slots.len()

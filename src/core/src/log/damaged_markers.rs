@@ -1,0 +1,109 @@
+//! Transactions whose marker lies in damage that a replay steps over. Left open, such a transaction would hold readers
+//! up for good, or share the fate of its producer's next one.
+//!
+//! Two things tell of them: the segment's index of aborted transactions as it was found, and what is left of the marker.
+//! A commit marker of which too little is left leaves its transaction open.
+
+use super::error::StorageError;
+use super::producers::{EndTxnMarker, ProducerStateManager};
+use super::segment::Segment;
+use super::txn_index::AbortedTxn;
+use ottla_record::batch::{
+    ATTRIBUTES_OFFSET, BatchHeader, CRC_OFFSET, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET, NO_SEQUENCE, RECORDS_OFFSET,
+};
+use std::ops::Range;
+
+/// The size of every marker that still has records to decide on.
+const MARKER_BYTES: usize = 78;
+
+/// Whether a header, which may have a wrong bit, can be that of a transaction's marker.
+pub(super) fn may_be_marker(header: &BatchHeader) -> bool {
+    (header.is_control() && header.has_producer_id())
+        || (header.is_transactional() && header.size_in_bytes() == MARKER_BYTES)
+}
+
+/// Ends the transactions whose markers were among `offsets`, in whose place `segment` has damage at `positions`.
+/// `indexed` is what its index had. Returns those that were aborted, in the order of their markers.
+pub(super) fn end_transactions(
+    producers: &mut ProducerStateManager,
+    segment: &Segment,
+    positions: &[u64],
+    offsets: Range<i64>,
+    indexed: &[AbortedTxn],
+) -> Result<Vec<AbortedTxn>, StorageError> {
+    let mut ended = Vec::new();
+    for txn in indexed.iter().filter(|txn| offsets.contains(&txn.last_offset)) {
+        ended.extend(producers.end_unread(txn.producer_id, txn.last_offset, true));
+    }
+    let map_end_offset = producers.map_end_offset();
+    for (position, offset) in positions.iter().zip(offsets) {
+        let Some(remains) = Remains::at(segment, *position)? else { continue };
+        let header = BatchHeader { base_offset: offset, ..remains.header };
+        let records = &remains.bytes[RECORDS_OFFSET..];
+        // Without its CRC the marker's type is not believed: an abort would have been in the index.
+        let marker = EndTxnMarker::read(&header, records).ok().flatten().filter(|_| remains.is_whole);
+        ended.extend(producers.end_unread(header.producer_id, offset, marker.is_some_and(|marker| marker.abort)));
+        if marker.is_some() {
+            // For the epochs in it. A marker that can be read is not refused.
+            let _ = producers.replay(&header, records, &segment.files.label());
+        }
+    }
+    producers.set_map_end_offset(map_end_offset);
+    let mut aborted: Vec<AbortedTxn> = ended.into_iter().filter_map(AbortedTxn::of).collect();
+    aborted.sort_by_key(|txn| txn.last_offset);
+    Ok(aborted)
+}
+
+/// Whether the damage at `position`, where `offset` was expected, was a marker.
+pub(super) fn was_marker(
+    segment: &Segment,
+    position: u64,
+    offset: i64,
+    indexed: &[AbortedTxn],
+) -> Result<bool, StorageError> {
+    let is_indexed = indexed.iter().any(|txn| txn.last_offset == offset);
+    Ok(Remains::at(segment, position)?.is_some() || (is_indexed && position + MARKER_BYTES as u64 <= segment.size()))
+}
+
+/// What is left of a marker. The file stays as it is.
+struct Remains {
+    header: BatchHeader,
+    bytes: [u8; MARKER_BYTES],
+    /// The CRC is right, perhaps after one bit was put back.
+    is_whole: bool,
+}
+
+impl Remains {
+    /// `None` when the bytes at `position` do not look like a marker.
+    fn at(segment: &Segment, position: u64) -> Result<Option<Remains>, StorageError> {
+        if position + MARKER_BYTES as u64 > segment.size() {
+            return Ok(None);
+        }
+        let mut bytes = [0; MARKER_BYTES];
+        segment.log_file().and_then(|file| file.read_exact_at(&mut bytes, position)).map_err(|e| segment.error(e))?;
+        let is_whole = mend_one_bit(&mut bytes);
+        // The CRC does not cover these.
+        bytes[..LENGTH_OFFSET].fill(0);
+        bytes[LENGTH_OFFSET..LOG_OVERHEAD].copy_from_slice(&((MARKER_BYTES - LOG_OVERHEAD) as i32).to_be_bytes());
+        bytes[MAGIC_OFFSET] = 2;
+        let is_marker = |h: &BatchHeader| h.is_control() && h.has_producer_id() && h.base_sequence == NO_SEQUENCE;
+        Ok(BatchHeader::parse(&bytes).ok().filter(is_marker).map(|header| Remains { header, bytes, is_whole }))
+    }
+}
+
+/// True when the CRC is right, or has become so by changing one bit.
+fn mend_one_bit(bytes: &mut [u8; MARKER_BYTES]) -> bool {
+    let is_whole = |bytes: &[u8; MARKER_BYTES]| {
+        crc32c::crc32c(&bytes[ATTRIBUTES_OFFSET..]).to_be_bytes() == bytes[CRC_OFFSET..ATTRIBUTES_OFFSET]
+    };
+    is_whole(bytes)
+        || (CRC_OFFSET * 8..MARKER_BYTES * 8).any(|bit| {
+            let mut changed = *bytes;
+            changed[bit / 8] ^= 1 << (bit % 8);
+            let is_mended = is_whole(&changed);
+            if is_mended {
+                *bytes = changed;
+            }
+            is_mended
+        })
+}
