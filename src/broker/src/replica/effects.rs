@@ -6,6 +6,7 @@
 use super::changes::{Changes, EarliestDeadline};
 use super::isr::IsrProposals;
 use super::manager::ReplicaManager;
+use super::producer_bound::ProducerBound;
 use crate::telemetry::metrics::Metrics;
 use crate::time;
 use ottla_base::clock::Clock;
@@ -49,6 +50,7 @@ pub struct EffectRunner {
     pub flush_deadline: EarliestDeadline,
     /// What leaders propose to the controller.
     pub isr_proposals: IsrProposals,
+    pub producer_bound: Arc<ProducerBound>,
     pub metrics: Arc<Metrics>,
     /// Partitions of coordinators whose high watermark followers have moved.
     replicated: Mutex<BTreeSet<(Uuid, i32)>>,
@@ -95,6 +97,7 @@ impl EffectRunner {
             changes: Arc::new(Changes::new()),
             flush_deadline: EarliestDeadline::new(),
             isr_proposals: IsrProposals::default(),
+            producer_bound: Arc::default(),
             metrics,
             replicated: Mutex::default(),
             some_replicated: Notify::new(),

@@ -18,6 +18,7 @@ pub mod inbox;
 pub mod isr;
 pub mod manager;
 pub mod moves;
+pub mod producer_bound;
 #[allow(clippy::module_inception)]
 pub mod replica;
 pub mod throttles;

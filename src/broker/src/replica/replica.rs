@@ -5,6 +5,7 @@
 
 use super::effects::EffectRunner;
 use super::inbox::{Actor, Handle};
+use super::producer_bound::CountedProducers;
 use super::waiter::{FetchWaiter, Parked};
 use crate::telemetry::metrics::{BatchSize, TopicMeter, TopicMeters};
 use arc_swap::ArcSwap;
@@ -68,6 +69,7 @@ pub struct State {
     told_offline: bool,
     /// What `flush.messages` does not let us acknowledge before it is on the medium: (one past its last offset, …).
     unflushed: Vec<(i64, ProduceToken, AppendInfo)>,
+    producers: CountedProducers,
 }
 
 impl State {
@@ -91,6 +93,10 @@ impl State {
             && std::mem::replace(told, high_watermark) < high_watermark
         {
             self.effects.coordinator_replicated(self.key);
+        }
+        if self.producers.set(self.partition.log().producer_count()) {
+            let bound = Arc::clone(&self.effects.producer_bound);
+            self.effects.later(move |manager| bound.enforce(&manager.all()));
         }
         if let Some(proposal) = self.partition.take_isr_proposal() {
             self.effects.isr_proposals.add(self.key, proposal);
@@ -331,6 +337,7 @@ impl Replica {
             view: Arc::clone(&view),
             version: Arc::clone(&version),
             followers: Vec::new(),
+            producers: CountedProducers::new(&effects.producer_bound),
             clock,
             effects,
             key: (topic_id, index),

@@ -293,6 +293,15 @@ impl Log {
         self.producers.remove_expired(now.wall_ms);
     }
 
+    pub fn producer_count(&self) -> usize {
+        self.producers.producers().len()
+    }
+
+    /// Forgets the producers that were silent longest until `kept` are left, but none with an open transaction.
+    pub fn forget_producers_beyond(&mut self, kept: usize) {
+        self.producers.forget_beyond(kept);
+    }
+
     /// Takes over a changed `producer.id.expiration.ms`.
     pub fn set_producer_id_expiration_ms(&mut self, ms: i64) {
         self.producers.set_expiration_ms(ms);

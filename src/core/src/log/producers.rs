@@ -246,7 +246,8 @@ pub(crate) enum Checked {
 /// All producers of a partition.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerStateManager {
-    producers: BTreeMap<i64, ProducerStateEntry>,
+    /// Boxed, because ids come in ascending order and leave the nodes of the tree half empty.
+    producers: BTreeMap<i64, Box<ProducerStateEntry>>,
     /// Open transactions: first offset → producer.
     ongoing: BTreeMap<i64, i64>,
     /// Ended transactions whose marker the high watermark has not passed: first offset → last offset.
@@ -272,12 +273,12 @@ impl ProducerStateManager {
         self.expiration_ms = expiration_ms;
     }
 
-    pub fn producers(&self) -> impl Iterator<Item = &ProducerStateEntry> {
-        self.producers.values()
+    pub fn producers(&self) -> impl ExactSizeIterator<Item = &ProducerStateEntry> {
+        self.producers.values().map(Box::as_ref)
     }
 
     pub fn get(&self, producer_id: i64) -> Option<&ProducerStateEntry> {
-        self.producers.get(&producer_id)
+        self.producers.get(&producer_id).map(Box::as_ref)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -330,6 +331,16 @@ impl ProducerStateManager {
         self.verifications.remove_until(now_ms.saturating_sub(self.expiration_ms));
     }
 
+    /// See [`super::Log::forget_producers_beyond`].
+    pub fn forget_beyond(&mut self, kept: usize) {
+        let idle = self.producers().filter(|e| e.current_txn_first_offset.is_none());
+        let mut idle: Vec<_> = idle.map(|e| (e.written_ms, e.last_data_offset(), e.producer_id)).collect();
+        idle.sort_unstable();
+        for (.., id) in idle.into_iter().take(self.producers.len().saturating_sub(kept)) {
+            self.producers.remove(&id);
+        }
+    }
+
     /// See [`super::Log::start_verification`].
     pub fn start_verification(
         &mut self,
@@ -355,7 +366,7 @@ impl ProducerStateManager {
         check: Check<'_>,
     ) -> Result<Checked, AppendError> {
         let id = header.producer_id;
-        let committed = base.find(id).or_else(|| self.producers.get(&id));
+        let committed = base.find(id).or_else(|| self.get(id));
         if check.origin == AppendOrigin::Client
             && let Some(duplicate) = committed.and_then(|e| e.find_duplicate(header))
         {
@@ -415,7 +426,10 @@ impl ProducerStateManager {
     pub fn commit(&mut self, pending: Pending, end_offset: i64, wall_ms: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
         for mut entry in pending.producers {
             entry.written_ms = wall_ms;
-            self.producers.insert(entry.producer_id, entry);
+            match self.producers.get_mut(&entry.producer_id) {
+                Some(known) => **known = entry,
+                None => drop(self.producers.insert(entry.producer_id, Box::new(entry))),
+            }
         }
         self.ongoing.extend(pending.started);
         pending.verified.into_iter().for_each(|id| self.verifications.remove(id));
@@ -488,7 +502,7 @@ impl ProducerStateManager {
             return Ok(None);
         }
         let name = file_name(offset, SNAPSHOT_SUFFIX);
-        let bytes = encode_snapshot(self.producers.values());
+        let bytes = encode_snapshot(self.producers());
         let written = files.open(&name, OpenMode::Create).and_then(|file| {
             file.set_len(0)?;
             file.write_all_at(&bytes, 0)

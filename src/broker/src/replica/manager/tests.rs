@@ -851,6 +851,32 @@ fn flush_messages_holds_back_the_acknowledgement_that_it_concerns_only() {
 }
 
 #[test]
+fn beyond_the_bound_the_partition_with_most_producers_forgets_those_that_were_silent_longest() {
+    let disk = disk();
+    let life = start(&disk, &[]);
+    let [calm, busy] = [("calm", 7), ("busy", 8)].map(|(name, id)| life.lead_named(name, id, 0, 1).unwrap());
+    let write = |replica: &Replica, id, sequence, is_transactional| {
+        let mut builder = BatchBuilder::new(0);
+        builder.producer(id, 0, sequence).transactional(is_transactional).append_kv(1, None, Some(b"v"));
+        let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
+        replica.append_now(|token| Work { batches, ..work(token) }).0.unwrap();
+    };
+    let known = |replica: &Replica| -> Vec<i64> {
+        replica.with_partition(|partition, _| partition.log().producers().map(|it| it.producer_id).collect())
+    };
+    (0..20).for_each(|id| write(&calm, id, 0, false));
+    (0..80).for_each(|id| write(&busy, id, 0, id == 0));
+    write(&busy, 1, 1, false);
+    // The bound is 100 in these tests, and 90 are kept.
+    write(&busy, 80, 0, false);
+    while known(&busy).len() > 80 {
+        std::thread::yield_now();
+    }
+    assert_eq!(known(&busy), [0, 1].into_iter().chain(13..=80).collect::<Vec<_>>());
+    assert_eq!(known(&calm).len(), 20);
+}
+
+#[test]
 fn a_new_log_lies_where_the_controller_has_put_it() {
     for (directory, path) in [(1, "/a"), (2, "/b"), (77, "/a")] {
         let disk = disk();

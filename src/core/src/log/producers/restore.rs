@@ -71,7 +71,7 @@ impl ProducerStateManager {
         for mut entry in entries {
             entry.unread_below = entry.batches.first().map_or(0, BatchMetadata::first_offset);
             self.ongoing.extend(entry.current_txn_first_offset.map(|first| (first, entry.producer_id)));
-            self.producers.insert(entry.producer_id, entry);
+            self.producers.insert(entry.producer_id, Box::new(entry));
         }
         self.last_map_offset = offset;
     }
@@ -124,7 +124,7 @@ impl ProducerStateManager {
 
     /// Whether some producer's window has room for a batch older than those that it holds.
     pub fn has_short_window(&self) -> bool {
-        self.producers.values().any(ProducerStateEntry::is_short)
+        self.producers().any(ProducerStateEntry::is_short)
     }
 
     /// If `header` may repeat a batch that its producer's window lacks: the offset below which to look for that.
