@@ -230,3 +230,21 @@ fn a_check_of_certificates_that_is_asked_for_and_absent_stops_the_start() {
         assert!(error.contains(why), "{error}");
     }
 }
+
+#[test]
+fn javas_list_of_providers_opens_dynamic_values_and_limits_clients() {
+    use ottla_base::config::Settings;
+    use ottla_base::config::providers::{Machine, resolve_dynamic, resolve_of_client};
+    let (class, environment) = (format!("{PROVIDERS}.EnvVarConfigProvider"), [("A".to_owned(), "b".to_owned())]);
+    let set = [("config.providers", "env"), ("config.providers.env.class", &class), ("key", "${ ${env:A}")];
+    let of_client = set.map(|(key, value)| (key.to_owned(), value.replace("${ ", ""))).into();
+    for (automatic, in_dynamic_value, in_client) in
+        [(None, None, Some("b")), (Some("none"), None, None), (Some(&*class), Some("${ b"), Some("b"))]
+    {
+        let (mut value, places) = (set[2].1.to_owned(), Machine(&environment));
+        let found = resolve_dynamic(&mut value, &Settings::default(), &Settings::from_pairs(set), automatic, &places);
+        assert_eq!(found.ok().map(|_| &*value), in_dynamic_value);
+        let resolved = resolve_of_client(&of_client, automatic, &places).ok();
+        assert_eq!(resolved.as_ref().map(|all| &*all["key"]), in_client);
+    }
+}
