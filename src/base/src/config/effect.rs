@@ -396,6 +396,11 @@ const PURGATORY: Effect = Effect::NoMeaning("waiting requests are removed at onc
 /// Why the others have none. The first match holds.
 const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Topic, "preallocate", GROWS),
+    (
+        Scope::Topic,
+        "remote.storage.enable",
+        Effect::NoEffectYet("tiered storage is not built, and a topic with true is offline"),
+    ),
     (Scope::Topic, "remote.*", TIERED),
     (Scope::Topic, "local.*", TIERED),
     (Scope::Group, "consumer.assignor.offload.enable", OFFLOAD),
@@ -450,6 +455,11 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     ),
     (Scope::Broker, "log.local.*", TIERED),
     (Scope::Broker, "log.remote.*", TIERED),
+    (
+        Scope::Broker,
+        "remote.log.storage.system.enable",
+        Effect::NoEffectYet("tiered storage is not built, and true stops the start"),
+    ),
     (Scope::Broker, "remote.*", TIERED),
     (Scope::Broker, "follower.fetch.last.tiered.offset.enable", TIERED),
     (Scope::Broker, "fetch.purgatory.purge.interval.requests", PURGATORY),
