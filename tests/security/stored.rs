@@ -163,6 +163,18 @@ fn a_stored_value_that_is_not_valid_does_not_give_way_to_the_file() {
 }
 
 #[test]
+fn a_stored_value_gives_way_to_the_file_when_the_start_names_its_key() {
+    let (dir, key) = (tempfile::tempdir().unwrap(), "listener.name.web.ssl.client.auth");
+    let own = certificate(&write_store(dir.path(), "store.pem"));
+    let broker = Broker::of(options(dir.path(), &[]));
+    assert_eq!(alter(&mut broker.connect_to_controller(), &[(key, "requird")]).0, 0);
+    broker.stop();
+    let environment = vec![("OTTLA_IGNORE_DYNAMIC".to_owned(), format!("other, {key}"))];
+    let broker = Broker::of(Options { environment, ..options(dir.path(), &[]) });
+    assert!(is_served_with(address(&broker, "WEB"), &own));
+}
+
+#[test]
 fn a_store_that_is_gone_refuses_only_changes_of_its_own_keys() {
     let dir = tempfile::tempdir().unwrap();
     let store = write_store(dir.path(), "store.pem");

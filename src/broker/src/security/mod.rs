@@ -23,11 +23,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tracing::{error, info, warn};
-use wanted::{Part, Surroundings, Wanted, is_of_guards};
+use wanted::{Part, Surroundings, Texts, Wanted, is_of_guards};
 
 const LOGGER: &str = "kafka.server.DynamicBrokerConfig";
 /// Between two tries of stored values that could not be honoured.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Lists keys whose stored values do not count. A controller whose listener is closed can be given no other value.
+const IGNORED_VARIABLE: &str = "OTTLA_IGNORE_DYNAMIC";
 
 /// See the module.
 #[derive(Debug)]
@@ -38,6 +40,8 @@ pub struct Security {
     open: ArcSwap<HashMap<String, Arc<Guard>>>,
     /// Held while the guards are changed.
     backlog: Mutex<Backlog>,
+    /// The values that the thread tries again. It holds `backlog` while it waits for an identity provider.
+    retried: Mutex<Option<Texts>>,
     has_caught_up: AtomicBool,
     /// The way to other brokers.
     pub brokers: Arc<Dialer>,
@@ -80,6 +84,7 @@ impl Security {
             guards: ArcSwap::default(),
             open: ArcSwap::default(),
             backlog: Mutex::default(),
+            retried: Mutex::default(),
             has_caught_up: AtomicBool::new(false),
             brokers: Arc::default(),
             controllers: Arc::default(),
@@ -122,12 +127,24 @@ impl Security {
     /// Lays `stored` over `started_with`, and takes over key stores that have changed, for the
     /// connections to come. To be called before [`Security::follow`] with their image. It blocks.
     pub fn reconfigure(self: &Arc<Self>, started_with: &BrokerConfig, stored: dynamic::DynamicConfigs<'_>) {
+        let mut own = stored.broker.clone();
+        let lists = self.around.environment.iter().filter(|(name, _)| name == IGNORED_VARIABLE);
+        for key in lists.flat_map(|(_, keys)| keys.split(',')).map(str::trim) {
+            if is_of_guards(started_with, key) && own.remove(key).is_some() {
+                warn!(target: LOGGER, "The dynamic value of {key} does not count, since {IGNORED_VARIABLE} names it");
+            }
+        }
+        let stored = dynamic::DynamicConfigs { broker: &own, cluster: stored.cluster };
         let (mut config, left_out) = dynamic::effective_config(started_with, stored);
         // Elsewhere the file's value counts in the place of one that is not valid. Here it might guard less.
         for left in left_out.iter().filter(|left| dynamic::is_settable(&left.key, left.resource)) {
             if let Some(value) = stored.broker.get(&left.key).filter(|_| is_of_guards(&config, &left.key)) {
                 config.settings.set(&left.key, value, Origin::Dynamic);
             }
+        }
+        // A change of other keys must not hold the metadata up for a provider that hangs.
+        if self.retried.lock().as_ref().is_some_and(|retried| *retried == Texts::of_all(&config)) {
+            return;
         }
         let moment = if self.has_caught_up.load(Ordering::Acquire) { Moment::Running } else { Moment::Start };
         let mut backlog = self.backlog.lock();
@@ -149,7 +166,7 @@ impl Security {
                 Outcome::Stays => error!(target: LOGGER, "Listener {listener} keeps its former TLS or SASL: {why}"),
                 Outcome::Closed => error!(
                     target: LOGGER,
-                    "Listener {listener} takes nobody until its dynamic values can be honoured, or are changed through another listener: {why}"
+                    "Listener {listener} takes nobody until its dynamic values can be honoured, or are changed through another listener, or {IGNORED_VARIABLE} names their keys at a start: {why}"
                 ),
             }
         }
@@ -157,6 +174,7 @@ impl Security {
         if !is_behind && backlog.config.is_some() {
             info!(target: LOGGER, "All dynamic values of TLS and SASL are in force");
         }
+        *self.retried.lock() = is_behind.then(|| Texts::of_all(&config));
         (backlog.config, backlog.faults) = (is_behind.then_some(config), faults);
     }
 

@@ -84,6 +84,17 @@ impl From<ConfigError> for Reason {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Texts(Vec<(String, String)>);
 
+impl Texts {
+    /// Those of all parts of all listeners, with the keys that say which listeners and providers there are.
+    pub fn of_all(config: &BrokerConfig) -> Texts {
+        let is_general = |key: &str| {
+            key == "listeners" || key == "listener.security.protocol.map" || key.starts_with("config.providers")
+        };
+        let own = config.settings.iter().filter(|(key, _)| is_general(key) || is_of_guards(config, key));
+        Texts(own.map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
+    }
+}
+
 impl std::fmt::Debug for Texts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.0.iter().map(|(key, _)| key)).finish()
