@@ -789,8 +789,11 @@ impl ReplicaManager {
     pub fn set_strays_aside(&self) {
         self.settled.store(true, Ordering::Relaxed);
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
-        for ((topic, partition), known) in std::mem::take(&mut *self.found.lock()) {
-            if let Err(error) = self.rename_stray(&topic, partition, known.directory) {
+        let found = std::mem::take(&mut *self.found.lock());
+        for ((topic, partition), known) in found {
+            if !self.is_open_in_other_case(&topic, partition, known.directory)
+                && let Err(error) = self.rename_stray(&topic, partition, known.directory)
+            {
                 tracing::error!("a stray replica cannot be renamed: {error}");
             }
             gone.entry(known.directory).or_default().insert((topic, partition));

@@ -47,6 +47,14 @@ impl ReplicaManager {
         read_topic_id(&*self.storage, &dir).filter(|id| *id != topic_id)
     }
 
+    /// Whether a name that was found at the start now leads to the open log of another topic, as it does on a file system
+    /// that ignores the case of names.
+    pub(super) fn is_open_in_other_case(&self, topic: &str, index: i32, directory: usize) -> bool {
+        let dir = self.directories.path(directory).join(log_dir_name(topic, index));
+        let replica = read_topic_id(&*self.storage, &dir).and_then(|id| self.get(id, index));
+        replica.is_some_and(|replica| replica.topic.eq_ignore_ascii_case(topic))
+    }
+
     /// Unopened logs whose refusal `changes` may have ended: their topic has another configuration, or one of nearly its name is gone.
     pub fn unopened_after(&self, changes: &Changes, image: &MetadataImage) -> LocalReplicaChanges {
         let configured = changes.configs.iter().filter(|resource| resource.resource_type == ConfigResource::TOPIC);
@@ -58,6 +66,9 @@ impl ReplicaManager {
         }
         let failed = self.failed.read();
         let concerned = failed.iter().filter(|(_, failed)| names.contains(&failed.topic.to_ascii_lowercase()));
-        log_manager::unopened(concerned, self.node_id, image)
+        // The same changes may take a replica away from this broker.
+        let is_own =
+            |id: Uuid, index: i32| image.partition(id, index).is_some_and(|it| it.replicas.contains(&self.node_id));
+        log_manager::unopened(concerned.filter(|(key, _)| is_own(key.0, key.1)), self.node_id, image)
     }
 }
