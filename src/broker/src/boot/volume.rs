@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 /// directory, keeps it. So does a user who may not write the volume.
 pub fn default_log_dir(volume: Option<&str>) -> PathBuf {
     let usual = std::env::temp_dir().join("ottla-logs");
-    let is_wanted = || {
+    let is_wanted = |volume: &str| {
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-        usual.exists() || usual.parent() != Some(Path::new("/tmp")) || keeps_tmp(&mounts)
+        let has_data = Path::new(volume).join("meta.properties").exists();
+        usual.exists() || usual.parent() != Some(Path::new("/tmp")) || (keeps_tmp(&mounts) && !has_data)
     };
-    let volume = volume.filter(|volume| !is_wanted() && access(*volume, Access::WRITE_OK).is_ok());
+    let volume = volume.filter(|volume| !is_wanted(volume) && access(*volume, Access::WRITE_OK).is_ok());
     volume.map_or(usual, PathBuf::from)
 }
 

@@ -19,6 +19,7 @@ take_guards() {
             KAFKA_BROKER_USER) key=KAFKA_CLIENT_USERS ;;
             KAFKA_BROKER_PASSWORD) key=KAFKA_CLIENT_PASSWORDS ;;
         esac
+        if [[ $name == KAFKA_BROKER_* && -n ${given[$key]-} ]]; then refuse "$name is an older name of $key. Set only one of them."; fi
         given[$key]=$value unused[$key]=$name
         unset "$name"
     done
@@ -56,6 +57,10 @@ add_security() {
         if [[ $protocol == SASL_* ]]; then add_logins "$listener"; fi
     done
     if [[ -n $has_tls ]]; then add_tls; fi
+    if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* ]]; then add_users_of_brokers; fi
+    if [[ ${settings[process.roles]-} == broker ]] && ((${#scram_users[@]})); then
+        warn "Only controllers make users for SCRAM. Give them the same variables for users, or use kafka-configs."
+    fi
     for pair in "${!scram_users[@]}"; do
         format_options+=("--add-scram=${pair%% *}=[name=${pair#* },password=\"${scram_users[$pair]}\"]")
     done
@@ -91,12 +96,31 @@ add_logins() {
             for index in "${!users[@]}"; do add_option "user_${users[index]}" "${passwords[index]}"; done
             settings[$key]="org.apache.kafka.common.security.plain.PlainLoginModule required$options;"
         else
-            for index in "${!users[@]}"; do
-                [[ ${users[index]}${passwords[index]} != *,* ]] || refuse "For SCRAM, ${own}_USER and ${own}_PASSWORD can have no comma."
-                scram_users[$mechanism ${users[index]}]=${passwords[index]}
-            done
+            add_scram_users "$mechanism"
             settings[$key]="org.apache.kafka.common.security.scram.ScramLoginModule required$options;"
         fi
+    done
+}
+
+# Users for SCRAM are metadata, so a controller makes them, also those for listeners that only brokers have.
+add_users_of_brokers() {
+    local mechanism mechanisms=${settings[sasl.enabled.mechanisms]:-SCRAM-SHA-256,SCRAM-SHA-512} own='' name='' password=''
+    local -a users=() passwords=()
+    if [[ -n ${given[KAFKA_INTER_BROKER_USER]-} ]]; then own=KAFKA_INTER_BROKER; fi
+    for mechanism in ${mechanisms//,/ }; do
+        if [[ $mechanism == SCRAM-* ]]; then
+            read_users
+            add_scram_users "$mechanism"
+        fi
+    done
+}
+
+# add_scram_users MECHANISM: the caller's `users`.
+add_scram_users() {
+    local index
+    for index in "${!users[@]}"; do
+        [[ ${users[index]}${passwords[index]} != *,* ]] || refuse "For SCRAM, ${own}_USER and ${own}_PASSWORD can have no comma."
+        scram_users[$1 ${users[index]}]=${passwords[index]}
     done
 }
 

@@ -19,7 +19,8 @@ set_up() {
     for path in "$mounted_dir"/*; do
         if [[ -e $path && $path != "$own_file" ]]; then cp -fLr "$path" "$BITNAMI_CONFIG"; fi
     done
-    if [[ -e $written && $(<"$written") != *"$MARK"* ]]; then own_file=$written; fi
+    # A mounted file may be an edited copy of ours, with the mark still in it.
+    if [[ -e $written && ($(<"$written") != *"$MARK"* || $(</proc/self/mountinfo) == *" $written "*) ]]; then own_file=$written; fi
     if [[ $own_file == "$written" || ! -w $BITNAMI_CONFIG ]]; then written=/opt/kafka/config/server.properties; fi
     take_guards
     rename_variables

@@ -39,6 +39,10 @@ check_leftovers() {
         refuse "These variables for users and TLS are Bitnami's, and the node is configured under Kafka's names:" \
             "${guards[*]}. Remove them, or configure the node with KAFKA_CFG_* alone."
     fi
+    if [[ -n ${KAFKA_CFG_LOG_DIRS-} && -z ${KAFKA_LOG_DIRS-} && ! -e $MOUNTED_FILE ]]; then
+        refuse "KAFKA_CFG_LOG_DIRS is Bitnami's variable, and the node is configured under Kafka's names. The data would be" \
+            "elsewhere: rename it to KAFKA_LOG_DIRS, or remove it."
+    fi
     leftovers+=("${guards[@]}")
     ((${#leftovers[@]} == 0)) ||
         warn "The node is configured under Kafka's names, so these variables of Bitnami's have no effect: ${leftovers[*]}."

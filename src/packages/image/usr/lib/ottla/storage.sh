@@ -24,7 +24,14 @@ mount_kind() {
 # may not write the volume. A tmpfs at /tmp does not count: with --read-only, podman mounts one unasked.
 choose_data_dir() {
     mount_kind /tmp
-    if [[ -e $1 || $REPLY == lasting || ! -w $VOLUME ]]; then REPLY=$1; else REPLY=$VOLUME; fi
+    if [[ -e $1 || ! -w $VOLUME ]]; then
+        REPLY=$1
+    elif [[ $REPLY == lasting && ! -e $VOLUME/meta.properties ]]; then
+        warn "/tmp is a mount, so the data are in $1, not in $VOLUME. If /tmp is scratch space, set KAFKA_LOG_DIRS=$VOLUME."
+        REPLY=$1
+    else
+        REPLY=$VOLUME
+    fi
 }
 
 # first_data_dir FILE
