@@ -243,12 +243,27 @@ fn a_share_group_gets_the_records_that_take_the_offsets_of_lost_ones() {
 fn a_share_group_whose_state_is_lost_begins_again() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), SETTINGS);
-    prepare(&broker, &[EARLIEST]);
+    prepare(&broker, &[]);
     Member::join(&broker);
     let copy = crashed_copy(dir.path());
     segment(copy.path(), "__share_group_state-0").set_len(0).unwrap();
     let broker = Broker::on(copy.path(), SETTINGS);
     assert_eq!(Member::join(&broker).take(), (0, 9));
+}
+
+#[test]
+fn a_share_group_that_its_coordinator_has_lost_goes_on_where_its_state_is() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = [SETTINGS, &["offsets.topic.num.partitions=1"][..]].concat();
+    let broker = Broker::on(dir.path(), &settings);
+    let mut client = prepare(&broker, &[]);
+    assert_eq!(Member::join(&broker).fetch(0), Ok(None));
+    wait_for("the start offset", || start_offset_and_lag(&mut client) == (10, 0));
+    write(&mut client, 5);
+    let copy = crashed_copy(dir.path());
+    segment(copy.path(), "__consumer_offsets-0").set_len(0).unwrap();
+    let broker = Broker::on(copy.path(), &settings);
+    assert_eq!(Member::join(&broker).take(), (10, 14));
 }
 
 #[test]

@@ -79,11 +79,10 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
 async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts: Vec<Start>) {
     // It must not go on beside the next attempt, and set back what is being consumed by then.
     let patience = node.groups.initialize_retry_interval();
-    let Ok(failures) = time::timeout(patience, share_groups::initialize(&node, &group_id, state_epoch, &starts)).await
-    else {
+    let Ok(failure) = time::timeout(patience, begin_states(&node, &group_id, state_epoch, &starts)).await else {
         return tracing::warn!("The states of share group {group_id} were not initialized in time.");
     };
-    let result = match failures.into_iter().flatten().next() {
+    let result = match failure {
         None => Operation::Initialized,
         Some(ApiError { error, .. }) => {
             tracing::warn!("The states of share group {group_id} were not initialized: {error}");
@@ -93,6 +92,29 @@ async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts:
     if let Err(ApiError { error, .. }) = share_groups::ask(&node, &group_id, result(Start::partitions(&starts))).await {
         tracing::info!("Share group {group_id} has not recorded which states it has: {error}");
     }
+}
+
+/// The first failure, if any. `__consumer_offsets` may have forgotten a state that `__share_group_state` still has, in a
+/// power failure or an unclean election. That state stays: a new one would skip what the group has not read.
+async fn begin_states(node: &Arc<Node>, group_id: &str, state_epoch: i32, starts: &[Start]) -> Option<ApiError> {
+    let errands = starts.iter().map(|it| (it.topic_id, it.partition, Errand::Summary)).collect();
+    let summaries = share_groups::run(node, group_id, errands).await;
+    let mut missing = Vec::new();
+    for (start, summary) in starts.iter().zip(summaries) {
+        match summary {
+            Err(failure) => return Some(failure),
+            Ok(Some(StateSummary { start_offset, .. })) if start_offset > start.offset => {
+                let topic = node.metadata.image().topic_name(start.topic_id).cloned().unwrap_or_default();
+                tracing::warn!(
+                    "Share group {group_id} has a state in {topic}-{} that __consumer_offsets does not know of. It goes \
+                     on from offset {start_offset}. kafka-share-groups --reset-offsets chooses another offset.",
+                    start.partition
+                );
+            }
+            Ok(_) => missing.push(*start),
+        }
+    }
+    share_groups::initialize(node, group_id, state_epoch, &missing).await.into_iter().flatten().next()
 }
 
 /// `__share_group_state` may have lost the beginning of a state that `__consumer_offsets` knows of, in a power failure
@@ -105,18 +127,18 @@ async fn restore_lost_states(node: Arc<Node>, group_id: String, state_epoch: i32
     let Ok(still) = node.groups.initialized_partitions(&group_id).await else { return };
     let mut lost = Vec::new();
     for (one @ &Assigned { topic_id, partition, .. }, summary) in initialized.all().iter().zip(summaries) {
-        let offset = UNINITIALIZED_START_OFFSET;
         // A group's epochs begin above 0.
-        if matches!(summary, Ok(Some(StateSummary { state_epoch: 0, start_offset, .. })) if start_offset == offset)
+        if matches!(summary, Ok(Some(StateSummary { state_epoch: 0, start_offset: UNINITIALIZED_START_OFFSET, .. })))
             && still.has(one)
         {
-            lost.push(Start { topic_id, partition, offset });
+            // Nobody knows what the group had read. Records may come twice; `latest` would skip some.
+            lost.push(Start { topic_id, partition, offset: 0 });
         }
     }
     for (start, failure) in lost.iter().zip(share_groups::initialize(&node, &group_id, state_epoch, &lost).await) {
         let topic = node.metadata.image().topic_name(start.topic_id).cloned().unwrap_or_default();
         let what = match failure {
-            None => "It begins again where share.auto.offset.reset says".to_owned(),
+            None => "It begins again with the first record".to_owned(),
             Some(ApiError { error, .. }) => format!("It cannot begin again now ({error})"),
         };
         tracing::warn!(
