@@ -10,6 +10,10 @@ use crate::server::output::Part;
 use crate::server::registry::{HandlerFuture, Reply};
 use crate::time::{self, Instant};
 use bytes::Bytes;
+use std::time::Duration;
+
+/// Who has waited so long in the row does not wait at its head too: clients give up after 30 s, and would queue again.
+const IN_ROW_MAX: Duration = Duration::from_secs(20);
 
 /// Metadata, ListGroups, DescribeAcls, DescribeLogDirs, DescribeDelegationToken, ListPartitionReassignments,
 /// DescribeClientQuotas, DescribeUserScramCredentials, ListTransactions, ListConfigResources, ReadShareGroupState.
@@ -28,9 +32,10 @@ pub async fn answer(handle: fn(RequestContext, Bytes) -> HandlerFuture, context:
         return reply;
     }
     drop(reply);
+    let in_row_until = Instant::now() + IN_ROW_MAX;
     let _turn = budget.listing_turn.acquire().await;
     // Readers of records may keep the memory in use for good, and clients cannot do without metadata.
-    let deadline = Instant::now() + ROOM_WAIT;
+    let deadline = in_row_until.min(Instant::now() + ROOM_WAIT);
     loop {
         // The response of the last turn is counted only when its connection has it.
         time::sleep(ROOM_INTERVAL).await;
