@@ -6,7 +6,7 @@ use super::files::{
     DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX,
     file_name, remove_if_exists,
 };
-use super::replay::{forget_compacted_transactions, restore_producer_state};
+use super::replay::restore_producer_state;
 use super::segment::{BatchPosition, Indexes, Segment};
 use super::{Active, Log};
 use ottla_base::clock::Now;
@@ -384,9 +384,6 @@ impl Log {
         self.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
         self.log_start_offset = self.log_start_offset.min(offset);
         restore_producer_state(&mut self.producers, &self.files, &self.segments, self.log_start_offset..offset, now)?;
-        // The part that is cut off may have had the hole that tells of a compacted marker.
-        let first_base = self.segments.first().map_or(offset, |s| s.base_offset);
-        forget_compacted_transactions(&mut self.producers, &self.segments, first_base..offset)?;
         self.high_watermark = self.high_watermark.min(offset);
         // Transactions that end below it are decided, also those that have just been read again.
         self.producers.on_high_watermark(self.high_watermark);

@@ -27,6 +27,8 @@ pub(super) fn restore_producer_state(
     producers.remove_snapshots(files, ..first_base).map_err(|e| snapshot_error(files, e))?;
     producers.remove_snapshots(files, offsets.end + 1..).map_err(|e| snapshot_error(files, e))?;
     replay_up_to(producers, files, segments, offsets.end)?;
+    // A truncation may have taken the hole that told of a compacted marker.
+    forget_compacted_transactions(producers, segments, first_base..offsets.end)?;
     producers.on_log_start_incremented(offsets.start);
     let modified_ms = |offset: i64| segments.get(index_of(segments, offset)).map_or(0, |s| s.modified_ms());
     producers.date_and_expire(modified_ms, now.wall_ms);
@@ -115,7 +117,7 @@ pub(super) fn finish_segment(
 
 /// Each open transaction that begins within `offsets` begins at its first batch that is still in the log. Without one
 /// it is not open: compaction removes a marker only after all batches of its transaction.
-pub(super) fn forget_compacted_transactions(
+fn forget_compacted_transactions(
     producers: &mut ProducerStateManager,
     segments: &[Arc<Segment>],
     offsets: Range<i64>,

@@ -592,6 +592,7 @@ fn a_transaction_that_was_compacted_away_is_not_open_again() {
         for offset in if log_start_offset == 0 { vec![6, 3] } else { vec![6] } {
             node.log.truncate_to(offset, now(node.time)).unwrap();
             assert!(node.is_stable(), "producer {producer_id}, cut at {offset}");
+            assert!(node.restart(Stop::Kill, |_| {}).is_stable(), "producer {producer_id}, killed at {offset}");
         }
     }
 }
