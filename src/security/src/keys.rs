@@ -134,7 +134,7 @@ impl Keys {
 
     /// A hash of the `ssl.` keys and of their files: it tells whether stores have to be read again.
     pub fn tls_fingerprint(&self) -> Vec<u8> {
-        let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+        let mut hash = aws_lc_rs::digest::Context::new(&aws_lc_rs::digest::SHA256);
         for key in def::table(Scope::Broker).iter().map(|def| def.name).filter(|key| key.starts_with("ssl.")) {
             let value = self.get(key).unwrap_or_default();
             hash.update(format!("{}={value:?}", self.name(key)).as_bytes());
@@ -157,7 +157,7 @@ impl Keys {
                 .is_some_and(|(mechanism, key)| is_of_logins(key) && own.as_ref().is_none_or(|own| own == mechanism)),
         };
         let all: Vec<_> = self.set.iter().filter(|(key, _)| counts(key)).collect();
-        ring::digest::digest(&ring::digest::SHA256, format!("{all:?}").as_bytes()).as_ref().to_vec()
+        aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, format!("{all:?}").as_bytes()).as_ref().to_vec()
     }
 }
 

@@ -31,8 +31,8 @@ pub mod tls;
 pub use java::JavaOptions;
 pub use keys::Keys;
 
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use ottla_base::config::{ConfigError, SecurityProtocol};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::io::{self, Read};
 use std::sync::Arc;
 

@@ -7,10 +7,10 @@ use super::jwt::Jwt;
 use crate::http::{Failure, Url};
 use crate::jaas::Module;
 use crate::{Keys, Result};
+use aws_lc_rs::signature::{self as sig, RsaPublicKeyComponents, UnparsedPublicKey};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
 use parking_lot::Mutex;
-use ring::signature::{self as sig, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
@@ -120,7 +120,7 @@ struct Key {
     public: Public,
 }
 
-const KINDS: &str = "RSA with 2048 to 8192 bits, EC on P-256 or P-384, or Ed25519";
+const KINDS: &str = "RSA with 2048 to 8192 bits, EC on P-256, P-384 or P-521, or Ed25519";
 
 /// Public keys only: no algorithm takes one for a shared secret. As in Kafka, what a key says of its algorithm is not read.
 enum Public {
@@ -140,7 +140,7 @@ impl Public {
                 let n = number("n").filter(|n| (256..=1024).contains(&n.len()))?;
                 Public::Rsa(RsaPublicKeyComponents { n, e: number("e")? })
             }
-            ("EC", None | Some("P-256" | "P-384")) => Public::Curve([number("x")?, number("y")?]),
+            ("EC", None | Some("P-256" | "P-384" | "P-521")) => Public::Curve([number("x")?, number("y")?]),
             ("OKP", None | Some("Ed25519")) => Public::Ed25519(bytes("x")?),
             _ => return None,
         })
@@ -161,9 +161,31 @@ impl Public {
             (Public::Rsa(key), "PS512") => key.verify(&sig::RSA_PSS_2048_8192_SHA512, message, signature),
             (Public::Curve(point), "ES256") => on_curve(point, 32, &sig::ECDSA_P256_SHA256_FIXED),
             (Public::Curve(point), "ES384") => on_curve(point, 48, &sig::ECDSA_P384_SHA384_FIXED),
+            (Public::Curve(point), "ES512") => on_curve(point, 66, &sig::ECDSA_P521_SHA512_FIXED),
             (Public::Ed25519(key), "EdDSA") => UnparsedPublicKey::new(&sig::ED25519, key).verify(message, signature),
             _ => return false,
         };
         verified.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use aws_lc_rs::signature::{EcdsaKeyPair, KeyPair};
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+    #[test]
+    fn a_key_on_p_521_verifies_es512() {
+        let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
+        let [own, other] = [(); 2].map(|()| EcdsaKeyPair::generate(&sig::ECDSA_P521_SHA512_FIXED_SIGNING).unwrap());
+        let (x, y) = own.public_key().as_ref()[1..].split_at(66);
+        let public = Public::of(&serde_json::json!({"kty": "EC", "crv": "P-521", "x": encode(x), "y": encode(y)}));
+        let signed = format!("{}.{}", encode(br#"{"alg":"ES512"}"#), encode(b"{}"));
+        for (key, is_signed) in [(&own, true), (&other, false)] {
+            let signature = key.sign(&aws_lc_rs::rand::SystemRandom::new(), signed.as_bytes()).unwrap();
+            let token = format!("{signed}.{}", encode(signature.as_ref()));
+            assert_eq!(public.as_ref().unwrap().has_signed(&Jwt::parse(&token).unwrap()), is_signed);
+        }
     }
 }

@@ -4,9 +4,9 @@ use super::jwt::Jwt;
 use super::*;
 use crate::JavaOptions;
 use crate::keys::keys;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
@@ -144,10 +144,10 @@ fn a_proof_that_is_right_for_another_nonce_fails() {
 
 #[test]
 fn a_signed_token_needs_its_key_its_audience_its_issuer_and_its_time() {
-    let (random, encode) = (ring::rand::SystemRandom::new(), |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes));
+    let (random, encode) = (aws_lc_rs::rand::SystemRandom::new(), |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes));
     let [ours, foreign] = [(); 2].map(|()| {
         let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
-        EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.as_ref(), &random).unwrap()
+        EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.as_ref()).unwrap()
     });
     let (x, y) = ours.public_key().as_ref()[1..].split_at(32);
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -273,9 +273,9 @@ fn javas_lists_of_login_modules_count() {
 
 #[test]
 fn keys_and_claims_are_read_as_leniently_as_kafka_reads_them() {
-    let (random, encode) = (ring::rand::SystemRandom::new(), |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes));
+    let (random, encode) = (aws_lc_rs::rand::SystemRandom::new(), |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes));
     let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
-    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.as_ref(), &random).unwrap();
+    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.as_ref()).unwrap();
     let (x, y) = key.public_key().as_ref()[1..].split_at(32);
     let with_sign = base64::engine::general_purpose::STANDARD.encode([&[0, 0], x].concat());
     for (field, value, claims, is_taken) in [

@@ -1,17 +1,19 @@
 //! Which keys and signatures of certificates are taken, and their names for the sentences about the others.
 
 use super::certificate::Certificate;
-use super::der::{BITS, Der, INTEGER, SEQUENCE};
+use super::der::{BITS, CONTEXT, Der, INTEGER, SEQUENCE};
 use super::path::Refusal;
+use aws_lc_rs::signature::{self, RsaParameters, RsaPssSaltLength, VerificationAlgorithm};
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use std::fmt;
 
 pub type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
 
-pub const KEYS: &str = "RSA with 2048 to 4096 bits, EC on P-256 or P-384, and Ed25519";
+const KEYS: &str = "RSA with 2048 to 8192 bits, EC on P-256, P-384 or P-521, and Ed25519";
 
 const RSA: &str = "1.2.840.113549.1.1.1";
 const RSA_PSS: &str = "1.2.840.113549.1.1.10";
+const MGF1: &str = "1.2.840.113549.1.1.8";
 const EC: &str = "1.2.840.10045.2.1";
 const ED25519: &str = "1.3.101.112";
 const NAMES: [(&str, &str); 22] = [
@@ -92,7 +94,9 @@ pub fn check_key(certificate: &Certificate<'_>, algorithms: Algorithms) -> Resul
     let key = Key::of(certificate);
     let is_taken = match key.id.as_str() {
         RSA => (2048..=8192).contains(&key.rsa_bits()),
-        EC | ED25519 => true,
+        // AWS-LC reads compressed points too, and Java does not.
+        EC => key.bytes.starts_with(&[4]),
+        ED25519 => key.bytes.len() == 32,
         _ => false,
     };
     if is_taken && algorithms.iter().any(|algorithm| key.fits(*algorithm)) {
@@ -109,14 +113,36 @@ pub fn check_signature(
     check_key(issuer, algorithms)?;
     let (key, id) = (Key::of(issuer), Der(certificate.signature_algorithm).oid().unwrap_or_default());
     let named = || algorithms.iter().filter(|it| *it.signature_alg_id() == *certificate.signature_algorithm);
-    if key.has_signed(named(), certificate.signed, certificate.signature) {
+    let pss = pss(certificate.signature_algorithm);
+    let is_signed = match &pss {
+        Some(pss) => key.id == RSA && pss.verify_sig(key.bytes, certificate.signed, certificate.signature).is_ok(),
+        None => key.has_signed(named(), certificate.signed, certificate.signature),
+    };
+    if is_signed {
         Ok(())
-    } else if named().next().is_none() {
+    } else if pss.is_none() && named().next().is_none() {
         let parameters = if id == RSA_PSS { " with these parameters" } else { "" };
         Err(Refusal::of(certificate, format!("is signed with {}, which is not supported{parameters}", name_of(&id))))
     } else {
         Err(Refusal::OtherIssuer(format!("{certificate} is not signed by the key of {issuer} ({key})")))
     }
+}
+
+/// RSASSA-PSS with a salt of any length (RFC 4055). rustls knows only that of the hash, and OpenSSL 3.0 takes the longest.
+fn pss(algorithm: &[u8]) -> Option<RsaParameters> {
+    let mut algorithm = Der(algorithm);
+    let mut fields = algorithm.oid().filter(|id| id == RSA_PSS).and(algorithm.enter(SEQUENCE))?;
+    let hash = fields.enter(CONTEXT)?.enter(SEQUENCE)?.oid()?;
+    let mut mask = fields.enter(CONTEXT | 1)?.enter(SEQUENCE)?;
+    let is_usual_mask = mask.oid()? == MGF1 && mask.enter(SEQUENCE)?.oid()? == hash;
+    let salt = fields.enter(CONTEXT | 2).map_or(Some(20), |mut length| u16::try_from(length.number()?).ok())?;
+    let parameters = match hash.as_str() {
+        "2.16.840.1.101.3.4.2.1" => &signature::RSA_PSS_2048_8192_SHA256,
+        "2.16.840.1.101.3.4.2.2" => &signature::RSA_PSS_2048_8192_SHA384,
+        "2.16.840.1.101.3.4.2.3" => &signature::RSA_PSS_2048_8192_SHA512,
+        _ => return None,
+    };
+    (is_usual_mask && fields.0.is_empty()).then(|| parameters.copy_with_pss_salt_length(RsaPssSaltLength::Custom(salt)))
 }
 
 fn name_of(id: &str) -> &str {

@@ -121,6 +121,7 @@ pub fn is_well_formed(bytes: &[u8]) -> bool {
 }
 
 /// An element, for contents of less than 64 KiB.
+#[cfg(test)]
 pub fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let head = match (content.len() as u16).to_be_bytes() {

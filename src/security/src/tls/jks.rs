@@ -4,7 +4,7 @@ use super::der::{Der, OCTETS, SEQUENCE};
 use super::pbe::utf16;
 use super::stores::{KeyEntry, Store, Unreadable};
 use crate::is_equal;
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};
+use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 pub const MAGIC: &[u8] = &[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2];

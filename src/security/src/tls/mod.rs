@@ -31,6 +31,7 @@ use ottla_base::config::{ConfigError, SecurityProtocol};
 use path::Wanted;
 use rules::Rules;
 use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -221,12 +222,9 @@ fn provider(keys: &Keys) -> Result<(Arc<CryptoProvider>, Vec<&'static SupportedP
     Ok((Arc::new(provider), versions))
 }
 
-#[expect(
-    deprecated,
-    reason = "ring has no post-quantum key exchange; Java 17 has none either, and aws-lc would add 2 MB"
-)]
+/// Without the post-quantum key exchange, which Java 17 lacks too: it makes each handshake larger.
 fn cryptography() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    CryptoProvider { kx_groups: vec![SECP384R1, X25519, SECP256R1], ..rustls::crypto::aws_lc_rs::default_provider() }
 }
 
 const SUITES: &str = "ssl.cipher.suites";
@@ -236,6 +234,6 @@ fn java_name(suite: &SupportedCipherSuite) -> String {
 }
 
 fn no_suite(keys: &Keys) -> ConfigError {
-    let names: Vec<_> = rustls::crypto::ring::ALL_CIPHER_SUITES.iter().map(java_name).collect();
+    let names: Vec<_> = rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES.iter().map(java_name).collect();
     keys.invalid(SUITES, format!("one of these has to be among them, of an enabled protocol: {}", names.join(", ")))
 }

@@ -2,10 +2,10 @@
 
 use super::der::{Der, OCTETS, SEQUENCE};
 use super::stores::Unreadable;
+use aws_lc_rs::{digest, hmac, pbkdf2};
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, KeyInit, KeyIvInit, StreamCipher};
 use md5::{Digest, Md5};
-use ring::{digest, hmac, pbkdf2};
 use std::num::NonZeroU32;
 
 /// Java's own limit.
@@ -91,6 +91,7 @@ pub fn check_mac(mut mac: Der<'_>, content: &[u8], password: &str) -> Result<(),
     let (id, expected) = id.zip(info.bytes(OCTETS)).ok_or(Unreadable::Malformed)?;
     let algorithm = match id.as_str() {
         "1.3.14.3.2.26" => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+        "2.16.840.1.101.3.4.2.4" => hmac::HMAC_SHA224,
         "2.16.840.1.101.3.4.2.1" => hmac::HMAC_SHA256,
         "2.16.840.1.101.3.4.2.2" => hmac::HMAC_SHA384,
         "2.16.840.1.101.3.4.2.3" => hmac::HMAC_SHA512,

@@ -2,15 +2,13 @@
 //!
 //! JKS and PKCS12 are told apart by their bytes, as Java does.
 
-use super::algorithms::{self, KEYS, Key};
 use super::certificate::Certificate;
-use super::der::{self, BITS, CONTEXT, Der, INTEGER, OCTETS, SEQUENCE};
-use super::{jks, pbe, pem, pkcs12};
+use super::{algorithms, jks, pbe, pem, pkcs12};
 use crate::{Keys, Result};
+use aws_lc_rs::digest::{SHA256, digest};
 use ottla_base::config::ConfigError;
 use parking_lot::Mutex;
-use ring::digest::{SHA256, digest};
-use rustls::crypto::ring::sign::any_supported_type;
+use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::fmt;
@@ -226,23 +224,9 @@ fn identity(entry: &KeyEntry) -> std::result::Result<Arc<CertifiedKey>, String> 
         entry.chain.first().and_then(|own| Certificate::parse(own)).ok_or("its certificate cannot be read")?;
     algorithms::check_key(&certificate, super::cryptography().signature_verification_algorithms.all)
         .map_err(|why| why.to_string())?;
-    let key =
-        any_supported_type(&entry.key).ok().or_else(|| any_supported_type(&with_point(&entry.key, &certificate)?).ok());
-    let key = key.ok_or_else(|| {
-        format!("its key is {}, and cannot be used with its certificate. Supported are {KEYS}", Key::of(&certificate))
-    })?;
+    let key = any_supported_type(&entry.key).map_err(|_| "its key is damaged, or not that of its first certificate")?;
     if key.public_key().is_some_and(|public| *public != *certificate.public_key) {
         return Err("its key is not that of its first certificate".into());
     }
     Ok(Arc::new(CertifiedKey::new(entry.chain.clone(), key)))
-}
-
-/// Java stores a key on an elliptic curve without its public point, which ring wants. The certificate has it.
-fn with_point(key: &PrivateKeyDer<'_>, certificate: &Certificate<'_>) -> Option<PrivateKeyDer<'static>> {
-    let mut info = Der(key.secret_der()).enter(SEQUENCE)?;
-    let mut inner = info.element(INTEGER).and(info.element(SEQUENCE)).and(info.enter(OCTETS))?.enter(SEQUENCE)?;
-    let (version, scalar) = inner.element(INTEGER).zip(inner.element(OCTETS))?;
-    let mut public = Der(certificate.public_key).enter(SEQUENCE)?;
-    let point = der::write(CONTEXT | 1, &[public.element(SEQUENCE).and(public.element(BITS))?.whole]);
-    Some(PrivateKeyDer::Sec1(der::write(SEQUENCE, &[version.whole, scalar.whole, &point]).into()))
 }

@@ -282,6 +282,18 @@ fn stricter_than_java() {
 }
 
 #[test]
+fn signatures_with_sha_512_on_any_curve_and_with_any_salt_are_checked() {
+    let all = crate::tls::pem::read(include_str!("stores/signatures.pem"), None).unwrap().trusted;
+    assert_eq!(all.len(), 8);
+    for pair in all.chunks(2) {
+        judge(&pair[..1], &pair[1..], CLIENT, TAKEN);
+        let mut forged = pair[1].to_vec();
+        *forged.last_mut().unwrap() ^= 1;
+        judge(&pair[..1], &[forged.into()], CLIENT, "is not signed by the key of");
+    }
+}
+
+#[test]
 fn old_algorithms_are_named() {
     let sha_1 = Some(sequence(&[oid("1.2.840.113549.1.1.5"), vec![5, 0]]));
     check(&[Plan { stated_algorithm: sha_1, ..client() }], "is signed with SHA-1 and RSA, which is not supported");

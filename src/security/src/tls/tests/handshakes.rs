@@ -1,9 +1,10 @@
 //! From stores to handshakes, in memory.
 //!
-//! OpenSSL has written the files in `stores/`. Each has a key that protects nothing, and its self-signed certificate.
+//! OpenSSL has written the files in `stores/`. Each PKCS12 file has a key that protects nothing, and its self-signed certificate.
 
 use super::*;
 use crate::keys::keys;
+use crate::tls::der::Der;
 use crate::tls::{Client, Server, explained, pem, server_name};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -173,10 +174,12 @@ fn a_trusted_certificate_counts_unless_it_is_rejected_for_tls() {
 }
 
 #[test]
-fn stores_with_old_ciphers_or_the_empty_password_open() {
+fn stores_with_rare_keys_or_old_ciphers_or_the_empty_password_open() {
     for (bytes, password) in [
         (&include_bytes!("stores/empty-password.p12")[..], ""),
         (&include_bytes!("stores/null-password.p12")[..], ""),
+        (&include_bytes!("stores/p-521.p12")[..], "secret"),
+        (&include_bytes!("stores/rsa-2560-exponent-3-sha224.p12")[..], "secret"),
         (&include_bytes!("stores/rc4.p12")[..], "secret"),
         (&include_bytes!("stores/md5-des.p12")[..], "secret"),
     ] {
@@ -187,6 +190,20 @@ fn stores_with_old_ciphers_or_the_empty_password_open() {
         let wrong_for_key = stores.server(&[&with(password)[..], &[("ssl.key.password", "wrong")]].concat());
         assert!(wrong_for_key.unwrap_err().contains("the password of the key"));
     }
+}
+
+#[test]
+fn a_key_on_a_curve_may_lack_its_point_as_keytool_writes_it() {
+    let (root, own) = (authority("CN=root"), leaf("CN=localhost"));
+    let mut info = Der(&own.key).enter(SEQUENCE).unwrap();
+    let head = [info.next().unwrap().whole, info.next().unwrap().whole].concat();
+    let inner = info.enter(OCTETS).unwrap().enter(SEQUENCE).unwrap();
+    let scalar = sequence(&inner.take(2).map(|field| field.whole.to_vec()).collect::<Vec<_>>());
+    let key = sequence(&[head, write(OCTETS, &[&scalar])]);
+    assert!(key.len() < own.key.len());
+    let bags = [bag("1", key, 1), certificate_bag(&own.signed_by(&root), 1)].concat();
+    let stores = Stores::of_bytes(&pkcs12(bags), &pkcs12(certificate_bag(&root.self_signed(), 0)));
+    assert_eq!(shake(&stores.server(&[REQUIRED]).unwrap(), &stores.client(&[])), "CN=localhost");
 }
 
 #[test]

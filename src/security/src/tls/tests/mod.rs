@@ -5,7 +5,7 @@ mod handshakes;
 
 use super::certificate::*;
 use super::der::{BITS, BOOLEAN, CONTEXT, INTEGER, OCTETS, OID, SEQUENCE, SET, write};
-use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 use rustls::SignatureScheme;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::sign::SigningKey;
@@ -29,7 +29,7 @@ struct Plan {
 
 /// `subject` is like `O=Acme/CN=a`. A value that begins with `!` is a PrintableString.
 fn leaf(subject: &str) -> Plan {
-    let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &ring::rand::SystemRandom::new());
+    let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &aws_lc_rs::rand::SystemRandom::new());
     Plan {
         subject: name(subject),
         extensions: Some(Vec::new()),
