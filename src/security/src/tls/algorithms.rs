@@ -145,6 +145,8 @@ fn pss(algorithm: &[u8]) -> Option<RsaParameters> {
     (is_usual_mask && fields.0.is_empty()).then(|| parameters.copy_with_pss_salt_length(RsaPssSaltLength::Custom(salt)))
 }
 
+/// An unknown identifier is cut, because anybody can send one of any length, and it goes into the log.
 fn name_of(id: &str) -> &str {
-    NAMES.iter().find(|(own, _)| *own == id).map_or(id, |(_, name)| name)
+    let cut = id.get(..64).unwrap_or(id);
+    NAMES.iter().find(|(own, _)| *own == id).map_or(cut, |(_, name)| name)
 }

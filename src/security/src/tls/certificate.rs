@@ -147,6 +147,8 @@ impl<'a> Certificate<'a> {
         for (id, is_critical, value) in self.extensions() {
             match UNDERSTOOD.iter().find(|(own, _)| *own == id) {
                 None if is_critical => return Err(format!("has the critical extension {id}, which is not understood")),
+                // Java passes over such policies if it cannot read them. They restrict nothing.
+                Some(_) if id == POLICIES && !is_critical => seen.insert(id),
                 Some((_, tag)) if value.0.first() != Some(tag) || !der::is_well_formed(value.0) => {
                     return Err(format!("has the extension {id} in a form that cannot be read"));
                 }

@@ -23,6 +23,8 @@ struct General {
 enum Value {
     /// In lower case.
     Text(String),
+    /// An empty DNS name. As a constraint it covers all hosts.
+    AnyHost,
     Address(Vec<u8>),
     Directory(Name),
     /// It is refused under any constraint on its form.
@@ -116,6 +118,7 @@ impl General {
             DNS_NAME | MAIL | URI if content.is_ascii() && !content.is_empty() => {
                 Value::Text(String::from_utf8_lossy(content).to_ascii_lowercase())
             }
+            DNS_NAME if content.is_empty() => Value::AnyHost,
             IP_ADDRESS => Value::Address(content.to_vec()),
             DIRECTORY => Der(content).bytes(SEQUENCE).map_or(Value::Unknown, |name| Value::Directory(Name::of(name))),
             _ => Value::Unknown,
@@ -135,8 +138,8 @@ impl General {
             (Value::Directory(name), Value::Directory(base)) => name.is_within(base),
             (Value::Address(address), Value::Address(range)) if matches!(address.len(), 4 | 16) => {
                 let (network, mask) = range.split_at(range.len() / 2);
-                let masked = address.iter().zip(mask).map(|(byte, mask)| byte & mask);
-                Some(range.len() == 2 * address.len() && masked.eq(network.iter().copied()))
+                let mut bytes = address.iter().zip(network).zip(mask);
+                Some(range.len() == 2 * address.len() && bytes.all(|((own, base), mask)| (own ^ base) & mask == 0))
             }
             (Value::Text(name), Value::Text(base)) => {
                 let name = if self.tag == URI { host_of(name)? } else { name };
@@ -148,6 +151,7 @@ impl General {
                     _ => false,
                 })
             }
+            (Value::Text(_), Value::AnyHost) => Some(true),
             _ => None,
         }
     }

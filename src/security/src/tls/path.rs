@@ -20,6 +20,8 @@ const CHAIN_MAX: usize = 10;
 /// In a chain that is not in order. Java's limit too.
 const INTERMEDIATES_MAX: usize = 5;
 const SIGNATURES_MAX: usize = 100;
+/// Of an intermediate as the next of a path. A path that ends at no anchor costs no signature, so it needs this bound.
+const TRIES_MAX: usize = 100;
 /// Of a name with a name constraint.
 const COMPARISONS_MAX: usize = 250_000;
 
@@ -104,6 +106,7 @@ impl Anchors {
             algorithms,
             is_in_order: length_in_order.is_some(),
             signatures_left: SIGNATURES_MAX,
+            tries_left: TRIES_MAX,
             comparisons_left: COMPARISONS_MAX,
             refusal: Refusal::UnknownIssuer(format!("no authority of the trust store vouches for {first}")),
         };
@@ -112,7 +115,11 @@ impl Anchors {
             None => search.leads_to_anchor(&mut vec![first], &chain[1..]),
         };
         if !is_found {
-            return Err(if search.signatures_left == 0 { too_many_signatures() } else { search.refusal });
+            return Err(match (search.signatures_left, search.tries_left) {
+                (0, _) => too_many_signatures(),
+                (_, 0) => Refusal::Fault(format!("no way to the trust store is found within {TRIES_MAX} tries")),
+                _ => search.refusal,
+            });
         }
         first.check_purpose(wanted.role).map_err(|why| Refusal::of(first, why))
     }
@@ -142,6 +149,7 @@ struct Search<'a> {
     algorithms: Algorithms,
     is_in_order: bool,
     signatures_left: usize,
+    tries_left: usize,
     comparisons_left: usize,
     refusal: Refusal,
 }
@@ -154,7 +162,8 @@ impl Search<'_> {
         let last = path[path.len() - 1];
         for next in others.iter().filter(|other| other.subject_name == last.issuer_name) {
             let is_new = !path.iter().any(|used| std::ptr::eq(*used, next));
-            if is_new && path.len() <= INTERMEDIATES_MAX && self.signatures_left > 0 {
+            if is_new && path.len() <= INTERMEDIATES_MAX && self.signatures_left > 0 && self.tries_left > 0 {
+                self.tries_left -= 1;
                 path.push(next);
                 if self.leads_to_anchor(path, others) {
                     return true;

@@ -150,6 +150,8 @@ fn purposes_count_in_the_last_certificate() {
 #[test]
 fn what_is_not_understood_is_refused() {
     check(&[client().with("2.999.1", vec![5, 0])], TAKEN);
+    check(&[client().with(POLICIES, oid("2.999.1"))], TAKEN);
+    check(&[client().critical(POLICIES, oid("2.999.1"))], "cannot be read");
     check(&[client().critical("2.999.1", vec![5, 0])], "critical extension 2.999.1");
     check(&[team().critical("2.999.1", vec![5, 0]), client()], "critical extension 2.999.1");
     check(&[client().purpose(CLIENT_AUTH).purpose(SERVER_AUTH)], "twice");
@@ -209,6 +211,14 @@ fn name_constraints_bind_what_a_subject_has_in_place_of_other_names() {
     check(&[team().permitting("mail:example.org"), leaf("CN=a/mail=a@example.org")], TAKEN);
     check(&[team().permitting("mail:example.org"), leaf("CN=a/mail=a@other.org")], OUTSIDE);
     check_as(CLIENT, &[root().permitting("DNS:team.example"), leaf("CN=alice")], TAKEN);
+}
+
+#[test]
+fn a_range_may_have_host_bits_and_an_empty_domain_covers_all() {
+    for (base, inside) in [("IP:10.1.1.1/255.0.0.0", "IP:10.1.2.3"), ("DNS:", "DNS:a.example")] {
+        check_as(CLIENT, &[root().permitting(base), client().named(inside)], TAKEN);
+        check_as(CLIENT, &[root().excluding(base), client().named(inside)], OUTSIDE);
+    }
 }
 
 #[test]
@@ -316,6 +326,9 @@ fn the_work_for_a_chain_is_bounded() {
     judge(&trusted, &sent, CLIENT, "within 100 signatures");
     sent.push(team().self_signed());
     judge(&trusted, &sent, CLIENT, "more than 10 certificates");
+
+    // No path ends at the trust store, so no signature is checked.
+    judge(&trusted, &vec![authority("CN=loop").self_signed(); 10], CLIENT, "within 100 tries");
 
     let (base, names) = (sequence(&[general("DNS:a")]), vec![general("DNS:a"); 600]);
     let many = team().critical(NAME_CONSTRAINTS, sequence(&[write(CONTEXT, &[&base.repeat(600)])]));
