@@ -53,6 +53,8 @@ impl Pattern {
         let compile = |expression: &str| {
             RegexBuilder::new(expression)
                 .backtrack_limit(STEPS_MAX)
+                // The crate's rewriting of repeats changes what matches: `(?:a+(?:ba*)?)*` would take `abb`.
+                .optimize(false)
                 .backref_fold((!translation.has_unicode_case).then_some(fold))
                 .build()
                 .map(Arc::new)
