@@ -348,12 +348,13 @@ impl<S: StateMachine> Shard<S> {
 
     /// Leadership is lost, or the node stops: answers everything that is parked. The shard is dropped afterwards.
     pub fn unload(&mut self, now: Now) -> Vec<(RequestToken, S::Response)> {
-        self.timers.clear();
         let mut replies = Vec::new();
         for write in std::mem::take(&mut self.pending) {
             replies.extend(self.fail(write.waits, WriteFailure::Unloaded, now).replies);
         }
         replies.extend(self.run(now, |state, cx| state.on_unloaded(cx)).replies);
+        // Last, because a failed write may set a timer. Nobody would fire it, so it would stay due for good.
+        self.timers.clear();
         self.calls.clear();
         replies
     }
