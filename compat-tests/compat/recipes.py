@@ -166,6 +166,23 @@ def a_cluster_is_restored_and_loses_a_node_for_good(home: Path) -> None:
         assert a.run(write("d:9092", "orders", "last") + read_next("d:9092", "orders")) == "last"
 
 
+def a_node_starts_again_and_again_on_a_disk_that_is_full(home: Path) -> None:
+    machine = Machine(home / "full")
+    (machine.path / "data").mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "none", machine.path / "data"], check=True)
+    (machine.path / "server.properties").write_text(
+        f"process.roles=broker,controller\nnode.id=1\nlog.dirs={machine.path}/data\ncontroller.listener.names=CONTROLLER\n"
+        "listeners=PLAINTEXT://b:9192,CONTROLLER://b:9193\ncontroller.quorum.bootstrap.servers=b:9193\n")
+    fill = "if cat /dev/zero >>data/ballast; then exit 1; fi\n"
+    with Running(machine):
+        machine.run(write("b:9192", "orders", "kept") + fill)
+    for _ in range(2):
+        machine.run(fill)
+        with Running(machine):
+            read = "kafka-console-consumer --bootstrap-server b:9192 --topic orders --partition 0 --offset 0 --max-messages 1"
+            assert machine.run(f"{read} --timeout-ms {PATIENCE * 1000}") == "kept"
+
+
 def bring_up_loopback() -> None:
     """Without `ip`, which not every machine has."""
     set_flags, up = 0x8914, 1
@@ -183,7 +200,7 @@ def inside(home: Path) -> int:
     (home / "bin" / "ottla").symlink_to(nodes.ottla_binary())
     report = summary.Report("recipes")
     for case in (a_cluster_is_restored_and_loses_a_node_for_good, a_copy_leaves_the_original_alone_and_can_be_restored,
-                 a_secured_node_takes_transactions_and_a_new_certificate):
+                 a_secured_node_takes_transactions_and_a_new_certificate, a_node_starts_again_and_again_on_a_disk_that_is_full):
         try:
             case(home)
             report.check(case.__name__, True)

@@ -10,6 +10,7 @@ pub mod housekeeping;
 mod lifecycle;
 pub mod publisher;
 pub mod registration;
+mod reserve;
 mod signals;
 pub mod start;
 mod volume;

@@ -14,6 +14,7 @@ use super::housekeeping;
 use super::lifecycle;
 use super::publisher::Publisher;
 use super::registration::{self, Registration};
+use super::reserve;
 use super::signals::Signals;
 use crate::controlling::handle::OwnController;
 use crate::controlling::observer::ObserverThread;
@@ -374,6 +375,7 @@ fn start_with(
     let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
     let admin = admin.map(admin::bind).transpose().map_err(failed)?;
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
+    reserve::release(&dirs.metadata_dir);
     let options_of_sockets =
         SocketOptions { backlog: config.listen_backlog, receive_buffer_bytes: config.receive_buffer_bytes };
     let listeners = Listeners::new(options_of_sockets, control.handle().clone(), data.handle().clone());
@@ -569,6 +571,10 @@ fn start_with(
         return Err(error);
     }
 
+    // A controller without a broker has written nothing yet, and has no logs that fill its disk.
+    if node.config.roles.broker && ephemeral.is_none() {
+        reserve::take(&dirs.metadata_dir);
+    }
     addresses.extend(listeners.open(&node, bound).map_err(failed)?);
     control.spawn(housekeeping::run(Arc::clone(&node)));
     if let Some(release) = options.release_memory {
