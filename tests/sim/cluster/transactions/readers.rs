@@ -31,12 +31,13 @@ impl World {
         Ok(())
     }
 
-    /// No transaction is open: each log of a machine can be read to its end.
+    /// No transaction is open, and everything was replicated: each log of a machine can be read to its high watermark. A
+    /// coordinator may have appended behind it since, when a transactional id expired in this very millisecond.
     pub(super) fn read_everything(&mut self, id: i32) -> Run {
         for topic in TOPICS.map(|topic| topic.name) {
             let Some(log) = self.log_of(id, topic) else { continue };
             let (to, _) = self.read_committed(id, topic, &log, 0, u64::MAX)?;
-            ensure!(to == log.log_end_offset, "a reader of {topic} on {id} is stuck at {to} of {}", log.log_end_offset);
+            ensure!(to == log.high_watermark, "a reader of {topic} on {id} is stuck at {to} of {}", log.high_watermark);
         }
         Ok(())
     }
