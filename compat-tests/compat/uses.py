@@ -48,7 +48,8 @@ def run(members: list[nodes.Node], subjects: str, only: list[str], report: summa
     """The cases of these classes, which have commas between them."""
     classes = cache.java_classes("uses", sorted(SOURCES.glob("*.java")))
     java = ["java", *nodes.TEST_HEAP, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", cache.classpath(classes)]
-    command = [*java, f"-Dbroker.log={members[0].log}", f"-Dbroker.data={members[0].data}", "uses.Uses",
+    command = [*java, f"-Dbroker.log={members[0].log}", f"-Dbroker.data={members[0].data}",
+               f"-Dbroker.is.kafka={isinstance(members[0], nodes.Kafka)}", "uses.Uses",
                ",".join(member.bootstrap for member in members), subjects, *only]
     with (tempfile.TemporaryFile("w+") as log,
           subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as jvm):

@@ -12,6 +12,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 /** The node's process and files. Whoever runs the cases obeys the lines {@code stop ID}, {@code kill ID} and {@code start ID}, and answers with a line. */
 final class Broker {
     static final Path DATA = Path.of(System.getProperty("broker.data"));
+    static final boolean IS_KAFKA = Boolean.getBoolean("broker.is.kafka");
     private static final BufferedReader INPUT = new BufferedReader(new InputStreamReader(System.in, UTF_8));
 
     interface FileWork {
