@@ -5,17 +5,20 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::ids::Uuid;
-use ottla_broker::controlling::peers::FromPeer;
+use ottla_broker::controller::peers::FromPeer;
 use ottla_core::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ottla_core::controller::requests::*;
 use ottla_core::controller::voters::{AddVoter, RemoveVoter};
+use ottla_core::controller::wire::{
+    Answer, Greeting, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
+};
+use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::{ConfigResource, Endpoint, VersionRange};
 use ottla_core::raft::checkpoint::SnapshotId;
 use ottla_core::raft::snapshot;
 use ottla_core::raft::voters::Voter;
 use ottla_core::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, Standing};
-use ottla_peer::{Answer, Greeting, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest};
 use raft::eraftpb::{Entry, EntryType};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -19,6 +19,7 @@ use ottla_core::controller::activation::bootstrap_records;
 use ottla_core::controller::core::{ControllerError, SnapshotConfig};
 use ottla_core::controller::requests::*;
 use ottla_core::controller::{ConfigSchema, ControllerConfig, ControllerCore, CoreParams, Request, Response};
+use ottla_core::errors::ApiError;
 use ottla_core::log_dirs::names::{DirKind, suffixed_dir_name};
 use ottla_core::log_dirs::{MetaProperties, meta_properties::META_PROPERTIES};
 use ottla_core::metadata::features::supported_features;

@@ -2,8 +2,8 @@
 //!
 //! Floors, from the top; each uses those below it, never one above (a test reads the `use` lines): [`boot`] (puts a node together and
 //! ends it), [`server`] (sockets to handlers), [`share`] (share groups at leaders),
-//! [`node`] (what handlers share), [`coordination`] (coordinators), [`replica`]
-//! (partitions), [`controlling`] (metadata and controller), [`limits`] (memory, connections, quotas), [`client`] (connections to other
+//! [`node`] (what handlers share), [`coordinator`] (coordinators), [`replica`]
+//! (partitions), [`controller`] (metadata and controller), [`limits`] (memory, connections, quotas), [`client`] (connections to other
 //! nodes), [`telemetry`], [`errors`], [`time`] (the clock).
 //!
 //! Threads: the data runtime (tokio, multi-thread) serves connections and writes partitions; the control runtime (one
@@ -12,8 +12,8 @@
 
 pub mod boot;
 pub mod client;
-pub mod controlling;
-pub mod coordination;
+pub mod controller;
+pub mod coordinator;
 pub mod errors;
 pub mod limits;
 pub mod node;

@@ -13,8 +13,8 @@
 #[cfg(test)]
 mod tests;
 
-use crate::controller::requests::{ApiError, BrokerHeartbeat, BrokerHeartbeatReply, Response};
-use crate::errors::KafkaError;
+use crate::controller::requests::{BrokerHeartbeat, BrokerHeartbeatReply, Response};
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::MetadataImage;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;

@@ -219,6 +219,46 @@ impl fmt::Display for KafkaError {
 
 impl std::error::Error for KafkaError {}
 
+/// A code with the text that Kafka sends along (`ApiError`). `None` as code is success.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct ApiError {
+    /// The code.
+    pub error: KafkaError,
+    /// Kafka's text; `None` where Kafka leaves it out and clients use their own.
+    pub message: Option<String>,
+}
+
+impl ApiError {
+    /// Success.
+    pub const NONE: ApiError = ApiError { error: KafkaError::None, message: None };
+
+    /// A code with a text.
+    pub fn new(error: KafkaError, message: impl Into<String>) -> ApiError {
+        ApiError { error, message: Some(message.into()) }
+    }
+
+    /// A code without a text.
+    pub fn bare(error: KafkaError) -> ApiError {
+        ApiError { error, message: None }
+    }
+
+    /// Whether it is an error.
+    pub fn is_failure(&self) -> bool {
+        self.error != KafkaError::None
+    }
+}
+
+impl fmt::Display for ApiError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.message {
+            Some(message) => write!(f, "{} ({message})", self.error.name()),
+            None => f.write_str(self.error.name()),
+        }
+    }
+}
+
+impl std::error::Error for ApiError {}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,6 +9,7 @@ use super::{Load, Run, Stop, TOPICS, ensure};
 use crate::sim::model::{key_of, read_batches};
 use bytes::Bytes;
 use ottla_core::controller::requests::*;
+use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::MetadataImage;
 use ottla_core::partition::Acks;

@@ -1,4 +1,4 @@
-//! The group coordinator at whoever leads the offsets topic (`coordination::groups`), and a group that commits how far it has read of
+//! The group coordinator at whoever leads the offsets topic (`coordinator::groups`), and a group that commits how far it has read of
 //! topics that are deleted and made anew meanwhile.
 //!
 //! An offset that was acknowledged is what the next coordinator tells, or a later one. It ends with its topic, not with the name.

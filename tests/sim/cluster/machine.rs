@@ -18,6 +18,7 @@ use ottla_core::controller::{ControllerCore, Request};
 use ottla_core::coordinator::group::GroupCoordinator;
 use ottla_core::coordinator::group::api::DeletedTopic;
 use ottla_core::coordinator::transaction::TransactionCoordinator;
+use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{FlushRequest, StorageError, TailCache};
 use ottla_core::log_dirs::state::LogDir;

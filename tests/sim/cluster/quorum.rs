@@ -1,4 +1,4 @@
-//! Controllers: their quorum, and how brokers ask the active one (`controlling::thread`, `controlling::handle`).
+//! Controllers: their quorum, and how brokers ask the active one (`controller::thread`, `controller::handle`).
 
 use super::bugs::Bug;
 use super::machine::LOG_DIR;
@@ -15,6 +15,7 @@ use ottla_core::controller::activation::bootstrap_records;
 use ottla_core::controller::core::SnapshotConfig;
 use ottla_core::controller::requests::*;
 use ottla_core::controller::{ConfigSchema, ControllerConfig, ControllerCore, ControllerError, CoreParams, Request};
+use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::features::{KRAFT_VERSION, METADATA_VERSION};
 use ottla_core::metadata::{MetadataVersion, VersionedRecord};
@@ -352,7 +353,7 @@ impl World {
         }
     }
 
-    // ---- brokers without a controller (`controlling::observer`, `handlers::fetch::metadata`) ----
+    // ---- brokers without a controller (`controller::observer`, `handlers::fetch::metadata`) ----
 
     pub fn open_observer(&mut self, id: i32, now: Now) -> Run<Following> {
         let disk = Arc::new(self.machine(id).disk.clone());

@@ -1,4 +1,4 @@
-//! Committed metadata is applied to a broker's replicas, in the order of `controlling::publisher` and `replica::manager`.
+//! Committed metadata is applied to a broker's replicas, in the order of `controller::publisher` and `replica::manager`.
 
 use super::bugs::Bug;
 use super::cleaners::DELETE_RETENTION_MS;
@@ -13,6 +13,7 @@ use crate::sim::node::{Place, settle_gone};
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
 use ottla_base::storage::Storage;
 use ottla_core::controller::requests::*;
+use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{LogConfig, OpenParams, StorageError};
 use ottla_core::log_dirs::checkpoints::write_clean_shutdown;

@@ -11,6 +11,7 @@ use crate::sim::node::{Wait, begin_truncation};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_core::controller::requests::*;
+use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::cleaner::Cleaning;
 use ottla_core::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, TxnCheck};

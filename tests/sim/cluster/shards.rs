@@ -1,4 +1,4 @@
-//! What a broker does for any coordinator (`coordination::shards`): it loads it where it leads its partition, appends for it, and tells it
+//! What a broker does for any coordinator (`coordinator::shards`): it loads it where it leads its partition, appends for it, and tells it
 //! of the high watermark and the time.
 
 use super::bugs::Bug;

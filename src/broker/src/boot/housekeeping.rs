@@ -4,7 +4,7 @@
 //! Runs on the control runtime; what touches disks goes to the blocking pool. What can only find something to do after
 //! something was written sleeps until then, so that an idle node does not wake up for it.
 
-use crate::controlling::Notice;
+use crate::controller::Notice;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::node::Node;
 use crate::time;

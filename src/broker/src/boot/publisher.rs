@@ -5,8 +5,8 @@
 //! Order for one image: replicas are made, led, dropped; topics reconfigured; coordinators of internal topics loaded or
 //! unloaded; then handlers see the image and whoever waits for its offset goes on.
 
-use crate::controlling::{ControllerHandle, MetadataCache, Notice, Published};
-use crate::coordination::{Coordinators, GroupCoordinators, ShareCoordinators, Transactions};
+use crate::controller::{ControllerHandle, MetadataCache, Notice, Published};
+use crate::coordinator::{Coordinators, GroupCoordinators, ShareCoordinators, Transactions};
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
 use crate::node::configs::DynamicMaps;

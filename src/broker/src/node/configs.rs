@@ -5,8 +5,7 @@ use crate::telemetry::loggers::{Level, PROCESS};
 use ottla_base::config::ConfigError;
 use ottla_base::config::describe::{self, ConfigSource, DescribedConfig};
 use ottla_base::config::dynamic::DynamicConfigs;
-use ottla_core::controller::ApiError;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::image::{ConfigResource, Configs, MetadataImage};
 use std::collections::BTreeMap;
 

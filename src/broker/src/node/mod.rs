@@ -11,8 +11,8 @@ pub mod shares;
 mod streams_topics;
 pub mod topics;
 
-use crate::controlling::{ControllerHandle, MetadataCache};
-use crate::coordination::{Brokers, Coordinators, GroupCoordinators, Releases, ShareCoordinators, Transactions};
+use crate::controller::{ControllerHandle, MetadataCache};
+use crate::coordinator::{Brokers, Coordinators, GroupCoordinators, Releases, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;

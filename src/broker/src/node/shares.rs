@@ -4,9 +4,8 @@
 
 use crate::replica::waiter::FetchWaiter;
 use ottla_base::config::{BrokerConfig, keys};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::share_state::SharePartitionKey;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::share_partition::sessions::ShareSessions;
 use ottla_core::share_partition::{SharePartition, SharePartitionConfig, WriteId};
 use parking_lot::Mutex;

@@ -5,17 +5,16 @@
 
 use super::Node;
 use super::streams_topics::StreamsTopics;
-use crate::controlling::ControllerHandle;
-use crate::coordination::ShareCoordinators;
-use crate::coordination::persister::Home;
+use crate::controller::ControllerHandle;
+use crate::coordinator::ShareCoordinators;
+use crate::coordinator::persister::Home;
 use crate::time::{self, Instant};
 use ottla_base::config::keys;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use ottla_client::Request as _;
-use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_protocol::messages::WriteShareGroupStateRequest;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -18,7 +18,7 @@ use crate::client::Connection;
 use crate::client::Dialer;
 use crate::client::fetch::{self, Limits, Session};
 use crate::client::fetched::{self, FetchedPartition};
-use crate::controlling::{ControllerHandle, MetadataCache, suspicion};
+use crate::controller::{ControllerHandle, MetadataCache, suspicion};
 use crate::time::{self, Instant};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_core::errors::KafkaError;

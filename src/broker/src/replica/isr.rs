@@ -4,7 +4,7 @@
 //! Owner: the node; two tasks on the control runtime. One request at a time carries all proposals that wait.
 
 use super::manager::{Key, ReplicaManager};
-use crate::controlling::ControllerHandle;
+use crate::controller::ControllerHandle;
 use crate::time;
 use ottla_core::controller::requests::{AlterPartition, AlterPartitionData, AlteredPartition, Request, Response};
 use ottla_core::errors::KafkaError;

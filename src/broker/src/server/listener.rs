@@ -5,7 +5,7 @@
 
 use super::admission;
 use super::context::{ConnectionInfo, Cork};
-use crate::controlling::suspicion;
+use crate::controller::suspicion;
 use crate::limits::lobby::Lobby;
 use crate::node::Node;
 use crate::time;

@@ -8,7 +8,7 @@ use super::output::Part;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_core::acl::{Operation, Resource, ResourceType};
-use ottla_core::controller::ApiError;
+use ottla_core::errors::ApiError;
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::generated::ApiVersionsResponse;

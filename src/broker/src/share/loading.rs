@@ -3,13 +3,12 @@
 //! The log and `__share_group_state` are synced and replicated apart. After a power failure or an unclean election the
 //! state may speak of offsets that the log has lost, and that new records get.
 
-use crate::coordination::persister;
+use crate::coordinator::persister;
 use crate::node::Node;
 use crate::node::shares::{Led, Phase};
 use crate::replica::Replica;
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::share_state::ShareState;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::partition::PartitionView;
 use ottla_core::share_partition::Reset;
 use std::sync::Arc;

@@ -10,15 +10,14 @@
 
 use super::dead_letters;
 use super::loading::{self, for_member};
-use crate::coordination::persister;
+use crate::coordinator::persister;
 use crate::node::Node;
 use crate::node::shares::{Led, LedState, Phase};
 use crate::replica::Replica;
 use crate::replica::waiter::{FetchWaiter, Parked};
 use crate::time;
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::share_state::{SharePartitionKey, StateUpdate};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::partition::{FetchWait, PartitionView};
 use ottla_core::share_partition::sessions::{MemberKey, PartitionId};
 use ottla_core::share_partition::{Acknowledgement, DeadLetters, Recorded, Settings, SharePartition, Span};

@@ -76,9 +76,9 @@ impl Level {
 /// themselves stand here with an empty module.
 const LOGGERS: &[(&str, &str)] = &[
     ("kafka.Kafka$", ""),
-    ("kafka.coordinator.group.GroupCoordinator", "ottla_broker::coordination"),
-    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordination::brokers"),
-    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordination::transactions"),
+    ("kafka.coordinator.group.GroupCoordinator", "ottla_broker::coordinator"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordinator::brokers"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordinator::transactions"),
     ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_core::coordinator::transaction"),
     ("kafka.log.LogManager", "ottla_core::log_dirs"),
     ("kafka.network.DataPlaneAcceptor", "ottla_broker::server::listener"),
@@ -86,7 +86,7 @@ const LOGGERS: &[(&str, &str)] = &[
     ("kafka.network.RequestChannel", "ottla_broker::limits::budget"),
     ("kafka.server.BrokerLifecycleManager", ""),
     ("kafka.server.BrokerServer", "ottla_broker::node"),
-    ("kafka.server.ControllerServer", "ottla_broker::controlling"),
+    ("kafka.server.ControllerServer", "ottla_broker::controller"),
     ("kafka.server.KafkaApis", "ottla_broker::server"),
     ("kafka.server.KafkaConfig", "ottla_base::config"),
     ("kafka.server.KafkaRaftServer", ""),

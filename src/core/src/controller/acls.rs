@@ -1,10 +1,10 @@
 //! CreateAcls and DeleteAcls (`AclControlManager`).
 
 use super::decide::{Context, Decision, RECORDS_PER_USER_OP_MAX};
-use super::requests::{ApiError, Response};
+use super::requests::Response;
 use crate::acl::host::Hosts;
 use crate::acl::{Acl, CLUSTER_NAME, Filter, Operation, PatternType, Permission, ResourceType};
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::VersionedRecord;
 use ottla_base::ids::random_uuid;
 use ottla_base::rng::Rng;

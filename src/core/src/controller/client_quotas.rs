@@ -6,8 +6,8 @@
 
 use crate::controller::decide::{Context, Decision};
 use crate::controller::java::in_order_of_exact_map;
-use crate::controller::requests::{AlterClientQuotas, ApiError, ClientQuotaAlteration, Response};
-use crate::errors::KafkaError;
+use crate::controller::requests::{AlterClientQuotas, ClientQuotaAlteration, Response};
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{ClientQuotaRecord, EntityData, MetadataRecord};
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use crate::controller::decide::{Context, Decision};
 use crate::controller::elections::{PartitionsOf, change, leader_and_isr_updates};
 use crate::controller::heartbeats::{BrokerControlState, HeartbeatManager};
 use crate::controller::requests::*;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::metadata::partition::NO_LEADER;
 use crate::metadata::{BrokerRegistration, Endpoint, MetadataVersion, VersionRange, VersionedRecord};

@@ -4,11 +4,9 @@
 //! Deliberately not here: the checks that a broker makes before it forwards a request (`ConfigAdminManager`), and policies.
 
 use crate::controller::decide::{Context, Decision};
-use crate::controller::requests::{
-    AlterConfigOp, AlterConfigs, ApiError, IncrementalAlterConfigs, OpType, Response, Via,
-};
+use crate::controller::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Response, Via};
 use crate::controller::topics::validate_topic_name;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{ConfigResource, Configs, MetadataImage, TopicImage, VersionedRecord};
 use ottla_base::config::group::{self, ClientMetricsError};
 use ottla_base::config::{BrokerConfig, Scope, TopicDefaults, Type, Values, def, keys, topic};

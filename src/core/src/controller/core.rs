@@ -13,8 +13,8 @@
 
 use crate::controller::activation::activation_records;
 use crate::controller::decide::{Basis, Controller, ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};
-use crate::controller::requests::{ApiError, Request, Response};
-use crate::errors::KafkaError;
+use crate::controller::requests::{Request, Response};
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::features::KRAFT_VERSION;
 use crate::metadata::{Changes, MetadataImage, MetadataLoader, VersionedRecord};
 use crate::raft::batches::{self, MetadataBatch, Payload};

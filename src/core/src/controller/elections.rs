@@ -5,7 +5,7 @@ use crate::controller::decide::{Context, Decision};
 use crate::controller::partition_change::{Election, PartitionChange};
 use crate::controller::placement::default_dir;
 use crate::controller::requests::*;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use crate::metadata::{BrokerRegistration, TopicImage, VersionedRecord};
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};

@@ -6,8 +6,8 @@
 use crate::controller::configs::{MIN_INSYNC_REPLICAS, config_record};
 use crate::controller::decide::{Context, Decision};
 use crate::controller::java::in_order_of_map;
-use crate::controller::requests::{ApiError, Response, UpdateFeatures, UpgradeType};
-use crate::errors::KafkaError;
+use crate::controller::requests::{Response, UpdateFeatures, UpgradeType};
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::features::{
     ELIGIBLE_LEADER_REPLICAS_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, supported_features,
 };

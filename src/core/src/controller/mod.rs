@@ -35,10 +35,11 @@ mod tests;
 pub mod tokens;
 pub mod topics;
 pub mod voters;
+pub mod wire;
 
 pub use cluster::check_controller_unregistration;
 pub use configs::{ConfigSchema, ConfigValidationError};
 pub use core::{Completed, ControllerCore, ControllerError, CoreParams, Outputs};
 pub use decide::{Controller, ControllerConfig, Decision};
-pub use requests::{ApiError, Request, Response};
+pub use requests::{Request, Response};
 pub use topics::duplicates;

@@ -1,8 +1,7 @@
 //! Which brokers get a new partition's replicas (`StripedReplicaPlacer`): racks take turns, leaders are spread first, and
 //! a fenced broker is chosen only after the unfenced ones of its rack, never as the first replica.
 
-use crate::controller::requests::ApiError;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::MetadataImage;
 use ottla_base::ids::{DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED, Uuid};
 use ottla_base::rng::Rng;

@@ -10,7 +10,7 @@ use crate::controller::elections::{change, unclean_election_enabled};
 use crate::controller::partition_change::Election;
 use crate::controller::requests::*;
 use crate::controller::topics::validate_manual_assignment;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::partition::PartitionRegistration;
 use crate::metadata::{TopicImage, VersionedRecord};
 

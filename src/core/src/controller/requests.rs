@@ -2,53 +2,13 @@
 //! fields and variants are part of the protocol between releases, and a new field needs a default.
 
 use crate::acl::{Acl, Filter};
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{ConfigResource, Endpoint, VersionRange};
 use bytes::Bytes;
 use ottla_base::ids::Uuid;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-
-/// A code with the text that Kafka sends along (`ApiError`). `None` as code is success.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ApiError {
-    /// The code.
-    pub error: KafkaError,
-    /// Kafka's text; `None` where Kafka leaves it out and clients use their own.
-    pub message: Option<String>,
-}
-
-impl ApiError {
-    /// Success.
-    pub const NONE: ApiError = ApiError { error: KafkaError::None, message: None };
-
-    /// A code with a text.
-    pub fn new(error: KafkaError, message: impl Into<String>) -> ApiError {
-        ApiError { error, message: Some(message.into()) }
-    }
-
-    /// A code without a text.
-    pub fn bare(error: KafkaError) -> ApiError {
-        ApiError { error, message: None }
-    }
-
-    /// Whether it is an error.
-    pub fn is_failure(&self) -> bool {
-        self.error != KafkaError::None
-    }
-}
-
-impl fmt::Display for ApiError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.message {
-            Some(message) => write!(f, "{} ({message})", self.error.name()),
-            None => f.write_str(self.error.name()),
-        }
-    }
-}
-
-impl std::error::Error for ApiError {}
 
 /// A request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -7,8 +7,8 @@
 
 use crate::controller::decide::{Context, Decision};
 use crate::controller::java::in_order_of_map;
-use crate::controller::requests::{AlterUserScramCredentials, ApiError, Response, ScramUpsertion};
-use crate::errors::KafkaError;
+use crate::controller::requests::{AlterUserScramCredentials, Response, ScramUpsertion};
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{MetadataImage, VersionedRecord};
 use ottla_base::scram::ScramMechanism as Mechanism;
 use ottla_record::generated::metadata::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};

@@ -5,7 +5,7 @@ mod restarts;
 use super::core::*;
 use super::requests::*;
 use super::*;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::features::{KRAFT_VERSION, supported_features};
 use crate::metadata::{Changes, ConfigResource, Endpoint, MetadataImage, MetadataLoader, VersionRange};
 use crate::raft::format::write_bootstrap;

@@ -3,8 +3,8 @@
 //! The log has no token's HMAC: each node computes it from the id and `delegation.token.secret.key`.
 
 use super::decide::{Context, ControllerConfig, Decision};
-use super::requests::{ApiError, ChangeToken, CreateToken, Hmac, Response, TokenChange};
-use crate::errors::KafkaError;
+use super::requests::{ChangeToken, CreateToken, Hmac, Response, TokenChange};
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{MetadataImage, VersionedRecord};
 use ottla_base::clock::Now;
 use ottla_base::config::keys;

@@ -6,7 +6,7 @@ use crate::controller::decide::{Context, Decision};
 use crate::controller::java::in_order_of_map;
 use crate::controller::placement::{self, default_dir};
 use crate::controller::requests::*;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::partition::PartitionRegistration;
 use crate::metadata::{ConfigResource, LeaderRecoveryState, TopicImage, VersionedRecord};
 use ottla_base::config::keys;

@@ -7,8 +7,7 @@
 //! - One change at a time; one whose time is over is forgotten when the next request comes.
 //! - Nothing here changes the quorum: what a request makes of the voters is for `RaftNode::change_voters`.
 
-use crate::controller::requests::ApiError;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::raft::voters::{Voter, VoterSet};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;

@@ -4,8 +4,7 @@
 
 use super::window::{Change, Span, State};
 use super::{Settings, SharePartition, WriteId};
-use crate::controller::ApiError;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
 
 /// The offset has no record.

@@ -1,4 +1,4 @@
-//! The transaction coordinator at whoever leads its topic, and what it asks of others (`coordination::transactions`).
+//! The transaction coordinator at whoever leads its topic, and what it asks of others (`coordinator::transactions`).
 
 use super::super::Run;
 use super::super::bugs::Bug;

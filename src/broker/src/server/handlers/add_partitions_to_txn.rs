@@ -8,8 +8,8 @@
 //! - 2: PRODUCER_FENCED. 4: from leaders, for several transactions, and perhaps only to verify (KIP-890).
 
 use super::{producer_code, typed_api};
-use crate::coordination::VERIFIER_CLIENT_ID;
-use crate::coordination::shards::Submitted;
+use crate::coordinator::VERIFIER_CLIENT_ID;
+use crate::coordinator::shards::Submitted;
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::add_partitions_to_txn_response::{

@@ -13,7 +13,7 @@ use super::typed_api;
 use super::{change_voters, text};
 use crate::server::context::RequestContext;
 use ottla_core::controller::voters::AddVoter;
-use ottla_peer::VoterRequest;
+use ottla_core::controller::wire::VoterRequest;
 use ottla_protocol::generated::{AddRaftVoterRequest, AddRaftVoterResponse};
 
 typed_api!("AddRaftVoter", 80, 0..=1, AddRaftVoterRequest, handle; Alter Cluster else add_raft_voter);

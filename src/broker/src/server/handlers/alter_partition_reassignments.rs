@@ -11,9 +11,8 @@ use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
-use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{AlterPartitionReassignments, Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 
 typed_api!("AlterPartitionReassignments", 45, 0..=1, AlterPartitionReassignmentsRequest, handle; Alter Cluster else alter_partition_reassignments);
 

@@ -12,9 +12,8 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use ottla_base::ids::ZERO_UUID;
 use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::share::api::{Answer, Operation, Start};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use std::collections::BTreeMap;
 
 typed_api!("AlterShareGroupOffsets", 91, 0..=0, AlterShareGroupOffsetsRequest, handle; Read Group, Read Topic);

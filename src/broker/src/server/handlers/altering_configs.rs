@@ -13,11 +13,10 @@ use crate::telemetry::loggers::{PROCESS, Refused};
 use ottla_base::config::BrokerConfig;
 use ottla_base::config::dynamic::{self, BrokerResource, Change};
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{
     AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Request, Response, Via,
 };
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::image::ConfigResource;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -8,16 +8,15 @@
 //! - 1: patterns; the member makes its own id.
 
 use super::{check_releases, text, typed_api};
-use crate::coordination::re2;
+use crate::coordinator::re2;
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::consumer::api::{Heartbeat, Matches, Standing};
 use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use std::sync::Arc;
 
 typed_api!("ConsumerGroupHeartbeat", 68, 0..=1, ConsumerGroupHeartbeatRequest, handle; Read Group, Describe Topic);

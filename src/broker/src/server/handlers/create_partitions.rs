@@ -9,9 +9,9 @@ use crate::server::context::RequestContext;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use ottla_core::acl::{Operation, Resource};
+use ottla_core::controller::duplicates;
 use ottla_core::controller::requests::{CreatePartitions, CreatePartitionsTopic, Request, Response};
-use ottla_core::controller::{ApiError, duplicates};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 
 typed_api!("CreatePartitions", 37, 0..=3, CreatePartitionsRequest, handle; Alter Topic);
 

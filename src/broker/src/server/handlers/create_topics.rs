@@ -14,9 +14,9 @@ use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, Cr
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_core::acl::{Operation, Resource};
+use ottla_core::controller::duplicates;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
-use ottla_core::controller::{ApiError, duplicates};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use std::collections::BTreeMap;
 
 typed_api!("CreateTopics", 19, 2..=7, CreateTopicsRequest, handle; Create Cluster, Create Topic, DescribeConfigs Topic);

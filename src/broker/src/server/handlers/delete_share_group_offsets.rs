@@ -10,9 +10,8 @@ use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGr
 use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::share::api::Operation;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use std::collections::BTreeSet;
 
 typed_api!("DeleteShareGroupOffsets", 92, 0..=0, DeleteShareGroupOffsetsRequest, handle; Delete Group, Read Topic);

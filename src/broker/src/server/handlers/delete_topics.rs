@@ -15,9 +15,8 @@ use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{DeleteTopics, Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 
 typed_api!("DeleteTopics", 20, 1..=6, DeleteTopicsRequest, handle; Delete Cluster, Delete Topic, Describe Topic);
 

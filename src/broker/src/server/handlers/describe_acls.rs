@@ -8,8 +8,7 @@ use crate::server::context::RequestContext;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use ottla_core::acl::{Acl, Filter};
-use ottla_core::controller::ApiError;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use std::collections::BTreeMap;
 
 typed_api!("DescribeAcls", 29, 1..=3, DescribeAclsRequest, handle; Describe Cluster else describe_acls);

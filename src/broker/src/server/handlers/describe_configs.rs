@@ -16,9 +16,8 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use ottla_base::config::describe::DescribedConfig;
 use ottla_core::acl::Operation;
-use ottla_core::controller::ApiError;
 use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::image::ConfigResource;
 
 typed_api!("DescribeConfigs", 32, 1..=4, DescribeConfigsRequest, handle; DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster);

@@ -11,8 +11,8 @@ use crate::server::context::RequestContext;
 use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, ZERO_UUID};
+use ottla_core::controller::wire::QuorumReplica;
 use ottla_core::errors::KafkaError;
-use ottla_peer::QuorumReplica;
 
 typed_api!("DescribeQuorum", 55, 0..=2, DescribeQuorumRequest, handle; Describe Cluster else describe_quorum);
 

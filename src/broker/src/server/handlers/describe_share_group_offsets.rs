@@ -12,9 +12,8 @@ use super::{NO_ROOM, Room, text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::modern::NamedPartitions;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_protocol::generated::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Asked;
 use ottla_protocol::generated::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,

@@ -14,9 +14,8 @@ use kafka_protocol::messages::describe_user_scram_credentials_response::{
 };
 use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_core::controller::ApiError;
 use ottla_core::controller::scram::{Described, describe};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 
 typed_api!("DescribeUserScramCredentials", 50, 0..=0, DescribeUserScramCredentialsRequest, handle; Describe Cluster else describe_user_scram_credentials);
 

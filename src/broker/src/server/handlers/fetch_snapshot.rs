@@ -5,7 +5,7 @@
 //! - 1: endpoints of the leader.
 
 use super::{text, topic_name, typed_api};
-use crate::controlling::metadata_log::MetadataLogView;
+use crate::controller::metadata_log::MetadataLogView;
 use crate::server::context::RequestContext;
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_snapshot_request::PartitionSnapshot as Asked;

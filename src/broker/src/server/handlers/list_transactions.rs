@@ -6,7 +6,7 @@
 //! - 1: only what began longer ago than a duration. 2: a pattern for the ids.
 
 use super::{text, typed_api};
-use crate::coordination::re2;
+use crate::coordinator::re2;
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::list_transactions_response::TransactionState;
 use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};

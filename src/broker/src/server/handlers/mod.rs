@@ -90,18 +90,17 @@ pub mod update_raft_voter;
 pub mod write_txn_markers;
 
 use super::context::RequestContext;
-use crate::coordination::Unserved;
+use crate::coordinator::Unserved;
 use crate::limits::budget::Budget;
 use crate::node::Node;
 use crate::time::{self, Instant};
 use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
+use ottla_core::controller::wire::VoterRequest;
 use ottla_core::coordinator::group::api::{GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::{ConfigResource, MetadataImage};
-use ottla_peer::VoterRequest;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,9 +6,9 @@
 
 use crate::server::context::RequestContext;
 use ottla_base::ids::is_internal_topic;
-use ottla_core::controller::requests::{ApiError, CreatableTopic, CreateTopics, Request, Response};
+use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use std::collections::BTreeSet;
 
 /// How long a request waits for what the quota leaves of it.

@@ -5,12 +5,12 @@
 //! - Messages of raft go to the controller's thread and are not answered.
 //! - Questions are answered by this node's controller, the active one or not: who asks looks for the active one.
 
-use crate::controlling::peers::FromPeer;
+use crate::controller::peers::FromPeer;
 use crate::server::context::RequestContext;
 use crate::server::registry::{Api, HandlerFuture, Reply, Rights};
 use bytes::Bytes;
 use ottla_core::acl::Operation;
-use ottla_peer::Answer;
+use ottla_core::controller::wire::Answer;
 use ottla_protocol::api::PEER;
 
 /// Not in the registry: what is there is advertised.

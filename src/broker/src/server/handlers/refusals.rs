@@ -5,7 +5,7 @@
 use super::{text, with_own_text};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
-use ottla_core::controller::ApiError;
+use ottla_core::errors::ApiError;
 use ottla_protocol::messages::*;
 use std::collections::BTreeSet;
 

@@ -11,7 +11,7 @@ use super::{change_voters, text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use ottla_core::controller::voters::RemoveVoter;
-use ottla_peer::VoterRequest;
+use ottla_core::controller::wire::VoterRequest;
 
 typed_api!("RemoveRaftVoter", 81, 0..=0, RemoveRaftVoterRequest, handle; Alter Cluster else remove_raft_voter);
 

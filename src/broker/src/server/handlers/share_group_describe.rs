@@ -10,9 +10,8 @@ use crate::server::context::RequestContext;
 use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
 use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::modern::{Described, DescribedMember, Undescribed};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 
 typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 

@@ -14,11 +14,10 @@ use crate::time;
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::modern::Assigned;
 use ottla_core::coordinator::group::share::api::{Answer, Heartbeat, Operation, Standing, Start};
 use ottla_core::coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use std::sync::Arc;
 
 typed_api!("ShareGroupHeartbeat", 76, 1..=1, ShareGroupHeartbeatRequest, handle; Read Group, Describe Topic);

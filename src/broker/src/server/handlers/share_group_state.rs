@@ -12,11 +12,10 @@ use super::{text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use ottla_base::ids::{Uuid, hash_order};
 use ottla_core::acl::{self, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::share_state::{
     Answer, Operation, SharePartitionKey, ShareStateResponse, StateBatch, StateUpdate,
 };
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::state_batches;
 use ottla_protocol::messages::*;
 use std::collections::BTreeMap;

@@ -2,16 +2,15 @@
 //! (`GroupCoordinatorService`).
 
 use super::{check_releases, with_own_text};
-use crate::coordination::persister;
+use crate::coordinator::persister;
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use ottla_base::ids::Uuid;
 use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::share::api::{Answer, Operation, Request, Start};
 use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
 use ottla_core::coordinator::share_state::{SharePartitionKey, StateSummary};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::features::SHARE_VERSION;
 use std::sync::Arc;
 use tokio::task::JoinSet;

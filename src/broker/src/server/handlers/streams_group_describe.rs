@@ -12,12 +12,11 @@ use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::{hash_order, java_string_hash};
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::streams::api::TaskOffset;
 use ottla_core::coordinator::group::streams::tasks::Tasks;
 use ottla_core::coordinator::group::streams::topology::{InternalTopic, Subtopology, topic_names};
 use ottla_core::coordinator::group::streams::{Configured, Member, StreamsGroup, assignor};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_protocol::messages::streams_group_describe_response::{self as told, DescribedGroup};
 use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 

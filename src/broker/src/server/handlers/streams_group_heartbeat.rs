@@ -13,7 +13,6 @@ use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::is_internal_topic;
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::ApiError;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::coordinator::group::streams::api::{
@@ -23,7 +22,7 @@ use ottla_core::coordinator::group::streams::topology::{
     CopartitionGroup, InternalTopic, Subtopology, TopicConfig, Topology, topic_names,
 };
 use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_protocol::messages::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat_request as said,
     streams_group_heartbeat_response as told,

@@ -7,7 +7,7 @@
 
 use super::offset_commit::commit;
 use super::typed_api;
-use crate::coordination::ClientProtocol;
+use crate::coordinator::ClientProtocol;
 use crate::server::context::RequestContext;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_core::acl::{Operation, Resource};

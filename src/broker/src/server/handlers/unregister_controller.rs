@@ -7,8 +7,9 @@ use super::unregister_broker::TIMEOUT_MS;
 use super::{text, typed_api};
 use crate::node::Node;
 use crate::server::context::RequestContext;
+use ottla_core::controller::check_controller_unregistration;
 use ottla_core::controller::requests::Request;
-use ottla_core::controller::{ApiError, check_controller_unregistration};
+use ottla_core::errors::ApiError;
 use ottla_core::metadata::features::{METADATA_VERSION, MetadataVersion};
 use ottla_protocol::generated::{UnregisterControllerRequest, UnregisterControllerResponse};
 

@@ -60,9 +60,8 @@ use super::runtime::{
     Cx, NO_PRODUCER_ID, Replay, ReplayEnv, RequestToken, Shard, StateMachine, TransactionResult, WriteFailure,
     operation_error,
 };
-use crate::controller::ApiError;
 use crate::coordinator::memory::Held;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::MetadataImage;
 use bytes::Bytes;
 use ottla_base::clock::Now;

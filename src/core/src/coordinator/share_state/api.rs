@@ -1,6 +1,6 @@
 //! What the share coordinator is asked, and what it answers.
 
-use crate::controller::ApiError;
+use crate::errors::ApiError;
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
 use std::fmt;
 use std::sync::Arc;

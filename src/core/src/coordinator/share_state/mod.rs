@@ -25,8 +25,7 @@ pub use api::{
 use super::memory::{Held, Memory};
 use super::meter::Meter;
 use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFailure, operation_error};
-use crate::controller::ApiError;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::MetadataImage;
 use ottla_base::clock::Now;
 use records::{Change, Progress, ShareStateRecord, Snapshot};

@@ -4,8 +4,7 @@ use super::api::*;
 use super::batches::combine;
 use super::records::{Change, Progress, Snapshot};
 use super::{Kept, ShareCoordinator};
-use crate::controller::ApiError;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 
 /// Of one share partition. Their snapshot takes 1 MB, which is all that the topic takes by default.
 const BATCHES_MAX: usize = 50_000;

@@ -654,7 +654,7 @@ impl World {
         Ok(())
     }
 
-    fn complete(&mut self, token: u64, result: Result<Response, crate::controller::requests::ApiError>) -> Run {
+    fn complete(&mut self, token: u64, result: Result<Response, crate::errors::ApiError>) -> Run {
         let (id, _, _, asked) = self.asked.remove(&token).ok_or(format!("request {token} is answered twice"))?;
         self.note("answers", id);
         let image = self.truth.replayed.loader.image();

@@ -13,7 +13,7 @@
 //! - 17: endpoints of the leader.
 
 use super::encode::{Partition, Response, Topic};
-use crate::controlling::metadata_log::MetadataLogView;
+use crate::controller::metadata_log::MetadataLogView;
 use crate::server::context::RequestContext;
 use crate::server::output::Part;
 use crate::server::registry::Reply;

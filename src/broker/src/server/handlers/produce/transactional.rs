@@ -1,7 +1,7 @@
 //! The transactional batches of a Produce are verified together, before any batch of it is appended.
 
 use super::find_topic;
-use crate::coordination::ClientProtocol;
+use crate::coordinator::ClientProtocol;
 use crate::server::context::RequestContext;
 use crate::server::handlers::wait_for_latest_metadata;
 use kafka_protocol::messages::ProduceRequest;

@@ -1,10 +1,9 @@
 //! Requests and responses of consumer groups, free of wire versions.
 
 use super::ConsumerConfig;
-use crate::controller::ApiError;
 pub use crate::coordinator::group::modern::PAUSE_EPOCH;
 use crate::coordinator::group::modern::{LEAVE_EPOCH, TopicPartitions, is_blank};
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 
 /// ConsumerGroupHeartbeat. `None` and −1 mean "as before".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,9 +7,9 @@ use super::assignor::Subscriber;
 use super::group::ConsumerGroup;
 use super::member::{Current, Goal, Member, Subscription, regex_of};
 use super::records::Change;
-use crate::controller::ApiError;
 use crate::coordinator::group::modern::{Instances, Part, TopicPartitions, Topics, check_memory, is_among};
 use crate::coordinator::group::{CoordinatorRecord, GroupConfig};
+use crate::errors::ApiError;
 use ottla_base::clock::Now;
 use std::sync::Arc;
 

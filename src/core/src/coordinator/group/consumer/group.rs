@@ -6,12 +6,12 @@ use super::assignor::Assignor;
 use super::config::ConsumerConfig;
 use super::member::{Current, Member, Subscription, regex_of};
 use super::records::Change;
-use crate::controller::ApiError;
 use crate::coordinator::group::modern::{
     Assigned, Counts, Described, DescribedMember, Instances, ModernGroup, Partitions, Topics, is_among,
 };
 use crate::coordinator::memory::Memory;
 use crate::coordinator::runtime::STEPS_LARGE;
+use crate::errors::ApiError;
 use crate::metadata::MetadataImage;
 use imbl::OrdMap;
 use ottla_base::ids::{Uuid, hash_order, java_hash_bucket, java_string_hash};

@@ -6,13 +6,12 @@ use super::draft::Draft;
 use super::embedded;
 use super::member::{Current, Member, State, Subscription};
 use super::records::Change;
-use crate::controller::ApiError;
 use crate::coordinator::group::api::JoinGroupProtocol;
 use crate::coordinator::group::modern::{Partitions, Plan, sorted_names};
 use crate::coordinator::group::records::group_metadata_tombstone;
 use crate::coordinator::group::{self, CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicState, Followup};
 use crate::coordinator::memory::Held;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use bytes::Bytes;
 use std::sync::Arc;
 

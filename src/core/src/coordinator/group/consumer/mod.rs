@@ -31,10 +31,9 @@ pub(super) use records::Change;
 use self::draft::Draft;
 use super::modern::{Deadline, Plan, Undescribed};
 use super::{ClassicState, CoordinatorRecord, Group, GroupCoordinator, GroupCx, TimerKey, TimerTask};
-use crate::controller::ApiError;
 use crate::coordinator::runtime::ReplayEnv;
 use crate::coordinator::timers::Timers;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 

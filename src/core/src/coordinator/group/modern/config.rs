@@ -1,8 +1,7 @@
 //! `group.<type>.*` of the broker, and `<type>.*` of a group over them. Kafka's defaults.
 
-use crate::controller::ApiError;
 use crate::coordinator::group::GroupType;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{ConfigResource, Configs, MetadataImage};
 
 /// A number that a group may set for itself, within the broker's bounds.

@@ -3,8 +3,7 @@
 //! A copy is cheap, so decisions are made on one, and reads keep one of what is committed.
 
 use super::{Described, DescribedMember, MembershipConfig, Partitions, Topics};
-use crate::controller::ApiError;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use imbl::OrdMap;
 use ottla_base::clock::Now;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! Who a heartbeat is from: static members by their instance ids, and every member by its epoch.
 
-use crate::controller::ApiError;
 use crate::coordinator::group::GroupType;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use imbl::OrdMap;
 use std::sync::Arc;
 

@@ -1,13 +1,12 @@
 //! From a decision on a copy of a group to the log. The group itself changes when the log has the records.
 
 use super::Soft;
-use crate::controller::ApiError;
 use crate::coordinator::entries::Entries;
 use crate::coordinator::group::api::{JoinGroupResponse, SyncGroupResponse};
 use crate::coordinator::group::{CoordinatorRecord, Followup, Group, GroupCoordinator, GroupCx};
 use crate::coordinator::memory::{Held, Memory};
 use crate::coordinator::runtime::Replay;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
 use ottla_record::generated::group::CoordinatorRecordValue as Value;
 use std::sync::Arc;

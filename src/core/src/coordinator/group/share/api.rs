@@ -1,9 +1,8 @@
 //! Requests and responses of share groups, free of wire versions.
 
-use crate::controller::ApiError;
 use crate::coordinator::group::Requester;
 use crate::coordinator::group::modern::{LEAVE_EPOCH, Partitions, TopicPartitions, is_blank};
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 
 /// An operation on one share group.

@@ -5,12 +5,11 @@ use super::assignor::{self, Subscriber};
 use super::group::{Current, Member, ShareGroup, Subscription};
 use super::records::Change;
 use super::states::States;
-use crate::controller::ApiError;
 use crate::coordinator::group::modern::{
     Assigned, LEAVE_EPOCH, Part, Partitions, Plan, Topics, check_memory, is_among, sorted_names,
 };
 use crate::coordinator::group::{CoordinatorRecord, GroupConfig};
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 

@@ -27,10 +27,9 @@ use self::draft::Draft;
 use super::api::DeletedTopic;
 use super::modern::{Deadline, LEAVE_EPOCH, MembershipConfig, Partitions, Plan, Undescribed};
 use super::{CoordinatorRecord, Group, GroupCoordinator, GroupCx, GroupResponse, GroupType, TimerKey, TimerTask};
-use crate::controller::ApiError;
 use crate::coordinator::runtime::{ReplayEnv, RequestToken};
 use crate::coordinator::timers::Timers;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 

@@ -2,10 +2,9 @@
 
 use super::tasks::{TaskList, TaskLists};
 use super::topology::{self, Topology, has_repeats};
-use crate::controller::ApiError;
 use crate::controller::requests::CreatableTopic;
 use crate::coordinator::group::modern::{PAUSE_EPOCH, is_blank};
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 pub use ottla_record::generated::group::{Endpoint, KeyValue};
 use std::sync::Arc;
 

@@ -6,8 +6,8 @@ use super::api::{Status, StatusCode};
 use super::topology::{
     InternalTopic, Subtopology, Topology, copartitioned, inputs, internal_topics, invalid, required_topics, sorted,
 };
-use crate::controller::ApiError;
 use crate::controller::requests::CreatableTopic;
+use crate::errors::ApiError;
 use ottla_base::ids::{hash_order, java_string_hash};
 use std::collections::BTreeMap;
 

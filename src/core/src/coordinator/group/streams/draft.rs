@@ -9,11 +9,10 @@ use super::member::{Current, Goal, Member, Profile};
 use super::records::{Change, Terms};
 use super::tasks::{TaskLists, Tasks};
 use super::topology::{Topology, are_equal, required_topics};
-use crate::controller::ApiError;
 use crate::coordinator::group::modern::{Instances, PAUSE_EPOCH, Part, Topics, check_memory};
 use crate::coordinator::group::{CoordinatorRecord, GroupConfig};
 use crate::coordinator::memory::Held;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 

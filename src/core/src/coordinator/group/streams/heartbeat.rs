@@ -7,14 +7,13 @@ use super::group::StreamsGroup;
 use super::member::{Current, Member, Profile, State};
 use super::tasks::{TaskLists, entries};
 use super::topology::topic_names;
-use crate::controller::ApiError;
 use crate::coordinator::group::modern::{Deadline, LEAVE_EPOCH, PAUSE_EPOCH, check_epoch};
 use crate::coordinator::group::records::group_metadata_tombstone;
 use crate::coordinator::group::{
     ClassicState, Group, GroupCoordinator, GroupCx, GroupResponse, GroupType, Requester, TimerKey, TimerTask,
 };
 use crate::coordinator::runtime::RequestToken;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use std::sync::Arc;
 
 impl GroupCoordinator {

@@ -37,10 +37,9 @@ use self::draft::Draft;
 use self::group::Live;
 use super::modern::{Deadline, Plan};
 use super::{Group, GroupCoordinator, GroupCx, TimerKey, TimerTask};
-use crate::controller::ApiError;
 use crate::coordinator::runtime::ReplayEnv;
 use crate::coordinator::timers::Timers;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 

@@ -2,8 +2,7 @@
 //!
 //! A group keeps its topology for life. Kafka takes no update either.
 
-use crate::controller::ApiError;
-use crate::errors::KafkaError;
+use crate::errors::{ApiError, KafkaError};
 pub use ottla_record::generated::group::{
     CopartitionGroup, StreamsGroupTopologyValue as Topology, StreamsGroupTopologyValueTopicInfo as InternalTopic,
     Subtopology, TopicConfig,

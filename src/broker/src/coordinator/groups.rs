@@ -5,7 +5,6 @@ use super::shards::{Host, Kind, LogUse, Shards};
 use ottla_base::config::{BrokerConfig, group, keys};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::group::api::{
     DeletedTopic, DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
@@ -18,7 +17,7 @@ use ottla_core::coordinator::group::share::ShareConfig;
 use ottla_core::coordinator::group::streams::{StreamsConfig, StreamsGroup};
 use ottla_core::coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
 use ottla_core::coordinator::runtime::{STEPS_LARGE, StateMachine};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::MetadataImage;
 use ottla_core::metadata::features::{GROUP_VERSION, STREAMS_VERSION};
 use ottla_record::compression::{Compression, CompressionType};

@@ -11,7 +11,7 @@
 //! - A load that was overtaken (the partition was lost, or gained once more) changes nothing: its number is no longer in the slot.
 //!   What all shards are told while one is loaded is kept in its slot, and told to it once it is.
 
-use crate::controlling::MetadataCache;
+use crate::controller::MetadataCache;
 use crate::errors;
 use crate::replica::Replica;
 use crate::time;

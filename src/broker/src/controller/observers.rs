@@ -4,8 +4,8 @@
 
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
+use ottla_core::controller::wire::QuorumReplica;
 use ottla_core::raft::node::ReplicaState;
-use ottla_peer::QuorumReplica;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 

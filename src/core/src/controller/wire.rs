@@ -1,14 +1,12 @@
 //! What nodes ask the active controller, and its answers, with their bytes: MessagePack with the names of fields, so that a later release
 //! can add some.
-//!
-//! A crate of its own because that is much code that runs now and then: it is compiled for size.
 
+use crate::controller::requests::{Request, Response};
+use crate::controller::voters::{AddVoter, RemoveVoter};
+use crate::errors::ApiError;
+use crate::raft::voters::Voter;
 use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
-use ottla_core::controller::ApiError;
-use ottla_core::controller::requests::{Request, Response};
-use ottla_core::controller::voters::{AddVoter, RemoveVoter};
-use ottla_core::raft::voters::Voter;
 use serde::{Deserialize, Serialize};
 
 /// What a node asks the active controller.

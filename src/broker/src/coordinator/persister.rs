@@ -7,12 +7,11 @@ use super::ShareCoordinators;
 use crate::time::{self, Instant};
 use ottla_base::ids::SHARE_GROUP_STATE_TOPIC;
 use ottla_client::{StrBytes, text};
-use ottla_core::controller::ApiError;
 use ottla_core::coordinator::share_state::{
     Answer, Operation, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse, StateBatch, StateSummary,
     StateUpdate,
 };
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::state_batches;
 use ottla_protocol::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,

@@ -2,8 +2,8 @@
 //!
 //! Written by the controller thread after each step; read by connections.
 
+use ottla_core::controller::wire::QuorumLeader;
 use ottla_core::raft::shown::ShownLog;
-use ottla_peer::QuorumLeader;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -6,7 +6,7 @@
 use super::peers::Questions;
 use super::thread::ControllerInbox;
 use crate::time::{self, Instant};
-use ottla_peer::{Answer, Greeting, Question, QuorumLeader};
+use ottla_core::controller::wire::{Answer, Greeting, Question, QuorumLeader};
 use std::time::Duration;
 use tokio::sync::watch;
 

@@ -23,14 +23,16 @@ use ottla_base::config::{BrokerConfig, Key, keys};
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
-use ottla_core::controller::ApiError;
 use ottla_core::controller::activation::bootstrap_records;
 use ottla_core::controller::configs::ConfigSchema;
 use ottla_core::controller::core::{ControllerCore, ControllerError, CoreParams, SnapshotConfig};
 use ottla_core::controller::decide::ControllerConfig;
 use ottla_core::controller::requests::Request;
 use ottla_core::controller::voters::{Quorum, Readiness, ReplicaKey, UpdateVoter, VoterChanges};
-use ottla_core::errors::KafkaError;
+use ottla_core::controller::wire::{
+    Answer, Decided, Greeting, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
+};
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::log_dirs::MetaPropertiesEnsemble;
 use ottla_core::raft::format::{metadata_partition_dir, write_bootstrap};
 use ottla_core::raft::metadata_log::MetadataLogConfig;
@@ -39,7 +41,6 @@ use ottla_core::raft::recovery::Identity;
 use ottla_core::raft::shown::{Pulse, ShownLog};
 use ottla_core::raft::voters::{Voter, VoterSet};
 use ottla_core::raft::wire::{PeerMessage, Standing};
-use ottla_peer::{Answer, Decided, Greeting, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest};
 use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
