@@ -5,12 +5,9 @@
 use bytes::{Buf, BytesMut};
 use ottla_security::tls;
 use std::cell::Cell;
-use std::ffi::c_int;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
-use std::os::fd::AsRawFd;
 use std::pin::{Pin, pin};
-use std::sync::LazyLock;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -70,23 +67,6 @@ impl Transport {
     /// Bytes that wait in the kernel to be read, as far as that can be told.
     pub fn arrived(&self) -> usize {
         rustix::io::ioctl_fionread(self.socket()).ok().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(0)
-    }
-
-    /// From now on a reader is woken only for so many bytes, or for the end. It is woken at once if they are there.
-    #[allow(unsafe_code)]
-    pub fn set_low_water_mark(&self, bytes: usize) -> io::Result<()> {
-        /// Before Linux 4.18 a lower mark wakes nobody.
-        static WAKES: LazyLock<bool> = LazyLock::new(|| {
-            let release = rustix::system::uname().release().to_string_lossy().into_owned();
-            release.split(['.', '-']).map(|number| number.parse().unwrap_or(0)).take(2).ge([4u32, 18])
-        });
-        let mark = c_int::try_from(bytes.max(1)).ok().filter(|_| *WAKES).ok_or(io::ErrorKind::Unsupported)?;
-        let (socket, len) = (self.socket().as_raw_fd(), size_of::<c_int>() as libc::socklen_t);
-        // SAFETY: the socket is open, and the call reads `len` bytes of `mark` and keeps no pointer.
-        match unsafe { libc::setsockopt(socket, libc::SOL_SOCKET, libc::SO_RCVLOWAT, (&raw const mark).cast(), len) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        }
     }
 
     /// The other side's, which the handshake has verified.

@@ -18,15 +18,13 @@
 //! - On a listener with SASL every frame goes through [`Login`] first.
 //! - Malformed bytes close the connection, as Kafka does; nothing from the network panics here.
 //!
-//! Deliberately absent: any knowledge of what an API does, but for Produce's right to overtake and its short way, and for which APIs wait.
+//! Deliberately absent: any knowledge of what an API does, but for Produce's right to overtake and for which APIs wait.
 
 use crate::limits::budget::{Budget, Reservation};
 use crate::server::context::{ConnectionInfo, RequestContext};
-use crate::server::handlers::produce::usual::{self, Entered};
 use crate::server::input::{FREE_BYTES, FrameSize, Input};
 use crate::server::login::{Login, Taken};
 use crate::server::output::{Output, Part};
-use crate::server::pacing::{PACED_BYTES, Pacing, Started};
 use crate::server::registry::{self, Api, HandlerFuture, Reply};
 use crate::server::request_time::{Counted, Timed};
 use crate::time::{self, Instant, Sleep};
@@ -35,7 +33,6 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_client::transport::Transport;
 use ottla_protocol::audit::audit_request;
 use ottla_protocol::header::{RequestHeader, parse_header};
-use ottla_protocol::usual_produce::{self, UsualProduce};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -139,8 +136,6 @@ pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed
         stream,
         input: Input::new(frame_bytes_max(info, login.as_deref())),
         login,
-        started: Started::default(),
-        pacing: None,
         next: None,
         queue: VecDeque::new(),
         pipelining: true,
@@ -162,7 +157,6 @@ struct Next {
     api: &'static Api,
     header: RequestHeader,
     body: Bytes,
-    usual: Option<UsualProduce>,
     /// What it takes: the frame.
     frame_bytes: usize,
     /// What it takes beside the frame when decoded, at most.
@@ -178,25 +172,15 @@ struct InFlight {
 
 enum Handling {
     Awaited(HandlerFuture),
-    Entered(Entered),
     Ready(Reply),
 }
 
 impl Handling {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Reply> {
-        let mut future = match std::mem::replace(self, Handling::Ready(Reply::Nothing)) {
-            Handling::Ready(reply) => return Poll::Ready(reply),
-            Handling::Awaited(future) => future,
-            Handling::Entered(entered) => match entered.answer() {
-                Ok(reply) => return Poll::Ready(reply),
-                Err(future) => future,
-            },
-        };
-        let polled = future.as_mut().poll(cx);
-        if polled.is_pending() {
-            *self = Handling::Awaited(future);
+        match self {
+            Handling::Awaited(future) => future.as_mut().poll(cx),
+            Handling::Ready(reply) => Poll::Ready(std::mem::replace(reply, Reply::Nothing)),
         }
-        polled
     }
 }
 
@@ -217,9 +201,6 @@ struct Connection<'a> {
     info: Arc<ConnectionInfo>,
     input: Input,
     login: Option<Box<Login>>,
-    /// Produces started in this poll, but for small ones.
-    started: Started,
-    pacing: Option<Box<Pacing>>,
     next: Option<Next>,
     queue: VecDeque<InFlight>,
     /// Everything in the queue is a Produce, so another Produce may start.
@@ -242,18 +223,6 @@ struct Connection<'a> {
 impl Connection<'_> {
     /// Does what can be done until the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
-        let polled = self.poll_steps(cx);
-        let started = std::mem::take(&mut self.started);
-        if started.overlaps {
-            self.pacing.get_or_insert_with(|| Box::new(Pacing::new(self.active)));
-        }
-        if let Some(pacing) = &mut self.pacing {
-            pacing.poll(started, self.active, self.input.untaken(), self.stream, cx);
-        }
-        polled
-    }
-
-    fn poll_steps(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         loop {
             // Each step either waits for something that wakes this task, or for another step's progress.
             let progress = self.poll_start(cx) | self.poll_answers(cx);
@@ -381,18 +350,13 @@ impl Connection<'_> {
         };
         let refused =
             |e: &dyn std::fmt::Display| Closed::BadRequest(format!("{} v{}: {e}", api.name, header.api_version));
-        let is_produce = header.api_key == registry::PRODUCE_KEY;
-        let usual = if is_produce { UsualProduce::read(header.api_version, &body) } else { None };
-        let decoded_bytes = match usual {
-            Some(_) => usual_produce::DECODED_BYTES,
-            None => audit_request(header.api_key, header.api_version, &body).map_err(|e| refused(&e))?,
-        };
+        let decoded_bytes = audit_request(header.api_key, header.api_version, &body).map_err(|e| refused(&e))?;
         if memory_to_handle(&self.info, decoded_bytes).is_none()
             || self.info.unknown().is_some() && decoded_bytes > FREE_BYTES
         {
             return Err(refused(&format_args!("{decoded_bytes} bytes when decoded are above the node's budget")));
         }
-        self.next = Some(Next { api, header, body, usual, frame_bytes, decoded_bytes });
+        self.next = Some(Next { api, header, body, frame_bytes, decoded_bytes });
         Ok(())
     }
 
@@ -433,15 +397,10 @@ impl Connection<'_> {
     }
 
     fn start(&mut self, next: Next, reservation: Option<Reservation>, cx: &mut Context<'_>) {
-        let Next { api, mut header, body, usual, frame_bytes, decoded_bytes } = next;
+        let Next { api, mut header, body, frame_bytes, decoded_bytes } = next;
         let is_produce = header.api_key == registry::PRODUCE_KEY;
         if !is_produce && frame_bytes > PIN_MAX {
             header.client_id = header.client_id.map(|id| StrBytes::from_string(id.as_str().to_owned()));
-        }
-        if is_produce && frame_bytes >= PACED_BYTES {
-            self.started.requests += 1;
-            self.started.bytes += frame_bytes;
-            self.started.overlaps |= !self.queue.is_empty() || self.is_produce_next();
         }
         if is_produce && self.is_produce_next() && matches!(self.input.complete_frame(), Ok(Some(_))) {
             // Should it not be able to start after all, the cork comes off all the same.
@@ -452,15 +411,8 @@ impl Connection<'_> {
         let counted = Counted::of(&context, api);
         let was_empty = self.queue.is_empty();
         let (answer, polled) = Timed::measure(&mut timed, || {
-            let entered = match usual {
-                Some(request) => usual::enter(context, request),
-                None => Err(context),
-            };
-            let mut answer =
-                entered.map_or_else(|context| Handling::Awaited(api.start(context, body)), Handling::Entered);
-            // What is held back is written before answers are looked for.
-            let is_held = matches!(answer, Handling::Entered(_)) && self.info.cork.is_on();
-            let polled = if is_held { Poll::Pending } else { answer.poll(cx) };
+            let mut answer = Handling::Awaited(api.start(context, body));
+            let polled = answer.poll(cx);
             (answer, polled)
         });
         let mut request = match polled {

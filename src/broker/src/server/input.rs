@@ -82,11 +82,6 @@ impl Input {
         self.frame_bytes_max = bytes;
     }
 
-    /// Bytes that were read and are not taken.
-    pub fn untaken(&self) -> usize {
-        self.bytes.len()
-    }
-
     /// Length of the frame at the head, when all of it is there.
     pub fn complete_frame(&self) -> Result<Option<usize>, FrameSize> {
         match self.announced()? {

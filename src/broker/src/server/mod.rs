@@ -16,6 +16,5 @@ pub mod listener;
 pub mod listeners;
 mod login;
 pub mod output;
-pub mod pacing;
 pub mod registry;
 pub mod request_time;

@@ -6,7 +6,6 @@
 //!   partitions one by one fails all of them (`transactional_error`, `unexpected_error`).
 //! - The batches are in their partitions' inboxes when the first poll returns, so the next Produce of the connection may
 //!   start; the answer waits for durability.
-//! - One partition without a transaction has a shorter way ([`usual`]).
 //! - acks=0: no response; after an error the connection is closed.
 //! - Record bytes are not copied: what is written is the received frame behind a patched header.
 //! Versions
@@ -14,7 +13,6 @@
 //! - For transactions 11: TRANSACTION_ABORTABLE. 12: the leader adds the partition (KIP-890).
 
 mod transactional;
-pub mod usual;
 
 use self::transactional::Verdict;
 use super::{rights, take_denied, text, wait_for_latest_metadata};
