@@ -84,7 +84,13 @@ def main():
     packages = suites.add_parser("packages", help="the packages, installed and used as docs/ci says")
     packages.add_argument("--only", action="append", help="python, node, java, go, debian, github-actions or cargo; default: all but cargo")
     bench = suites.add_parser("bench", help="figures beside Apache Kafka's")
-    bench.add_argument("--pairs", type=int, default=5)
+    bench.add_argument("--rounds", "--pairs", dest="pairs", type=int, default=5, metavar="ROUNDS", help="turns of each broker")
+    bench.add_argument("--stream", action="append", default=[], choices=[*"12345", "cluster", "silent", "silent-10", "silent-2000"],
+                       help="this stream alone, without the document; default: all")
+    bench.add_argument("--seconds", type=float, default=2.0, help="how long a round of a stream is")
+    bench.add_argument("--only-ottla", action="store_true", help="streams without Apache Kafka, and without the document")
+    bench.add_argument("--perf", type=Path, metavar="FILE", help="`perf record` of Ottla in a stream's rounds; FILE.STREAM for several")
+    bench.add_argument("--resources", action="store_true", help="memory, idle CPU, joining a group and compaction, then --costs")
     bench.add_argument("--scale", type=float, default=1.0, help="multiplies the record counts")
     bench.add_argument("--no-document", action="store_true", help="do not write docs/benchmarks.md")
     bench.add_argument("--against", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
@@ -220,6 +226,10 @@ def main():
         from . import bench, bench_cluster, bench_costs
         if args.cluster:
             return bench_cluster.main(args.pairs, args.scale, not args.no_document, args.only, args.against)
+        if not (args.costs or args.resources):
+            from . import bench_streams
+            options = bench_streams.Options(args.stream, args.pairs, args.seconds, args.scale, args.against, args.only_ottla, args.perf)
+            return bench_streams.main(options, not args.no_document)
         parts = [bench_costs.main] if args.costs else [bench.main, bench_costs.main]
         return max(part(args.pairs, args.scale, not args.no_document, args.against) for part in parts)
     if args.suite == "restart":
