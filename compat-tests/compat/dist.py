@@ -10,7 +10,6 @@ from . import cache
 TARGETS = ["x86_64-unknown-linux-musl", "aarch64-unknown-linux-musl"]
 NATIVE = f"{platform.machine()}-unknown-linux-musl"
 BUILT = cache.ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-ORDERS = cache.ROOT / "scripts" / "function-order"
 ZIG = "ziglang==0.15.2"
 
 
@@ -32,8 +31,8 @@ def environment(target: str) -> dict[str, str]:
     commit = subprocess.check_output(["rustc", "-vV"], text=True).split("commit-hash:")[1].split()[0]
     places = {BUILT: "target", sysroot / "lib/rustlib/src/rust": f"/rustc/{commit}"}
     places |= dict.fromkeys(sorted(home.glob("registry/src/*")), "crates")
-    # The order of functions needs names with types (v0).
-    flags = ["-Clinker=rust-lld", "-Cforce-unwind-tables=no", "-Csymbol-mangling-version=v0"]
+    # For profiles and core files: unwind tables, names with types (v0), and the id by which tools match the file of symbols.
+    flags = ["-Clinker=rust-lld", "-Cforce-unwind-tables=yes", "-Csymbol-mangling-version=v0", "-Clink-arg=--build-id=sha1"]
     flags += [f"--remap-path-prefix={place}={name}" for place, name in places.items()]
     suffix = target.replace("-", "_")
     return {
@@ -50,9 +49,21 @@ def environment(target: str) -> dict[str, str]:
     }
 
 
-def build(target: str, *options: str) -> Path:
-    """The binary. `options` are for the compiler's last run, which links."""
-    command = ["cargo", "rustc", "--profile", "dist", "--locked", "--target", target, "-p", "ottla", "--bin", "ottla", "--", *options]
+def build(target: str) -> Path:
+    """The binary, with its symbols."""
+    command = ["cargo", "build", "--profile", "dist", "--locked", "--target", target, "-p", "ottla", "--bin", "ottla"]
     if subprocess.run(command, cwd=cache.ROOT, env=environment(target), check=False).returncode:
         raise SystemExit(1)
     return BUILT / target / "dist" / "ottla"
+
+
+def split_symbols(linked: Path, binary: Path) -> Path:
+    """Writes `linked` without its symbols to `binary`, and the symbols to the file beside it that is returned."""
+    # Rust's own objcopy knows every processor. It does not find Rust's LLVM by itself.
+    libraries = Path(subprocess.check_output(["rustc", "--print", "sysroot"], text=True).strip()) / "lib"
+    objcopy = next(libraries.glob("rustlib/*/bin/rust-objcopy"))
+    env = {**os.environ, "LD_LIBRARY_PATH": str(libraries)}
+    symbols = binary.with_suffix(".debug")
+    cache.command([objcopy, "--only-keep-debug", linked, symbols], env=env)
+    cache.command([objcopy, "--strip-all", f"--add-gnu-debuglink={symbols}", linked, binary], env=env)
+    return symbols

@@ -188,7 +188,7 @@ def cargo(project: Project) -> None:
     with nodes.Ottla(binary=project.scratch / "bin" / "ottla") as broker:
         idle_mib = broker.resident_bytes() / 2**20
         print(f"  cargo: idle {idle_mib:.1f} MiB", flush=True)
-        project.report.check("cargo: idle memory is at most 12 MiB", idle_mib <= 12, f"{idle_mib:.1f} MiB")
+        project.report.check("cargo: idle memory is at most 16 MiB", idle_mib <= 16, f"{idle_mib:.1f} MiB")
         assert not (failures := first_use.failures(project.users, broker.bootstrap)), failures
 
 
