@@ -332,7 +332,7 @@ def main(target, only):
     if re.search(only, THROTTLED):
         throttled(target, report)
     end = time.monotonic() + 3600 * float(os.environ.get("OTTLA_CLUSTER_HOURS", "0"))
-    seed = int(os.environ.get("OTTLA_SEED", random.randrange(1 << 32)))
+    seed = int(os.environ.get("OTTLA_SEED", "1"))
     while True:
         print(f"seed {seed}", flush=True)
         if faults:

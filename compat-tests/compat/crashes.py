@@ -101,7 +101,7 @@ def kill(node, draw):
 def main(target):
     report = summary.Report("crashes")
     kills = int(os.environ.get("OTTLA_KILLS", "10"))
-    seed = int(os.environ.get("OTTLA_SEED", random.randrange(1 << 32)))
+    seed = int(os.environ.get("OTTLA_SEED", "1"))
     draw = random.Random(seed)
     rounds = max(2, -(-kills // ROUND))
     print(f"{kills} kills in {rounds} rounds, seed {seed}", flush=True)

@@ -24,17 +24,18 @@ WORKERS = 2
 LEAST_RUNS = 300
 # Seconds for one run. Above the 60 s after which an admin client gives up by itself: that race would decide what is seen.
 LIMIT = 90
-# Some runs give a consumer less than a second, which other files' JVMs can take from it. If at most so many files fail, each runs again,
-# alone, and its consumers have this time at least. After five seconds they would commit once more than Kafka's did.
-REPEATS_MAX, REPEAT_TIMEOUT_MS = 3, 3000
+# A consumer with --timeout-ms ends when it has got nothing for so long. The files give it less than a busy machine needs to join a group,
+# so it has this time at least. It then must not commit by its timer, which Kafka's did not reach when the answers were recorded.
+CONSUMER_TIMEOUT_MS_MIN = 5000
+NO_TIMED_COMMIT = ["--command-property", "auto.commit.interval.ms=600000"]
 
 
 class Lane:
     """One broker (or the nodes of a cluster), one JVM, one directory; goes through the steps of a file in order."""
 
-    def __init__(self, members, jvm, directory, timeout_ms_min: int = 0):
+    def __init__(self, members, jvm, directory):
         self.members, self.node, self.jvm, self.directory = members, members[0], jvm, directory
-        self.timeout_ms_min, self.last = timeout_ms_min, None
+        self.last = None
         self.variables: dict[str, str] = {}
         self.running: dict[str, tuple[int, Future[tools.Outcome]]] = {}
 
@@ -62,8 +63,10 @@ class Lane:
 
     def words(self, step):
         tool, *args = (self.filled_in(word) for word in step.words)
-        args = [str(max(int(word), self.timeout_ms_min)) if option == "--timeout-ms" and word.isdigit() else word
+        args = [str(max(int(word), CONSUMER_TIMEOUT_MS_MIN)) if option == "--timeout-ms" and word.isdigit() else word
                 for option, word in itertools.pairwise([tool, *args])]
+        if tool == "kafka-console-consumer" and "--timeout-ms" in args:
+            args += NO_TIMED_COMMIT
         if "bare" not in step.modifiers and tool != "files":
             args += ["--bootstrap-server", self.node.bootstrap]
         return tool, args
@@ -137,11 +140,11 @@ def members(target, machine):
             yield [node]
 
 
-def go(target, jvm, name, steps, verbose=False, timeout_ms_min: int = 0):
+def go(target, jvm, name, steps, verbose=False):
     """A file on a new node, or cluster: the outcome of each step."""
     with tempfile.TemporaryDirectory(prefix=f"ottla-differential-{name}-") as directory, \
             members(target, runs.machine(steps)) as started:
-        lane, outcomes = Lane(started, jvm, Path(directory), timeout_ms_min), []
+        lane, outcomes = Lane(started, jvm, Path(directory)), []
         for step in steps:
             begin = time.monotonic()
             outcome = lane.run(step)
@@ -232,13 +235,6 @@ def work(target, files, verbose, live, on_done):
         raise errors[0]
 
 
-def first_problem(steps: list[runs.Step], answers: list[Answer | None], outcomes: list[tools.Outcome | None], normalisers: Normalisers) -> str:
-    for step, expected, outcome in zip(steps, answers, outcomes):
-        if expected and not step.difference and (problem := verdict(step, expected, normal_form(step, outcome, normalisers))):
-            return f"{step.title()}\n{problem}"
-    return ""
-
-
 def record(only=None, verbose=False):
     files, normalisers = runs.files(only), Normalisers.load()
 
@@ -270,14 +266,6 @@ def main(target, only=None, verbose=False, live=False):
             report.check(name, False, f"{why}: `scripts/compat differential --record --only {name}`")
             del files[name]
     work(target, files, verbose, live, lambda name, *outcomes: results.__setitem__(name, outcomes))
-    normalisers_apart = Normalisers.load()  # what is needed is counted below
-    failed = {name: problem for name, steps in files.items()
-              if not live and (problem := first_problem(steps, answers[name], results[name][0], normalisers_apart))}
-    if len(failed) <= REPEATS_MAX < len(files):
-        for name, problem in failed.items():
-            print(f"{name} runs again, alone. Beside others: {problem}", flush=True)
-            with tools.ToolJvm() as jvm:
-                results[name] = (go(target, jvm, name, files[name], verbose, REPEAT_TIMEOUT_MS),)
 
     differences, compared, outputs, counts = runs.differences(), [], [], {}
     for name, steps in files.items():

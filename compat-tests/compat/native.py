@@ -48,19 +48,12 @@ class Suite:
         pools = {"ottla": ThreadPoolExecutor(WORKERS), "kafka": ThreadPoolExecutor(1)}
         try:
             begun = {(broker, name): pools[broker].submit(self.replay, broker, name, files[name]) for broker, name in jobs}
-            results = {job: future.result() for job, future in begun.items()}
+            return {job: future.result() for job, future in begun.items()}
         finally:
             for pool in pools.values():
                 pool.shutdown(wait=False, cancel_futures=True)
-        failed = [job for job in jobs if any(row.problem for row in results[job])]
-        if len(failed) <= differential.REPEATS_MAX < len(jobs):
-            for broker, name in failed:
-                first = next(row for row in results[broker, name] if row.problem)
-                print(f"{name} runs again, alone. Beside others: {first.step.title()}\n{first.problem}", flush=True)
-                results[broker, name] = self.replay(broker, name, files[name], differential.REPEAT_TIMEOUT_MS)
-        return results
 
-    def replay(self, target: str, name: str, steps: list[runs.Step], timeout_ms_min: int = 0) -> list[Row]:
+    def replay(self, target: str, name: str, steps: list[runs.Step]) -> list[Row]:
         """A file on a new node, or cluster."""
         machine, answers, begin = runs.machine(steps), recorded.load(name, steps), time.monotonic()
         # A single node of Ottla has applied a change when it confirms it. Others may need longer than the next tool needs to start.
@@ -69,7 +62,7 @@ class Suite:
         with tempfile.TemporaryDirectory(prefix=f"ottla-native-{name}-") as directory, \
                 differential.members(target, machine) as members, \
                 contextlib.closing(native_tools.NativeTools(self.program, self.native)) as runner:
-            lane = differential.Lane(members, runner, Path(directory), timeout_ms_min)
+            lane = differential.Lane(members, runner, Path(directory))
             for step, answer in zip(steps, answers):
                 if answer is None or not self.compares(step):
                     lane.run(step)

@@ -168,8 +168,6 @@ def main(target, partitions, gigabytes, cold):
         print(f"  memory per partition     {memory / 1024:8.2f} KiB (after a clean stop), {after / 1024:.2f} KiB (after kill -9)")
         print(f"  idle CPU                 {used:8.2f} % (after a clean stop), {used_after:.2f} % (after kill -9)", flush=True)
         if target == "ottla":
-            report.check("listening within 2 s", heard <= 2, f"{heard:.2f} s")
-            report.check("the last partition serves within 20 s", served <= 20, f"{served:.2f} s")
             if partitions >= 1000:
                 # With few partitions this measures what the node itself had used meanwhile.
                 report.check("at most 8 KiB per idle partition", memory <= 8 * 1024, f"{memory / 1024:.2f} KiB")

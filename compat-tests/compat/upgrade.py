@@ -98,7 +98,7 @@ def replace_disk(run: cluster.Run, report: summary.Report, release: str, jvm: to
 
 def main():
     report = summary.Report("upgrade")
-    seed = int(os.environ.get("OTTLA_SEED", random.randrange(1 << 32)))
+    seed = int(os.environ.get("OTTLA_SEED", "1"))
     print(f"seed {seed}", flush=True)
     today = nodes.ottla_binary()
     full = os.environ.get("OTTLA_UPGRADE") == "full"

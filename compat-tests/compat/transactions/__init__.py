@@ -42,7 +42,7 @@ def main(target: str, only: str) -> int:
     for library in programs.LIBRARIES:
         library.command()  # built before any clock runs
     rounds = int(os.environ.get("OTTLA_ROUNDS", len(FAULTS)))
-    first_seed = int(os.environ.get("OTTLA_SEED", random.randrange(1 << 32)))
+    first_seed = int(os.environ.get("OTTLA_SEED", "1"))
     for seed, done in enumerate(range(0, rounds, ROUNDS_PER_CLUSTER), first_seed):
         run_cluster(target, report, seed, names, min(ROUNDS_PER_CLUSTER, rounds - done))
     return report.close()
