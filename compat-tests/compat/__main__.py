@@ -108,7 +108,8 @@ def main():
     restart.add_argument("--partitions", type=int, default=10_000)
     restart.add_argument("--gigabytes", type=float, default=10)
     restart.add_argument("--cold", action="store_true", help="drop the machine's page cache before the start after kill -9 (needs root)")
-    suites.add_parser("fetch", help="fetch and build everything that the suites need")
+    fetch = suites.add_parser("fetch", help="fetch and build what the suites need")
+    fetch.add_argument("--only", action="append", choices=["java", "python", "go", "node", "rust"], help="of this language; default: all")
     args = parser.parse_args()
     if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security):
         bench.error("--against goes alone, or with --costs, --cluster or --transactions")
@@ -238,8 +239,10 @@ def main():
     if args.suite == "fetch":
         from . import clients
         from .secured import suite as secured
-        secured.fetch()
-        return clients.fetch()
+        if not args.only:
+            secured.fetch()
+            cache.kafka_jars(cache.FORMER_KAFKA)
+        return clients.fetch(args.only or list(clients.LANGUAGES))
 
 
 sys.exit(main())

@@ -134,6 +134,10 @@ COMMANDS = {
     "rdkafka": lambda: rust("rdkafka"),
     "kcat": kcat,
 }
+LANGUAGES = {"java": ["java", "java-2.1"], "python": ["librdkafka", "kafka-python", "aiokafka"], "go": ["franz-go", "sarama"],
+             "node": ["kafkajs"], "rust": ["rdkafka"], "c": ["kcat"]}
+# Rust's client compiles librdkafka, which takes minutes. The gate has that library under Python and in kcat.
+LEFT_OUT = ["rdkafka"] if os.environ.get("OTTLA_TEST_SIZE") == "gate" else []
 
 
 def load():
@@ -189,18 +193,17 @@ def run_client(client, bootstrap, names, report, seconds):
     print(f"  {client}: {len(names)} scenarios in {time.monotonic() - begin:.1f} s", flush=True)
 
 
-def fetch():
-    """Everything that a compatibility suite fetches or builds, each thing in its own step; a network that fails shows here."""
-    from . import bench_cluster, cluster, crashes  # which use this module
-    cache.kafka_jars()
-    cache.kafka_jars(cache.FORMER_KAFKA)
-    tools.runner_classes()
-    for sources in ([crashes.LOAD], cluster.LOAD, bench_cluster.GAP):
-        crashes.classes(sources)
-    cache.java_classes("bench", [cache.COMPAT / "bench" / "Latency.java"])
-    frameworks.classpath()
-    frameworks.connect_jars()
-    for client in COMMANDS:
+def fetch(languages):
+    """What the suites fetch or build in these languages, each thing in its own step; a network that fails shows here."""
+    if "java" in languages:
+        from . import cluster, crashes  # which use this module
+        cache.kafka_jars()
+        tools.runner_classes()
+        for sources in ([crashes.LOAD], cluster.LOAD):
+            crashes.classes(sources)
+        frameworks.classpath()
+        frameworks.connect_jars()
+    for client in (client for language in languages for client in LANGUAGES[language]):
         try:
             COMMANDS[client]()
         except Unavailable as why:
@@ -212,7 +215,10 @@ def fetch():
 def main(target, clients=None, only=None, seconds=400):
     report = summary.Report("clients")
     table = load()
-    clients = clients or list(table["clients"])
+    if not clients:
+        clients = [client for client in table["clients"] if client not in LEFT_OUT]
+        for client in LEFT_OUT:
+            print(f"  {client}: not run: full size only", flush=True)
     for client in list(clients):
         try:
             COMMANDS[client]()  # build before the clock of a scenario runs

@@ -1,11 +1,11 @@
 """One data directory, by turns Apache Kafka's and the broker's: what either wrote, the other finds and changes.
 
 Kafka fills a directory (compat-tests/inplace/InPlace.java: codecs, transactions, compaction, groups, configurations, quotas) and stops, or is
-killed. The broker opens it, must show all of it, changes it, and stops or is killed; Kafka opens it again, must show that, and so on, three
-times round. Everything that can be read is compared; what Kafka logs as a warning or an error while it opens what the broker left is a failure, and so
+killed. The broker opens it, must show all of it, changes it, and stops or is killed; Kafka opens it again, must show that, and so on, two
+times round, or three at full size. Everything that can be read is compared; what Kafka logs as a warning or an error while it opens what the broker left is a failure, and so
 is what kafka-dump-log says of any file after a clean stop.
 
-The release before the reference does the same once round. Then the broker moves that directory up, and the reference opens it.
+At full size the release before the reference does the same once round. Then the broker moves that directory up, and the reference opens it.
 """
 
 import json
@@ -18,7 +18,9 @@ import time
 
 from . import cache, cases, nodes, oracles, replies, summary, tools
 
-ROUNDS = 3
+FULL = os.environ.get("OTTLA_INPLACE") == "full"
+# In two rounds each of the two is stopped once and killed once.
+ROUNDS = 3 if FULL else 2
 # (quorum, how the nodes end by turns). The gate runs the first.
 VARIANTS = [("dynamic", ("stopped", "killed")), ("static", ("stopped", "killed")), ("dynamic", ("killed",)), ("static", ("stopped",))]
 # (how the nodes end, Kafka's version unless it is the reference). The gate runs the first.
@@ -257,19 +259,19 @@ def variant(jvm, client, report, target, quorum, ends, former: str | None) -> No
 
 def main(target):
     report = summary.Report("inplace")
-    full = os.environ.get("OTTLA_INPLACE") == "full"
-    variants = VARIANTS if full else VARIANTS[:1]
-    keeps_kafka_out(report, target)
-    for how, former in TRANSACTIONS if full else TRANSACTIONS[:1]:
+    variants = VARIANTS if FULL else VARIANTS[:1]
+    if FULL:
+        keeps_kafka_out(report, target)
+    for how, former in TRANSACTIONS if FULL else TRANSACTIONS[:1]:
         hand_over(report, target, "95-txn-restart", how, former)
-    for how in ("stopped", "killed") if full else ("stopped",):
+    for how in ("stopped", "killed") if FULL else ():
         hand_over(report, target, "57-consumer-restart", how, None)
         hand_over(report, target, "59-share-restart", how, None)
         hand_over(report, target, "97-share-state-restart", how, None)
         hand_over(report, target, "63-streams-restart", how, None)
     with tools.ToolJvm() as jvm:
         for quorum, ends in variants:
-            for former in (None, cache.FORMER_KAFKA):
+            for former in (None, cache.FORMER_KAFKA) if FULL else (None,):
                 with Client() as client:
                     variant(jvm, client, report, target, quorum, ends, former)
     return report.close()

@@ -1,7 +1,7 @@
 """The recipes of the manual, run as they are printed, and then what their readers do next.
 
-A page names a block after its language: ```sh back-up. The cases run in namespaces of their own for network, mounts and processes,
-so the pages' hosts, ports and paths are free, and whatever is left running ends with them.
+A page names a block after its language: ```sh back-up. The cases run in namespaces of their own for network, mounts and
+processes, so the pages' hosts, ports and paths are free, and whatever is left running ends with them.
 """
 
 import fcntl
@@ -20,8 +20,13 @@ from . import cache, nodes, summary
 from .scripts import PATIENCE, STARTED, eventually
 
 HOSTS = "abcd"
-BLOCKS = {name: text for page in ("security.md", "operations.md")
-          for name, text in re.findall(r"^```sh (\S+)\n(.*?)^```", (cache.ROOT / "docs" / page).read_text(), re.MULTILINE | re.DOTALL)}
+BLOCKS = {
+    name: text
+    for page in ("security.md", "operations.md")
+    for name, text in re.findall(
+        r"^```sh (\S+)\n(.*?)^```", (cache.ROOT / "docs" / page).read_text(), re.MULTILINE | re.DOTALL
+    )
+}
 
 
 def main() -> int:
@@ -44,7 +49,9 @@ class Machine:
     def spawn(self, script: str, log: str) -> subprocess.Popen[bytes]:
         command = ["unshare", "--mount", "bash", "-o", "pipefail", "-ec", f"mount --bind disk /var/lib\n{script}"]
         with open(self.path / log, "wb") as out, open(self.path / f"{log}.errors", "wb") as errors:
-            return subprocess.Popen(command, cwd=self.path, env=self.environment, stdin=subprocess.DEVNULL, stdout=out, stderr=errors)
+            return subprocess.Popen(
+                command, cwd=self.path, env=self.environment, stdin=subprocess.DEVNULL, stdout=out, stderr=errors
+            )
 
     def run(self, script: str) -> str:
         code = self.spawn(script, "out").wait(2 * PATIENCE)
@@ -55,7 +62,9 @@ class Machine:
         return (self.path / file).read_text()
 
     def wait_for(self, text: str, log: str = "node.log") -> None:
-        assert eventually(lambda: text in self.read(log) or "Exiting Kafka" in self.read(log)) and text in self.read(log), self.read(log)[-2000:]
+        assert eventually(lambda: text in self.read(log) or "Exiting Kafka" in self.read(log)) and text in self.read(
+            log
+        ), self.read(log)[-2000:]
 
 
 class Running:
@@ -81,15 +90,21 @@ def write(address: str, topic: str, value: str) -> str:
 
 def read_next(address: str, topic: str) -> str:
     """One record, in a group that commits."""
-    return (f"kafka-console-consumer --bootstrap-server {address} --topic {topic} --group readers --from-beginning --max-messages 1"
-            f" --timeout-ms {PATIENCE * 1000}\n")
+    return (
+        f"kafka-console-consumer --bootstrap-server {address} --topic {topic} --group readers "
+        "--from-beginning --max-messages 1"
+        f" --timeout-ms {PATIENCE * 1000}\n"
+    )
 
 
 def served_certificate(authority: Path, port: int) -> bytes | None:
     """As strict as Go's client, which does not take the common name for the host."""
     context = ssl.create_default_context(cafile=authority)
     context.hostname_checks_common_name = False
-    with socket.create_connection(("localhost", port), PATIENCE) as plain, context.wrap_socket(plain, server_hostname="localhost") as tls:
+    with (
+        socket.create_connection(("localhost", port), PATIENCE) as plain,
+        context.wrap_socket(plain, server_hostname="localhost") as tls,
+    ):
         return tls.getpeercert(binary_form=True)
 
 
@@ -99,8 +114,10 @@ def a_secured_node_takes_transactions_and_a_new_certificate(home: Path) -> None:
     authority = machine.path / "ca.pem"
     first = served_certificate(authority, 9092)
     assert not re.findall(".* WARN .*KafkaConfig.*", machine.read("server.log")), machine.read("server.log")
-    assert "3 records sent" in machine.run("kafka-producer-perf-test --bootstrap-server localhost:9092 --command-config admin.properties"
-                                           " --topic orders --num-records 3 --record-size 1 --throughput -1 --transactional-id one")
+    assert "3 records sent" in machine.run(
+        "kafka-producer-perf-test --bootstrap-server localhost:9092 --command-config admin.properties"
+        " --topic orders --num-records 3 --record-size 1 --throughput -1 --transactional-id one"
+    )
     machine.run(f"umask 022\n{BLOCKS['renew']}")
     renewed = served_certificate(authority, 9092)
     assert first != renewed == served_certificate(authority, 9093)
@@ -110,12 +127,16 @@ def a_secured_node_takes_transactions_and_a_new_certificate(home: Path) -> None:
     assert eventually(lambda: machine.spawn("kafka-server-stop.sh", "out").wait(PATIENCE) == 1)
     with Running(machine):
         assert served_certificate(authority, 9092) == renewed
-        assert "orders" in machine.run("kafka-topics --bootstrap-server localhost:9092 --command-config alice.properties --list")
+        assert "orders" in machine.run(
+            "kafka-topics --bootstrap-server localhost:9092 --command-config alice.properties --list"
+        )
 
 
 def a_copy_leaves_the_original_alone_and_can_be_restored(home: Path) -> None:
     machine, address = Machine(home / "single", DIRS="/var/lib/kafka /var/lib/kafka-metadata"), "localhost:9092"
-    packaged = (cache.ROOT / "src/packages/debian/server.properties").read_text().replace("/var/lib/ottla", "/var/lib/kafka")
+    packaged = (
+        (cache.ROOT / "src/packages/debian/server.properties").read_text().replace("/var/lib/ottla", "/var/lib/kafka")
+    )
     (machine.path / "server.properties").write_text(f"{packaged}metadata.log.dir=/var/lib/kafka-metadata\n")
     topics = "kafka-topics --exclude-internal --bootstrap-server"
     with Running(machine):
@@ -126,11 +147,21 @@ def a_copy_leaves_the_original_alone_and_can_be_restored(home: Path) -> None:
     copy = machine.spawn(BLOCKS["look"].replace("\nottla ", "\nexec ottla "), "copy.log")
     machine.wait_for(STARTED, "copy.log")
     assert eventually((machine.path / "copy.ready").exists)
-    assert machine.run(f"{topics} $(cat copy.ready) --list; kafka-topics --bootstrap-server $(cat copy.ready) --delete --topic kept") == "kept"
+    assert (
+        machine.run(
+            f"{topics} $(cat copy.ready) --list; "
+            "kafka-topics --bootstrap-server $(cat copy.ready) --delete --topic kept"
+        )
+        == "kept"
+    )
     copy.terminate()
     copy.wait(PATIENCE)
     with Running(machine):
-        assert machine.run(f"{topics} {address} --list\n{read_next(address, 'kept')}").split() == ["kept", "later", "first"]
+        assert machine.run(f"{topics} {address} --list\n{read_next(address, 'kept')}").split() == [
+            "kept",
+            "later",
+            "first",
+        ]
     machine.run(BLOCKS["restore"])
     with Running(machine):
         assert machine.run(f"{topics} {address} --list\n{read_next(address, 'kept')}").split() == ["kept", "first"]
@@ -139,13 +170,23 @@ def a_copy_leaves_the_original_alone_and_can_be_restored(home: Path) -> None:
 
 def a_cluster_is_restored_and_loses_a_node_for_good(home: Path) -> None:
     cluster, controllers = Machine(home / "desk").run(f"{BLOCKS['ids']}echo $ID $CONTROLLERS").split()
-    a, b, c, d = (Machine(home / host, ID=cluster, CONTROLLERS=controllers, NODE=str(node), HOST=host, DIRS="/var/lib/kafka")
-                  for node, host in enumerate(HOSTS, 1))
+    a, b, c, d = (
+        Machine(home / host, ID=cluster, CONTROLLERS=controllers, NODE=str(node), HOST=host, DIRS="/var/lib/kafka")
+        for node, host in enumerate(HOSTS, 1)
+    )
     for machine in (a, b, c):
         # Three partitions of offsets instead of fifty, and no wait for further members: the suite is quicker.
-        machine.run(f"{BLOCKS['node']}printf '%s\\n' offsets.topic.num.partitions=3 group.initial.rebalance.delay.ms=0 >>server.properties")
+        machine.run(
+            f"{BLOCKS['node']}printf '%s\\n' offsets.topic.num.partitions=3 "
+            "group.initial.rebalance.delay.ms=0 >>server.properties"
+        )
     with Running(a, b, c):
-        assert a.run(write("a:9092", "orders", "first") + write("a:9092", "orders", "second") + read_next("a:9092", "orders")) == "first"
+        assert (
+            a.run(
+                write("a:9092", "orders", "first") + write("a:9092", "orders", "second") + read_next("a:9092", "orders")
+            )
+            == "first"
+        )
     for machine in (a, b, c):
         machine.run(BLOCKS["back-up"])
     with Running(a, b, c):
@@ -155,12 +196,19 @@ def a_cluster_is_restored_and_loses_a_node_for_good(home: Path) -> None:
     d.run(BLOCKS["add"])
     with Running(a, b), Running(d):
         with Running(c):
-            assert a.run(f"kafka-topics --bootstrap-server a:9092 --list --exclude-internal\n{read_next('a:9092', 'orders')}") == "orders\nsecond"
+            assert (
+                a.run(
+                    f"kafka-topics --bootstrap-server a:9092 --list --exclude-internal\n{read_next('a:9092', 'orders')}"
+                )
+                == "orders\nsecond"
+            )
             a.run(BLOCKS["move"])
             a.run(BLOCKS["dismiss"])
         a.run(BLOCKS["unregister"])
         # What the next upgrade waits for.
-        assert eventually(lambda: a.run("kafka-topics --bootstrap-server a:9092 --describe --under-replicated-partitions") == "")
+        assert eventually(
+            lambda: a.run("kafka-topics --bootstrap-server a:9092 --describe --under-replicated-partitions") == ""
+        )
         voters = a.run("kafka-metadata-quorum --bootstrap-server a:9092 describe --status | grep CurrentVoters")
         assert sorted(re.findall(r'"id": (\d+)', voters)) == ["1", "2"], voters
         assert a.run(write("d:9092", "orders", "last") + read_next("d:9092", "orders")) == "last"
@@ -172,14 +220,18 @@ def a_node_starts_again_and_again_on_a_disk_that_is_full(home: Path) -> None:
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "none", machine.path / "data"], check=True)
     (machine.path / "server.properties").write_text(
         f"process.roles=broker,controller\nnode.id=1\nlog.dirs={machine.path}/data\ncontroller.listener.names=CONTROLLER\n"
-        "listeners=PLAINTEXT://b:9192,CONTROLLER://b:9193\ncontroller.quorum.bootstrap.servers=b:9193\n")
+        "listeners=PLAINTEXT://b:9192,CONTROLLER://b:9193\ncontroller.quorum.bootstrap.servers=b:9193\n"
+    )
     fill = "if cat /dev/zero >>data/ballast; then exit 1; fi\n"
     with Running(machine):
         machine.run(write("b:9192", "orders", "kept") + fill)
     for _ in range(2):
         machine.run(fill)
         with Running(machine):
-            read = "kafka-console-consumer --bootstrap-server b:9192 --topic orders --partition 0 --offset 0 --max-messages 1"
+            read = (
+                "kafka-console-consumer --bootstrap-server b:9192 --topic orders "
+                "--partition 0 --offset 0 --max-messages 1"
+            )
             assert machine.run(f"{read} --timeout-ms {PATIENCE * 1000}") == "kept"
 
 
@@ -192,15 +244,23 @@ def bring_up_loopback() -> None:
 
 def inside(home: Path) -> int:
     if os.readlink("/proc/self") != "1":
-        raise SystemExit("these cases mount over /etc/hosts and stop every node that they see: run them by `scripts/compat recipes`")
+        raise SystemExit(
+            "these cases mount over /etc/hosts and stop every node that they see: run them by `scripts/compat recipes`"
+        )
     bring_up_loopback()
-    (home / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"127.0.1.{node} {host}\n" for node, host in enumerate(HOSTS, 1)))
+    (home / "hosts").write_text(
+        "127.0.0.1 localhost\n" + "".join(f"127.0.1.{node} {host}\n" for node, host in enumerate(HOSTS, 1))
+    )
     subprocess.run(["mount", "--bind", home / "hosts", "/etc/hosts"], check=True)
     subprocess.run([nodes.ottla_binary(), "tools", "--link", home / "bin"], check=True)
     (home / "bin" / "ottla").symlink_to(nodes.ottla_binary())
     report = summary.Report("recipes")
-    for case in (a_cluster_is_restored_and_loses_a_node_for_good, a_copy_leaves_the_original_alone_and_can_be_restored,
-                 a_secured_node_takes_transactions_and_a_new_certificate, a_node_starts_again_and_again_on_a_disk_that_is_full):
+    for case in (
+        a_cluster_is_restored_and_loses_a_node_for_good,
+        a_copy_leaves_the_original_alone_and_can_be_restored,
+        a_secured_node_takes_transactions_and_a_new_certificate,
+        a_node_starts_again_and_again_on_a_disk_that_is_full,
+    ):
         try:
             case(home)
             report.check(case.__name__, True)

@@ -8,15 +8,34 @@ from . import engine, usage
 from .contract import KRAFT, TOPICS, create, expect_refusal, mounted, properties, start
 from .engine import podman
 
-NODE = ["KAFKA_CFG_NODE_ID=0", "KAFKA_CFG_PROCESS_ROLES=controller,broker", "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@localhost:9093",
-        "KAFKA_CFG_LISTENERS=CLIENT://:9092,CONTROLLER://:9093", "KAFKA_CFG_ADVERTISED_LISTENERS=CLIENT://localhost:9092",
-        "KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER", "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=CLIENT",
-        "KAFKA_CFG_GROUP_INITIAL_REBALANCE_DELAY_MS=0"]
-OPEN = [*NODE, "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT", "ALLOW_PLAINTEXT_LISTENER=yes"]
-SECURED = [*NODE, "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT,CLIENT:SASL_SSL",
-           "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN", "KAFKA_CONTROLLER_USER=c", "KAFKA_CONTROLLER_PASSWORD=c-secret",
-           "KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL=SCRAM-SHA-256", "KAFKA_INTER_BROKER_USER=b", "KAFKA_INTER_BROKER_PASSWORD=b-secret",
-           "KAFKA_CLIENT_USERS=alice,bob", "KAFKA_CLIENT_PASSWORDS_FILE=/bitnami/kafka/config/certs/passwords", "KAFKA_TLS_TYPE=PEM"]
+NODE = [
+    "KAFKA_CFG_NODE_ID=0",
+    "KAFKA_CFG_PROCESS_ROLES=controller,broker",
+    "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@localhost:9093",
+    "KAFKA_CFG_LISTENERS=CLIENT://:9092,CONTROLLER://:9093",
+    "KAFKA_CFG_ADVERTISED_LISTENERS=CLIENT://localhost:9092",
+    "KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER",
+    "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=CLIENT",
+    "KAFKA_CFG_GROUP_INITIAL_REBALANCE_DELAY_MS=0",
+]
+OPEN = [
+    *NODE,
+    "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT",
+    "ALLOW_PLAINTEXT_LISTENER=yes",
+]
+SECURED = [
+    *NODE,
+    "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT,CLIENT:SASL_SSL",
+    "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN",
+    "KAFKA_CONTROLLER_USER=c",
+    "KAFKA_CONTROLLER_PASSWORD=c-secret",
+    "KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL=SCRAM-SHA-256",
+    "KAFKA_INTER_BROKER_USER=b",
+    "KAFKA_INTER_BROKER_PASSWORD=b-secret",
+    "KAFKA_CLIENT_USERS=alice,bob",
+    "KAFKA_CLIENT_PASSWORDS_FILE=/bitnami/kafka/config/certs/passwords",
+    "KAFKA_TLS_TYPE=PEM",
+]
 
 
 def its_variables_paths_and_volume_work() -> None:
@@ -27,7 +46,10 @@ def its_variables_paths_and_volume_work() -> None:
     assert nodes.CLUSTER_ID in first.shell("cat /bitnami/kafka/data/meta.properties")
     assert first.stop() == 0
     expect_refusal(create(env=OPEN, options=volume[:2]), "--user 1001")
-    edits = "/opt/bitnami/scripts/kafka/setup.sh; echo broker.rack=edited >>/opt/bitnami/kafka/config/server.properties; exec /run.sh"
+    edits = (
+        "/opt/bitnami/scripts/kafka/setup.sh; "
+        "echo broker.rack=edited >>/opt/bitnami/kafka/config/server.properties; exec /run.sh"
+    )
     second = start("/entrypoint.sh", "sh", "-ec", edits, env=OPEN, options=volume)
     assert "kept" in second.shell(f"{TOPICS} --list").split() and "broker.rack=edited" in second.log()
     old = start(env=["KAFKA_CFG_ZOOKEEPER_CONNECT=localhost:2181", "KAFKA_BROKER_ID=7", "ALLOW_PLAINTEXT_LISTENER=yes"])
@@ -36,18 +58,48 @@ def its_variables_paths_and_volume_work() -> None:
 
 def users_and_certificates_guard_the_node() -> None:
     with tempfile.TemporaryDirectory() as scratch:
-        engine.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost", "-addext",
-                   "subjectAltName=DNS:localhost", "-addext", "basicConstraints=CA:FALSE", "-keyout", f"{scratch}/key", "-out", f"{scratch}/pem")
+        engine.run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "rsa:2048",
+            "-nodes",
+            "-subj",
+            "/CN=localhost",
+            "-addext",
+            "subjectAltName=DNS:localhost",
+            "-addext",
+            "basicConstraints=CA:FALSE",
+            "-keyout",
+            f"{scratch}/key",
+            "-out",
+            f"{scratch}/pem",
+        )
         key, certificate = Path(scratch, "key").read_text(), Path(scratch, "pem").read_text()
-    files = {"kafka.keystore.key": key, "kafka.keystore.pem": certificate, "kafka.truststore.pem": certificate, "passwords": 'a-secret,b"\\$&\n'}
+    files = {
+        "kafka.keystore.key": key,
+        "kafka.keystore.pem": certificate,
+        "kafka.truststore.pem": certificate,
+        "passwords": 'a-secret,b"\\$&\n',
+    }
     node = start(env=SECURED, options=mounted("/bitnami/kafka/config/certs", files))
     # The client has no trust store, so it takes the image's authorities.
-    podman("exec", "--user=0", node.name, "sh", "-c", "cat /bitnami/kafka/config/certs/kafka.truststore.pem >>/etc/ssl/certs/ca-certificates.crt")
+    podman(
+        "exec",
+        "--user=0",
+        node.name,
+        "sh",
+        "-c",
+        "cat /bitnami/kafka/config/certs/kafka.truststore.pem >>/etc/ssl/certs/ca-certificates.crt",
+    )
 
     def logs_in(mechanism: str, user: str, password: str) -> bool:
         module = "plain.Plain" if mechanism == "PLAIN" else "scram.Scram"
-        client = (f"security.protocol=SASL_SSL\nsasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security."
-                  f'{module}LoginModule required username="{user}" password="{password}";')
+        client = (
+            f"security.protocol=SASL_SSL\nsasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security."
+            f'{module}LoginModule required username="{user}" password="{password}";'
+        )
         script = f'printf %s "$0" >client; {TOPICS} --command-config client --list'
         return engine.attempt("podman", "exec", node.name, "sh", "-c", script, client).returncode == 0
 
@@ -65,11 +117,18 @@ def a_leftover_is_a_warning_and_a_guard_is_never_passed_over() -> None:
         ([*OPEN, "KAFKA_TLS_CLIENT_AUTH=required"], "no listener would use them: KAFKA_TLS_CLIENT_AUTH"),
         (["KAFKA_CLIENT_USERS=alice"], "no listener would use them: KAFKA_CLIENT_USERS"),
         ([*OPEN, "ALLOW_PLAINTEXT_LISTENER=no"], "The listener CLIENT is PLAINTEXT"),
-        ([*SECURED, "KAFKA_CLIENT_PASSWORDS_FILE=", "KAFKA_CLIENT_PASSWORDS=a,b"], "certs/kafka.keystore.key is not a file"),
+        (
+            [*SECURED, "KAFKA_CLIENT_PASSWORDS_FILE=", "KAFKA_CLIENT_PASSWORDS=a,b"],
+            "certs/kafka.keystore.key is not a file",
+        ),
     ):
         expect_refusal(create(env=env), sentence)
     own_file = mounted("/bitnami/kafka/config", {"server.properties": "listeners=SASL_SSL://:9092"})
     expect_refusal(create(env=OPEN, options=own_file), "Set listeners and security in one place")
 
 
-CASES = [its_variables_paths_and_volume_work, users_and_certificates_guard_the_node, a_leftover_is_a_warning_and_a_guard_is_never_passed_over]
+CASES = [
+    its_variables_paths_and_volume_work,
+    users_and_certificates_guard_the_node,
+    a_leftover_is_a_warning_and_a_guard_is_never_passed_over,
+]

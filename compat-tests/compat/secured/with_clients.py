@@ -96,7 +96,8 @@ def programs() -> dict[str, list[str | Path]]:
     found = {name: [clients.python(name)[0], clients.CLIENTS / name / "secured.py"] for name in ("kafka-python", "librdkafka")}
     found["franz-go"] = clients.go("franz-go", "secured")
     found["kafkajs"] = [*clients.node_js("kafkajs")[:-1], clients.CLIENTS / "kafkajs" / "secured.js"]
-    found["rdkafka"] = clients.rust("rdkafka", "secured")
+    if "rdkafka" not in clients.LEFT_OUT:
+        found["rdkafka"] = clients.rust("rdkafka", "secured")
     with contextlib.suppress(clients.Unavailable):
         found["kcat"] = [clients.kcat()[0], clients.CLIENTS / "kcat" / "secured.py"]
     return found
