@@ -83,7 +83,7 @@ def main():
     suites.add_parser("ready", help="no error and no retry right after a start ($OTTLA_STARTS times); ten brokers side by side")
     packages = suites.add_parser("packages", help="the packages, installed and used as docs/ci says")
     packages.add_argument("--only", action="append", help="python, node, java, go, debian, github-actions or cargo; default: all but cargo")
-    bench = suites.add_parser("bench", help="figures beside Apache Kafka's")
+    bench = suites.add_parser("bench", help="latency and CPU of streams beside Apache Kafka's, into docs/benchmarks.md")
     bench.add_argument("--rounds", "--pairs", dest="pairs", type=int, default=5, metavar="ROUNDS", help="turns of each broker")
     bench.add_argument("--stream", action="append", default=[], choices=[*"12345", "cluster", "silent", "silent-10", "silent-2000"],
                        help="this stream alone, without the document; default: all")
@@ -91,13 +91,13 @@ def main():
     bench.add_argument("--only-ottla", action="store_true", help="streams without Apache Kafka, and without the document")
     bench.add_argument("--perf", type=Path, metavar="FILE", help="`perf record` of Ottla in a stream's rounds; FILE.STREAM for several")
     bench.add_argument("--resources", action="store_true", help="memory, idle CPU, joining a group and compaction, then --costs")
-    bench.add_argument("--scale", type=float, default=1.0, help="multiplies the record counts")
-    bench.add_argument("--no-document", action="store_true", help="do not write docs/benchmarks.md")
+    bench.add_argument("--scale", type=float, default=1.0, help="multiplies the record counts; of streams the rates, times and partitions")
+    bench.add_argument("--no-document", action="store_true", help="write neither a page of docs/ nor the figures of README.md")
     bench.add_argument("--against", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
     bench.add_argument("--only", choices=["gaps", "first_ack", "many", "warm"], help="with --cluster: this step alone, without the document")
     bench.add_argument("--cluster", action="store_true", help="three nodes each, into docs/benchmarks-cluster.md")
-    bench.add_argument("--costs", action="store_true", help="only what records cost, beside the limit: a section of docs/benchmarks.md")
-    bench.add_argument("--start", action="store_true", help="process start to first record, into docs/benchmarks-start.md")
+    bench.add_argument("--costs", action="store_true", help="what records cost at full speed, beside the limit: a section of docs/benchmarks.md")
+    bench.add_argument("--start", action="store_true", help="process start to first record, idle memory and size, into docs/benchmarks-start.md")
     bench.add_argument("--transactions", action="store_true", help="transactions, into their section of docs/benchmarks.md")
     bench.add_argument("--shares", action="store_true", help="share consumers, into docs/benchmarks-shares.md")
     bench.add_argument("--groups", action="store_true", help="consumer groups of the new protocol, into docs/benchmarks-groups.md")
@@ -112,7 +112,16 @@ def main():
     fetch.add_argument("--only", action="append", choices=["java", "python", "go", "node", "rust"], help="of this language; default: all")
     args = parser.parse_args()
     if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security):
-        bench.error("--against goes alone, or with --costs, --cluster or --transactions")
+        bench.error("--against goes alone, or with --resources, --costs, --cluster or --transactions")
+    if args.suite == "bench":
+        is_other = args.resources or args.costs or args.cluster or args.transactions or args.start or args.groups or args.shares or args.security
+        if is_other and (args.stream or args.only_ottla or args.perf):
+            bench.error("--stream, --only-ottla and --perf go only with the streams")
+        if args.only_ottla and args.against:
+            bench.error("--only-ottla does not go with --against")
+        for flag, value in (("--rounds", args.pairs), ("--seconds", args.seconds), ("--scale", args.scale)):
+            if not value > 0:
+                bench.error(f"{flag} {value} must be more than 0")
 
     # Brokers and JVMs are ended by their context managers: a SIGTERM must unwind like Ctrl-C.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))

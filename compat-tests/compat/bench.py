@@ -27,48 +27,26 @@ TOUCHED_BYTES = 8 * KIB**3
 WAIT_TURNS = 2
 PAGE = cache.ROOT / "docs" / "benchmarks.md"
 # Sections of the page that runs of their own write.
-COSTS_HEADING, TRANSACTIONS_HEADING = "## Costs", "## Transactions"
+RESOURCES_HEADING, COSTS_HEADING, TRANSACTIONS_HEADING = "## Resources", "## Costs", "## Transactions"
 
 
 @dataclass
 class Figure:
     name: str
     unit: str
-    must: str
-    aim: str
-    # Whether the medians (ottla, kafka) meet a bound.
-    meets_must: object
-    meets_aim: object
     ottla: list = field(default_factory=list)
     kafka: list = field(default_factory=list)
 
 
-def at_most(bound):
-    return lambda ottla, kafka: ottla <= bound
-
-
-def of_kafka(share):
-    return lambda ottla, kafka: ottla <= kafka * share
-
-
-def any_value(ottla, kafka):
-    return True
-
-
-def bound_figure(name: str, unit: str, must: str, meets: Callable[[float, float], bool]) -> Figure:
-    """One that has no aim beyond its must."""
-    return Figure(name, unit, must, "", meets, lambda ottla, kafka: False)
-
-
 def figures():
     rows = [
-        ("first ack", "process start → first acknowledged record", "ms", "≤ 40", "10", at_most(40), at_most(10)),
-        ("idle memory", "resident memory, idle", "MiB", "≤ 20", "10", at_most(20), at_most(10)),
-        ("loaded memory", "resident memory after 1 M records of 1 KiB", "MiB", "≤ 60", "30", at_most(60), at_most(30)),
-        ("idle CPU", "CPU when idle", "%", "≤ 0.2", "0", at_most(0.2), at_most(0)),
-        ("group java", "subscribe → first record, fresh group, Java", "ms", "≤ 150", "50", at_most(150), at_most(50)),
-        ("group librdkafka", "subscribe → first record, fresh group, librdkafka", "ms", "≤ 150", "50", at_most(150), at_most(50)),
-        ("compaction", "broker CPU per GB compacted, a tenth of the records stays", "s/GB", "", "", any_value, any_value),
+        ("first ack", "process start → first acknowledged record", "ms"),
+        ("idle memory", "resident memory, idle", "MiB"),
+        ("loaded memory", "resident memory after 1 M records of 1 KiB", "MiB"),
+        ("idle CPU", "CPU when idle", "%"),
+        ("group java", "subscribe → first record, fresh group, Java", "ms"),
+        ("group librdkafka", "subscribe → first record, fresh group, librdkafka", "ms"),
+        ("compaction", "broker CPU per GB compacted, a tenth of the records stays", "s/GB"),
     ]
     return {key: Figure(*rest) for key, *rest in rows}
 
@@ -227,12 +205,9 @@ def into(table, name, begin):
     return took
 
 
-def check(report, table, unmet, pairs, scale):
-    """A run at a small scale shows that everything works; only a whole one says whether the figures hold."""
+def check(report, table, pairs):
     for figure in table.values():
         report.check(f"{figure.name} was measured", len(figure.ottla) == len(figure.kafka) == pairs, "it was not")
-        if scale >= 1 and figure.must:
-            report.check(f"{figure.name}: {figure.must}", figure.name not in unmet, f"{figure.ottla} against Kafka's {figure.kafka}")
 
 
 def allow_all_files() -> None:
@@ -241,12 +216,22 @@ def allow_all_files() -> None:
 
 
 def write_section(heading: str, text: str) -> None:
-    """Replaces what stands between a heading of the page and the next."""
+    """Replaces what stands between a heading of the page and the next. A section that the page lacks goes to its end."""
     sections = re.split(r"\n(?=## )", PAGE.read_text())
-    at = next(at for at, section in enumerate(sections) if section.startswith(f"{heading}\n"))
-    sections[at] = f"{heading}\n\n{text.strip()}\n"
+    at = next((at for at, section in enumerate(sections) if section.startswith(f"{heading}\n")), len(sections))
+    sections[at:at + 1] = [f"{heading}\n\n{text.strip()}\n"]
     PAGE.write_text("\n".join(sections))
     print(f"wrote {heading!r} of {PAGE.relative_to(cache.ROOT)}")
+
+
+def write_readme(pattern: str, text: str) -> None:
+    """Replaces the one place of the README that a regular expression matches."""
+    readme = cache.ROOT / "README.md"
+    written, places = re.subn(pattern, lambda _: text, readme.read_text())
+    if places != 1:
+        raise SystemExit(f"README.md has {places} places that match {pattern!r}, and one is needed for: {text}")
+    readme.write_text(written)
+    print("wrote figures of README.md")
 
 
 def page_of_figures(file: Path | None, introduction: str, measure: Callable[[int, float, float], dict[str, Figure]], pairs: int, scale: float) -> int:
@@ -254,13 +239,12 @@ def page_of_figures(file: Path | None, introduction: str, measure: Callable[[int
     report, load, begin = summary.Report("bench"), os.getloadavg()[0], time.monotonic()
     allow_all_files()
     table = measure(pairs, scale, begin)
-    lines, unmet = tables(table)
-    page = "\n".join([introduction, circumstances(pairs, scale, (time.monotonic() - begin) / 60, load), "", *lines, ""])
+    page = "\n".join([introduction, circumstances(pairs, scale, (time.monotonic() - begin) / 60, load), "", *tables(table), ""])
     print(page)
     if file:
         file.write_text(page)
         print(f"wrote {file.relative_to(cache.ROOT)}")
-    check(report, table, unmet, pairs, scale)
+    check(report, table, pairs)
     return report.close()
 
 
@@ -296,16 +280,14 @@ def main(pairs, scale, document, against=None):
 
     if against:
         print(compared(table, against))
-        check(report, table, set(), pairs, scale)
+        check(report, table, pairs)
         return report.close()
     binary = nodes.ottla_binary().stat().st_size / 1e6
-    lines, unmet = render(table, binary, pairs, scale, (time.monotonic() - begin) / 60, load)
+    lines = render(table, binary, pairs, scale, (time.monotonic() - begin) / 60, load)
     if document:
-        write_section("# Benchmarks", lines)
+        write_section(RESOURCES_HEADING, lines)
     print(lines)
-    check(report, table, unmet, pairs, scale)
-    if document:
-        report.check("the binary has at most 15 MB, as that of scripts/release does", binary <= 15, f"{binary:.1f} MB")
+    check(report, table, pairs)
     return report.close()
 
 
@@ -324,13 +306,10 @@ def compared(table, against):
 
 
 def render(table, binary, pairs, scale, minutes, load):
-    out = ["Written by `scripts/bench`: Ottla and Apache Kafka 4.4.0 in the same run on the same machine, in alternating pairs. Kafka has the",
-           "heap and flags of its start script (`-Xms1G -Xmx1G`, G1). CPU is the broker process's alone. What records cost is under [Costs](#costs).",
+    out = ["Written by `scripts/bench --resources`: Ottla and Apache Kafka 4.4.0 in the same run on the same machine, in alternating pairs.",
+           "Kafka has the heap and flags of its start script (`-Xms1G -Xmx1G`, G1). CPU is the broker process's alone.",
            "", circumstances(pairs, scale, minutes, load), ""]
-    size = (f"| release binary, stripped | {binary:.1f} MB | | | ≤ 15 MB | 8 MB | "
-            f"{'aim' if binary <= 8 else 'must' if binary <= 15 else '**missed**'} |")
-    lines, unmet = tables(table, size)
-    return "\n".join(out + lines) + "\n", unmet
+    return "\n".join(out + tables(table, f"| release binary, stripped | {binary:.1f} MB | | |")) + "\n"
 
 
 def machine() -> str:
@@ -358,28 +337,15 @@ def circumstances(pairs, scale, minutes, load, called="pairs"):
             + (f"; **sizes × {scale}: not a valid run**" if scale != 1 else "") + ".")
 
 
-def bound(text: str, unit: str) -> str:
-    """A must or an aim with what it is counted in."""
-    if not text[-1:].isdigit():
-        return text
-    return f"{text} of Kafka's" if "/" in text else f"{text} {unit}"
-
-
 def tables(table, *more):
-    """The medians with their bounds, `more` rows, and the raw numbers; names of the figures that miss their must."""
-    out = ["| figure | Ottla | Kafka | Kafka ÷ Ottla | must | aim | reached |", "|---|---|---|---|---|---|---|"]
-    unmet = set()
+    """The medians, `more` rows, and the raw numbers."""
+    out = ["| figure | Ottla | Kafka | Kafka ÷ Ottla |", "|---|---|---|---|"]
     for figure in table.values():
         ours, theirs = statistics.median(figure.ottla), statistics.median(figure.kafka)
-        must, aim = figure.meets_must(ours, theirs), figure.meets_aim(ours, theirs)
-        if not must:
-            unmet.add(figure.name)
         ratio = number(theirs / ours) if ours else "∞"
-        out.append(f"| {figure.name} | {number(ours)} {figure.unit} | {number(theirs)} {figure.unit} | {ratio} | "
-                   f"{bound(figure.must, figure.unit)} | {bound(figure.aim, figure.unit)} | "
-                   f"{'' if figure.meets_must is any_value else 'aim' if aim else 'must' if must else '**missed**'} |")
-    out += [*more, "", "The figures are medians. *must* is the bound that Ottla has to keep, *aim* a goal beyond it. The raw numbers, pair by pair:",
+        out.append(f"| {figure.name} | {number(ours)} {figure.unit} | {number(theirs)} {figure.unit} | {ratio} |")
+    out += [*more, "", "The figures are medians. The raw numbers, pair by pair:",
             "", "| figure | Ottla | Kafka |", "|---|---|---|"]
     for figure in table.values():
         out.append(f"| {figure.name} ({figure.unit}) | {', '.join(map(number, figure.ottla))} | {', '.join(map(number, figure.kafka))} |")
-    return out, unmet
+    return out

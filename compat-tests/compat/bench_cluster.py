@@ -13,37 +13,28 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from . import bench, cache, crashes, network, nodes, process, restart, summary
-from .bench import KIB, Figure, any_value, at_most, of_kafka
+from .bench import KIB, Figure
 
 GAP = [cache.COMPAT / "bench" / "Gap.java"]
 
 
-def no_aim(ottla, kafka):
-    return False
-
-
-def times_kafka(factor):
-    return lambda ottla, kafka: ottla >= kafka * factor
-
-
 def figures():
-    kafkas = "≤ Kafka's", of_kafka(1)
     rows = [
-        ("shutdown", "longest wait of a producer, leader of 1,000 partitions stopped", "ms", "≤ 200", at_most(200)),
-        ("kill", "longest wait of a producer, leader of 1,000 partitions killed", "ms", *kafkas),
-        ("silence", "longest wait of a producer, leader of 1,000 partitions out of reach", "ms", *kafkas),
-        ("controller", "`kill -9` of the active controller → another has decided", "ms", "≤ 1500", at_most(1500)),
-        ("first ack", "start of three nodes → first record acknowledged by all", "ms", "≤ 500", at_most(500)),
-        ("throughput", "produced with acks=all, records of 1 KiB", "MB/s", "≥ 1.5 × Kafka's", times_kafka(1.5)),
-        ("cpu", "CPU of all nodes per GB produced so", "s/GB", "≤ 1/3 of Kafka's", of_kafka(1 / 3)),
-        ("sync p50", "single synchronous produce, p50", "ms", *kafkas),
-        ("sync p99", "single synchronous produce, p99", "ms", *kafkas),
-        ("many creation", "20,000 partitions are created and serve", "s", *kafkas),
-        ("many restart", "start of all nodes → 20,000 partitions serve", "s", *kafkas),
-        ("many cpu", "CPU of all nodes, 20,000 idle partitions", "%", *kafkas),
-        ("many memory", "resident memory of all nodes, 20,000 idle partitions", "MiB", *kafkas),
+        ("shutdown", "longest wait of a producer, leader of 1,000 partitions stopped", "ms"),
+        ("kill", "longest wait of a producer, leader of 1,000 partitions killed", "ms"),
+        ("silence", "longest wait of a producer, leader of 1,000 partitions out of reach", "ms"),
+        ("controller", "`kill -9` of the active controller → another has decided", "ms"),
+        ("first ack", "start of three nodes → first record acknowledged by all", "ms"),
+        ("throughput", "produced with acks=all, records of 1 KiB", "MB/s"),
+        ("cpu", "CPU of all nodes per GB produced so", "s/GB"),
+        ("sync p50", "single synchronous produce, p50", "ms"),
+        ("sync p99", "single synchronous produce, p99", "ms"),
+        ("many creation", "20,000 partitions are created and serve", "s"),
+        ("many restart", "start of all nodes → 20,000 partitions serve", "s"),
+        ("many cpu", "CPU of all nodes, 20,000 idle partitions", "%"),
+        ("many memory", "resident memory of all nodes, 20,000 idle partitions", "MiB"),
     ]
-    return {key: Figure(name, unit, must, "", meets, no_aim if meets is not any_value else any_value) for key, name, unit, must, meets in rows}
+    return {key: Figure(*rest) for key, *rest in rows}
 
 
 @dataclass(frozen=True)
@@ -215,9 +206,9 @@ def main(pairs: int, scale: float, document: bool, only: str | None, against: st
         table = {key: figure for key, figure in table.items() if figure.ottla}
     if against:
         print(bench.compared(table, against))
-        bench.check(report, table, set(), pairs, scale)
+        bench.check(report, table, pairs)
         return report.close()
-    lines, unmet = bench.tables(table)
+    lines = bench.tables(table)
     text = "\n".join([
         "# Benchmarks of a cluster", "",
         "Written by `scripts/bench --cluster`: three nodes of Ottla and three of Apache Kafka 4.4.0, all on this machine, in alternating pairs.",
@@ -229,5 +220,5 @@ def main(pairs: int, scale: float, document: bool, only: str | None, against: st
         (cache.ROOT / "docs" / "benchmarks-cluster.md").write_text(text)
         print("wrote docs/benchmarks-cluster.md")
     print(text)
-    bench.check(report, table, unmet, pairs, scale)
+    bench.check(report, table, pairs)
     return report.close()

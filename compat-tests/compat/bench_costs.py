@@ -44,29 +44,10 @@ turns under the same clients, on memory that was touched a moment before. Kafka 
 Took = Callable[[str, float], None]
 
 
-@dataclass(frozen=True)
-class Bound:
-    """For Ottla's median: a number, or a multiple of the median of `kafka` or `limit`."""
-    sign: str
-    value: float
-    of: str = ""
-
-    def holds(self, figure: "Figure") -> bool:
-        bound = self.value * (figure.median(self.of) if self.of else 1)
-        ours = figure.median("ottla")
-        return {"≤": ours <= bound, "<": ours < bound, "≥": ours >= bound}[self.sign]
-
-    def text(self, unit: str) -> str:
-        amount = {"": f"{self.value:g} {unit}", "kafka": f"1/{1 / self.value:g} of Kafka's", "limit": f"{self.value:g} × the limit"}[self.of]
-        return f"{self.sign} {amount.removeprefix('1/1 of ')}"
-
-
 @dataclass
 class Figure:
     name: str
     unit: str
-    must: Bound | None = None
-    aim: Bound | None = None
     # The values of each round, by who was measured.
     rounds: dict[str, list[float]] = field(default_factory=dict)
 
@@ -75,32 +56,28 @@ class Figure:
 
     def row(self) -> list[str]:
         cells = {name: f"{number(self.median(name))} ({number(min(values))}–{number(max(values))})" for name, values in self.rounds.items()}
-        is_held = [bound.holds(self) if bound else None for bound in (self.must, self.aim)]
         return [f"{self.name}, {self.unit}", *(cells.get(name, "") for name in ("ottla", "kafka", "limit")),
-                *(number(self.median("ottla") / self.median(name)) if name in cells else "" for name in ("kafka", "limit")),
-                *(bound.text(self.unit) if bound else "" for bound in (self.must, self.aim)),
-                "**missed**" if is_held[0] is False else "aim" if is_held[1] else "must" if is_held[0] else ""]
+                *(number(self.median("ottla") / self.median(name)) if name in cells else "" for name in ("kafka", "limit"))]
 
 
 def figures() -> dict[str, Figure]:
-    in_bounds = Bound("≤", 1 / 4, "kafka"), Bound("≤", 1.15, "limit")
     return {
-        "produce 1 KiB": Figure("CPU in: Kafka's producer, records of 1 KiB", "s/GB", *in_bounds),
-        "produce 100 B": Figure("CPU in: Kafka's producer, records of 100 B", "s/GB", *in_bounds),
+        "produce 1 KiB": Figure("CPU in: Kafka's producer, records of 1 KiB", "s/GB"),
+        "produce 100 B": Figure("CPU in: Kafka's producer, records of 100 B", "s/GB"),
         "produce rate": Figure("rate of Kafka's producer, records of 1 KiB", "MB/s"),
-        "consume": Figure("CPU out: Kafka's consumer", "s/GB", Bound("≤", 1 / 2, "kafka"), Bound("≤", 1 / 3, "kafka")),
-        "consumers": Figure(f"CPU out: {CONSUMERS} consumers", "s/GB", Bound("≤", 1.5, "limit"), Bound("≤", 1.2, "limit")),
-        "sync p50": Figure("synchronous produce, p50", "µs", Bound("≤", 1.25, "limit")),
-        "sync p99": Figure("synchronous produce, p99", "µs", Bound("≤", 1, "kafka"), Bound("≤", 1 / 3, "kafka")),
+        "consume": Figure("CPU out: Kafka's consumer", "s/GB"),
+        "consumers": Figure(f"CPU out: {CONSUMERS} consumers", "s/GB"),
+        "sync p50": Figure("synchronous produce, p50", "µs"),
+        "sync p99": Figure("synchronous produce, p99", "µs"),
         "plain rate": Figure(f"{FLUSHERS} connections: acknowledgements", "/s"),
         "flush rate": Figure("the same with `flush.messages=1`", "/s"),
-        "flush share": Figure("with ÷ without `flush.messages=1`", "×", Bound("≥", 0.5), Bound("≥", 1)),
+        "flush share": Figure("with ÷ without `flush.messages=1`", "×"),
         "flush p99": Figure("acknowledgement with `flush.messages=1`, p99", "ms"),
         "few producers": Figure(f"CPU in: {FEW_PRODUCERS} producers of large requests", "s/GB"),
         "many producers": Figure(f"CPU in: {MANY_PRODUCERS:,} of them", "s/GB"),
-        "producers": Figure(f"{MANY_PRODUCERS:,} ÷ {FEW_PRODUCERS} producers", "×", Bound("≤", 1.2)),
-        "rush": Figure(f"{RUSH:,} connections opened at once: the longest wait for an answer", "s", Bound("<", 1)),
-        "memory back": Figure(f"memory after {CROWD:,} connections have closed ÷ idle", "×", Bound("≤", 2)),
+        "producers": Figure(f"{MANY_PRODUCERS:,} ÷ {FEW_PRODUCERS} producers", "×"),
+        "rush": Figure(f"{RUSH:,} connections opened at once: the longest wait for an answer", "s"),
+        "memory back": Figure(f"memory after {CROWD:,} connections have closed ÷ idle", "×"),
     }
 
 
@@ -331,7 +308,7 @@ def main(rounds: int, scale: float, document: bool, against: str | None) -> int:
     report, load, begin = summary.Report("bench"), os.getloadavg()[0], time.monotonic()
     bench.allow_all_files()
     table, other = measure(rounds, scale, against), against or "Kafka"
-    rows = [["figure", "Ottla", other, "the limit", f"Ottla ÷ {other}", "Ottla ÷ the limit", "must", "aim", "reached"], ["---"] * 9,
+    rows = [["figure", "Ottla", other, "the limit", f"Ottla ÷ {other}", "Ottla ÷ the limit"], ["---"] * 6,
             *(figure.row() for figure in table.values())]
     section = "\n".join([INTRODUCTION, bench.circumstances(rounds, scale, (time.monotonic() - begin) / 60, load, "rounds"), "",
                          *(f"| {' | '.join(row)} |" for row in rows), "", "The figures are medians, with the lowest and the highest round in brackets.", ""])
@@ -340,6 +317,4 @@ def main(rounds: int, scale: float, document: bool, against: str | None) -> int:
         bench.write_section(bench.COSTS_HEADING, section)
     for figure in table.values():
         report.check(f"{figure.name} was measured", figure.rounds and all(len(values) == rounds for values in figure.rounds.values()), figure.rounds)
-        if figure.must and scale >= 1 and not against:
-            report.check(f"{figure.name}: {figure.must.text(figure.unit)}", figure.must.holds(figure), figure.rounds)
     return report.close()

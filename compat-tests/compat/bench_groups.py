@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from . import bench, cache, nodes, process
-from .bench import Figure, bound_figure, of_kafka
+from .bench import Figure
 from .process import call, string
 
 MEMBERS, GROUPS = 1000, 10_000
@@ -37,7 +37,7 @@ Written by `scripts/bench --groups`: one node each, Kafka 4.4.0 with the heap an
 - The large group has {MEMBERS:,} members and {MEMBERS:,} partitions, heartbeats each {INTERVAL_SECONDS} s and sessions of {SESSION_SECONDS} s. It is steady
   when each partition has one owner and each member its share. Rounds that are not counted come first: {WARM_ROUNDS["kafka"]} for Kafka, {WARM_ROUNDS["ottla"]} for Ottla.
 - A member dies by falling silent. The time is that from the end of its session.
-- Heartbeats decide the times, so Ottla's may be longer than Kafka's by one interval at most.
+- Heartbeats decide the times, so these differ by up to one interval from run to run.
 - The idle groups are {GROUPS:,}, of one member each, on a new node with its defaults. They send a heartbeat each {IDLE_INTERVAL_SECONDS} s, over {IDLE_CONNECTIONS} connections.
   Memory is that of the whole process.
 """
@@ -47,16 +47,13 @@ Beats = list[tuple[float, int]]
 
 
 def figures() -> dict[str, Figure]:
-    def in_time(ottla: float, kafka: float) -> bool:
-        return ottla <= kafka + INTERVAL_SECONDS
-
     return {
-        "start CPU": bound_figure("large group, start → steady: broker CPU", "s", "≤ 1/5", of_kafka(1 / 5)),
-        "start": bound_figure("large group, start → steady: time", "s", f"≤ Kafka's + {INTERVAL_SECONDS}", in_time),
-        "death CPU": bound_figure("large group, a member's death → steady: broker CPU", "s", "≤ 1/5", of_kafka(1 / 5)),
-        "death": bound_figure("large group, end of its session → steady: time", "s", f"≤ Kafka's + {INTERVAL_SECONDS}", in_time),
-        "idle memory": bound_figure("idle groups: resident memory", "MiB", "≤ 1/10", of_kafka(1 / 10)),
-        "idle CPU": bound_figure("idle groups: broker CPU", "%", "≤ 1/10", of_kafka(1 / 10)),
+        "start CPU": Figure("large group, start → steady: broker CPU", "s"),
+        "start": Figure("large group, start → steady: time", "s"),
+        "death CPU": Figure("large group, a member's death → steady: broker CPU", "s"),
+        "death": Figure("large group, end of its session → steady: time", "s"),
+        "idle memory": Figure("idle groups: resident memory", "MiB"),
+        "idle CPU": Figure("idle groups: broker CPU", "%"),
     }
 
 

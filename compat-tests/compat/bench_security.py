@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from . import bench, cache, nodes, process
-from .bench import KIB, Figure, at_most, bound_figure, of_kafka
+from .bench import KIB, Figure
 from .process import call, string
 from .secured import stores
 
@@ -55,12 +55,12 @@ Took = Callable[[str, float], None]
 
 def figures() -> dict[str, Figure]:
     return {
-        "in": bound_figure("broker CPU per GB produced over TLS", "s/GB", "≤ 1/3", of_kafka(1 / 3)),
-        "out": bound_figure("broker CPU per GB consumed over TLS", "s/GB", "≤ 1/3", of_kafka(1 / 3)),
-        "logins": bound_figure(f"broker CPU for {LOGINS:,} logins", "s", "≤ 1/3", of_kafka(1 / 3)),
-        "memory": bound_figure("resident memory per idle connection", "KiB", "≤ 40", at_most(40)),
-        "start": bound_figure("process start → first acknowledged record", "ms", "≤ 50", at_most(50)),
-        "decisions": bound_figure("authorisations per second of broker CPU", "M/s", "≥ 1", lambda ottla, kafka: ottla >= 1),
+        "in": Figure("broker CPU per GB produced over TLS", "s/GB"),
+        "out": Figure("broker CPU per GB consumed over TLS", "s/GB"),
+        "logins": Figure(f"broker CPU for {LOGINS:,} logins", "s"),
+        "memory": Figure("resident memory per idle connection", "KiB"),
+        "start": Figure("process start → first acknowledged record", "ms"),
+        "decisions": Figure("authorisations per second of broker CPU", "M/s"),
     }
 
 

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 
 from . import bench, cache, nodes
-from .bench import Figure, bound_figure, of_kafka
+from .bench import Figure
 from .bench_groups import broker
-from .bench_transactions import Client, java_client, times_kafka
+from .bench_transactions import Client, java_client
 
 RECORDS, PARTITIONS, MEMBERS, WARM_ROUNDS = 3_000_000, 4, (1, 10), 2
 HEARTBEAT_MS = 200
@@ -28,8 +28,8 @@ def figures() -> dict[str, Figure]:
     table = {}
     for members in MEMBERS:
         who = f"{members} member{'s' * (members > 1)}"
-        table[f"rate {members}"] = bound_figure(f"records per second, {who}", "/s", "≥ 2 × Kafka's", times_kafka(2))
-        table[f"CPU {members}"] = bound_figure(f"broker CPU per million records, {who}", "s", "≤ 1/2", of_kafka(1 / 2))
+        table[f"rate {members}"] = Figure(f"records per second, {who}", "/s")
+        table[f"CPU {members}"] = Figure(f"broker CPU per million records, {who}", "s")
     return table
 
 

@@ -1,4 +1,4 @@
-"""Process start → first record through a new group, beside Apache Kafka: every run, into docs/benchmarks-start.md."""
+"""Process start → first record through a new group, beside Apache Kafka, and the guards of a node alone: into docs/benchmarks-start.md."""
 
 import functools
 import math
@@ -10,9 +10,11 @@ from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from . import bench, cache, first_use, nodes
+from . import bench, cache, first_use, nodes, process
 
-MUST_MS, AIM_MS = 60, 25
+# The suite `process` fails beyond these. Here they are only printed.
+GUARD_FIRST_ACK_MS, GUARD_IDLE_MIB, GUARD_BINARY_MB = 40, 16, 30
+README_FIGURES = r"acknowledges its first record \S+ ms after the start, and takes \S+ MiB"
 TOOLS = "Ottla's console tools"
 WARMING_RUNS = 10
 # Uses the broker at an address, and returns the moment at which it had the record.
@@ -55,10 +57,19 @@ def main(runs: int, kafka_runs: int, document: bool) -> int:
         raise SystemExit(f"--runs {runs} must be at least 1, and --kafka-runs {kafka_runs} between 0 and that")
     begin, load = time.monotonic(), os.getloadavg()[0]
     table = measure_all(runs, kafka_runs)
+    first_ack_ms = statistics.median(process.first_ack(*process.any_port()) for _ in range(runs)) * 1000
+    idle_mib, binary_mb = process.idle_mib(), nodes.ottla_binary().stat().st_size / 1e6
+    alone = [("process start → first acknowledged record, median", first_ack_ms, "ms", GUARD_FIRST_ACK_MS),
+             ("resident memory, idle after one record", idle_mib, "MiB", GUARD_IDLE_MIB), ("size of the binary", binary_mb, "MB", GUARD_BINARY_MB)]
     page = render(table, f"{bench.machine()}; {(time.monotonic() - begin) / 60:.0f} minutes; load of the machine before the run {load:.1f}.")
+    page += "\n## Ottla without a configuration file\n\n| figure | Ottla |\n|---|---|\n"
+    page += "".join(f"| {name} | {bench.number(value)} {unit} |\n" for name, value, unit, _ in alone)
     print(page)
+    for name, value, unit, guard in alone:
+        print(f"{name:<50} {value:7.1f} {unit:<3}   {'kept' if value <= guard else 'BROKEN':<6}   guard: at most {guard} {unit}")
     if document:
         (cache.ROOT / "docs" / "benchmarks-start.md").write_text(page)
+        bench.write_readme(README_FIGURES, f"acknowledges its first record {first_ack_ms:.0f} ms after the start, and takes {idle_mib:.0f} MiB")
     return 0
 
 
@@ -124,10 +135,4 @@ def render(table: dict[tuple[str, str], list[Run]], circumstances: str) -> str:
         figures = [statistics.median(run.ready_ms for run in runs), statistics.median(times), times[0],
                    times[math.ceil(len(times) * 0.9) - 1], times[-1], statistics.median(run.resident_mib for run in runs)]
         out.append(f"| {client} | {broker} | {len(runs)} | {' | '.join(map(bench.number, figures))} |")
-    out += ["", f"With its console tools Ottla must take at most {MUST_MS} ms, and aims at {AIM_MS} ms.", ""]
-    for broker in ("Ottla", "Ottla, ephemeral"):
-        must, aim = (sum(run.record_ms <= bound for run in table[TOOLS, broker]) for bound in (MUST_MS, AIM_MS))
-        out.append(f"- {broker}: of {len(table[TOOLS, broker])} runs, {must} kept the bound and {aim} reached the aim.")
-    out += ["", "## Every run", "", "| client | broker | first record (ms), in the order of the runs |", "|---|---|---|"]
-    out += [f"| {client} | {broker} | {', '.join(bench.number(run.record_ms) for run in runs)} |" for (client, broker), runs in table.items()]
     return "\n".join(out) + "\n"

@@ -15,9 +15,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from . import bench, bench_costs, cache, nodes
+from . import bench, cache, nodes
 
-HEADING = "## Streams"
+HEADING = "## Figures"
+README_TABLE = r"(?m)^\| stream \|.*\n(?:\|.*\n)+"
 # Seconds of load before the first round. Kafka's compiler needs this long, and three of them share the cores.
 WARM_KAFKA, WARM_KAFKA_CLUSTER, WARM_KAFKA_AGAIN = 20.0, 30.0, 6.0
 # Ottla needs none: these are for the clients.
@@ -43,7 +44,7 @@ class Stream:
 
     def scaled(self, scale: float) -> "Stream":
         partitions = max(min(self.partitions, 12), int(self.partitions * scale))
-        return replace(self, partitions=partitions, rate=max(min(self.rate, 200), int(self.rate * scale)))
+        return replace(self, partitions=partitions, rate=max(min(self.rate, 100), int(self.rate * scale)))
 
     def title(self) -> str:
         partitions = f"{self.partitions:,} partition{'s' * (self.partitions > 1)}"
@@ -61,8 +62,8 @@ STREAMS = [
     Stream("4", 12, 20_000, 1024, "zstd", 20),
     Stream("5", 500, 10_000, 300, "none", 5),
     Stream("cluster", 12, 10_000, 500, "lz4", 5, replicas=3),
-    Stream("silent-10", 10, 200, 300, "none", 0, is_silent=True),
-    Stream("silent-2000", 2000, 200, 300, "none", 0, is_silent=True),
+    Stream("silent-10", 10, 100, 300, "none", 0, is_silent=True),
+    Stream("silent-2000", 2000, 100, 300, "none", 0, is_silent=True),
 ]
 
 
@@ -155,13 +156,15 @@ def main(options: Options, document: bool) -> int:
     bench.allow_all_files()
     results = measure(options)
     minutes = (time.monotonic() - begin) / 60
-    circumstances = bench.circumstances(options.rounds, options.scale, minutes, load, f"rounds of {options.seconds:g} s")
+    called = f"rounds of {options.seconds:g} s"
+    circumstances = bench.circumstances(options.rounds, options.scale, minutes, load, called)
     text = "\n".join([*table(results, [name for name, _ in options.sides()]), "", circumstances])
-    print(f"\n{text}\n")
+    print(f"Every record arrived once.\n\n{text}\n")
     print(*goals(results, options), sep="\n")
     if document and not (options.only or options.against or options.only_ottla):
         bench.write_section(HEADING, text)
-    print(f"bench: {len(results)} passed, 0 failed, 0 skipped")
+        if options.scale == 1:
+            bench.write_readme(README_TABLE, readme_table(results))
     return 0
 
 
@@ -201,9 +204,9 @@ def rounds(clients: Clients, brokers: list[Broker], stream: Stream, options: Opt
         for number in range(options.rounds):
             for broker, own in list(zip(brokers, taken, strict=True))[:: -1 if number % 2 else 1]:
                 clients.ask("collect")
-                with bench_costs.touched_memory(written):
-                    clients.send(broker, stream, lead_in)
-                    own.append(last := clients.send(broker, stream, seconds))
+                bench.touch_memory(written)
+                clients.send(broker, stream, lead_in)
+                own.append(last := clients.send(broker, stream, seconds))
                 print(
                     f"  {broker.name:<12} p50 {last.p50_ms:8.2f} ms   p99 {last.p99_ms:8.2f} ms   "
                     f"CPU {last.cpu:8.1f} {cpu_unit(stream)}   {last.pace:4.0%} of the rate",
@@ -298,6 +301,17 @@ def table(results: Results, names: list[str]) -> list[str]:
         few, many = (stream.partitions for stream in results if stream.is_silent)
         add("", f"CPU with {many:,} ÷ with {few}", ratios)
     return [f"| {' | '.join(row)} |" for row in rows] + notes
+
+
+def readme_table(results: Results) -> str:
+    lines = ["| stream | p50, ms | p99, ms | CPU, s/GB |", "|---|--:|--:|--:|"]
+    for stream, sides in results.items():
+        if not stream.is_silent:
+            ours, kafkas = map(median, sides)
+            pairs = (ours.p50_ms, kafkas.p50_ms), (ours.p99_ms, kafkas.p99_ms), (ours.cpu, kafkas.cpu)
+            cells = (f"{bench.number(own)} ({bench.number(other)})" for own, other in pairs)
+            lines.append(f"| {stream.title()} | {' | '.join(cells)} |")
+    return "\n".join(lines) + "\n"
 
 
 def goals(results: Results, options: Options) -> list[str]:

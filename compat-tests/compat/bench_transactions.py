@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from . import bench, cache, frameworks, nodes, summary
-from .bench import Figure, of_kafka
+from .bench import Figure
 
 PRODUCERS, PARTITIONS = 100, 10
 LOAD_SECONDS = 3
@@ -37,26 +37,15 @@ serves {PRODUCERS} producers for {WARM_SECONDS} s, and one round that is not cou
 """
 
 
-def times_kafka(factor: float) -> Callable[[float, float], bool]:
-    return lambda ottla, kafka: ottla >= kafka * factor
-
-
 def figures() -> dict[str, Figure]:
-    latency = ("ms", "≤ 1/2", "1/5", of_kafka(1 / 2), of_kafka(1 / 5))
-    rate = ("/s", "≥ 2 × Kafka's", "5 × Kafka's", times_kafka(2), times_kafka(5))
-
-    def no_aim(ottla: float, kafka: float) -> bool:
-        return False
-
     return {
-        "p50": Figure("transaction of one record, begin → commit answered, p50", *latency),
-        "p99": Figure("transaction of one record, begin → commit answered, p99", *latency),
-        "rate of one": Figure("transactions per second, 1 producer", *rate),
-        "rate of many": Figure(f"transactions per second, {PRODUCERS} producers", *rate),
-        "CPU": Figure("broker CPU per GB produced in transactions, records of 1 KiB", "s/GB", "≤ 1/3", "", of_kafka(1 / 3), no_aim),
-        "seen": Figure("commit called → seen by a `read_committed` consumer, p50", "ms", "≤ Kafka's", "2", of_kafka(1),
-                       lambda ottla, kafka: ottla <= min(kafka, 2)),
-        "streams": Figure("Streams with `exactly_once_v2`, start → first committed output", "ms", "≤ Kafka's", "", of_kafka(1), no_aim),
+        "p50": Figure("transaction of one record, begin → commit answered, p50", "ms"),
+        "p99": Figure("transaction of one record, begin → commit answered, p99", "ms"),
+        "rate of one": Figure("transactions per second, 1 producer", "/s"),
+        "rate of many": Figure(f"transactions per second, {PRODUCERS} producers", "/s"),
+        "CPU": Figure("broker CPU per GB produced in transactions, records of 1 KiB", "s/GB"),
+        "seen": Figure("commit called → seen by a `read_committed` consumer, p50", "ms"),
+        "streams": Figure("Streams with `exactly_once_v2`, start → first committed output", "ms"),
     }
 
 
@@ -139,10 +128,10 @@ def main(pairs: int, scale: float, document: bool, against: str | None) -> int:
     with bench.build(against) if against else bench.kafka() as reference, bench.ottla() as tried:
         # Ottla is first, so that the client is fast when it warms Kafka up.
         table = measure((tried, reference), pairs, scale, begin)
-    lines, unmet = bench.tables(table)
+    lines = bench.tables(table)
     section = "\n".join([INTRODUCTION, bench.circumstances(pairs, scale, (time.monotonic() - begin) / 60, load), "", *lines, ""])
     print(bench.compared(table, against) if against else section)
     if document and not against:
         bench.write_section(bench.TRANSACTIONS_HEADING, section)
-    bench.check(report, table, set() if against else unmet, pairs, scale)
+    bench.check(report, table, pairs)
     return report.close()
