@@ -19,7 +19,7 @@ use ottla_core::coordinator::loading::Loading;
 use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{AppendError, AppendOrigin};
-use ottla_core::partition::{Acks, AppendFailure, Work};
+use ottla_core::partition::{Acks, AppendFailure, PartitionAppend};
 use ottla_record::batch::BatchBuilder;
 use ottla_record::compression::Compression;
 use ottla_record::generated::consumer_protocol::ConsumerProtocolSubscription;
@@ -330,7 +330,7 @@ impl World {
         let tp = self.offsets_tp.clone();
         let (batch, txn) = entries.batch(Compression::None, self.now.wall_ms).map_err(|error| error.to_string())?;
         let base_offset = self.replica(&tp)?.log().log_end_offset();
-        let work = Work {
+        let work = PartitionAppend {
             batches: vec![batch],
             origin: AppendOrigin::Coordinator,
             txn,

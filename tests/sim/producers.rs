@@ -8,7 +8,7 @@ use super::{Run, Stop, ensure, violation};
 use bytes::Bytes;
 use ottla_base::rng::Rng;
 use ottla_core::log::{AppendBatch, AppendError, AppendInfo, AppendOrigin, TxnCheck};
-use ottla_core::partition::{Acks, AppendFailure, Work};
+use ottla_core::partition::{Acks, AppendFailure, PartitionAppend};
 use ottla_record::batch::{BatchBuilder, increment_sequence};
 use ottla_record::compression::{Compression, CompressionType};
 use std::collections::VecDeque;
@@ -112,9 +112,9 @@ impl Producer {
         Ok(())
     }
 
-    fn work(&self, sent: &Sent, bug: Option<Bug>) -> Run<Work<Token>> {
+    fn work(&self, sent: &Sent, bug: Option<Bug>) -> Run<PartitionAppend<Token>> {
         let unchecked = bug == Some(Bug::DuplicatesUnchecked);
-        Ok(Work {
+        Ok(PartitionAppend {
             batches: vec![AppendBatch::new(&sent.batch).map_err(|e| Stop::Violation(e.to_string()))?],
             origin: if unchecked { AppendOrigin::Coordinator } else { AppendOrigin::Client },
             txn: TxnCheck::None,
@@ -207,7 +207,7 @@ impl World {
         Ok(())
     }
 
-    fn deliver(&mut self, tp: &Tp, works: Vec<Work<Token>>) -> Run {
+    fn deliver(&mut self, tp: &Tp, works: Vec<PartitionAppend<Token>>) -> Run {
         if works.is_empty() {
             return Ok(());
         }

@@ -17,7 +17,7 @@ use ottla_core::log::{FlushRequest, LogConfig, LogEffect, file_name};
 use ottla_core::log_dirs::checkpoints;
 use ottla_core::log_dirs::names::DirKind;
 use ottla_core::log_manager::{Checkpoint, put_away};
-use ottla_core::partition::{AppendResult, Partition, Work};
+use ottla_core::partition::{AppendResult, Partition, PartitionAppend};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -182,7 +182,7 @@ pub struct World {
     pub waited: BTreeMap<Tp, Done>,
     deletions: Vec<(u64, Vec<PathBuf>)>,
     /// Batches that a shell with the bug `AckBeforeWrite` has still to append.
-    pub owed: Vec<(Tp, Work<Token>)>,
+    pub owed: Vec<(Tp, PartitionAppend<Token>)>,
     faults: Faults,
     healing: bool,
     /// Whether crashes take the power; `None`: one in two.
@@ -539,7 +539,7 @@ impl World {
     // ---- what cores ask for ----
 
     /// Appends, and takes what is in the log afterwards into the model.
-    pub fn append(&mut self, tp: &Tp, works: Vec<Work<Token>>) -> Run<Done> {
+    pub fn append(&mut self, tp: &Tp, works: Vec<PartitionAppend<Token>>) -> Run<Done> {
         let now = self.now;
         let batches: Vec<_> = works.iter().flat_map(|w| &w.batches).map(|b| (b.header, b.records.clone())).collect();
         for (header, records) in batches {

@@ -29,7 +29,7 @@ use ottla_core::metadata::features::supported_features;
 use ottla_core::metadata::{Endpoint, MetadataImage};
 use ottla_core::partition::{IsrProposal, Peers};
 use ottla_core::raft::following::Following;
-use ottla_core::raft::shown::{Pulse, ShownLog};
+use ottla_core::raft::served_log::{LastPoll, ServedLog};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -102,8 +102,8 @@ pub struct Process {
     /// What the controller is to decide, with who asked.
     pub deciding: BTreeMap<u64, i32>,
     /// What the controller shows of its log.
-    pub shown: Option<ShownLog>,
-    pub pulse: Pulse,
+    pub shown: Option<ServedLog>,
+    pub last_poll: LastPoll,
     /// How a broker without a controller follows the others'.
     pub following: Option<Following>,
     pub life: BrokerLifecycle,
@@ -295,7 +295,7 @@ impl World {
             is_driven: false,
             deciding: BTreeMap::new(),
             shown: None,
-            pulse: Pulse::default(),
+            last_poll: LastPoll::default(),
             following,
             life: BrokerLifecycle::new(id, LIMITS),
             asked: 0,

@@ -16,7 +16,7 @@ use ottla_core::log::AppendInfo;
 use ottla_core::partition::{Acks, FetchPosition, Fetched, IsrProposal};
 use ottla_core::raft::checkpoint::SnapshotId;
 use ottla_core::raft::following::FetchedMetadata;
-use ottla_core::raft::shown::Question;
+use ottla_core::raft::served_log::ObserverFetch;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition by its topic's id.
@@ -65,7 +65,7 @@ pub enum Call {
     /// The active controller is to decide.
     Decide(Request),
     /// A broker without a controller fetches the metadata log.
-    Observe(Question),
+    Observe(ObserverFetch),
     /// It reads a snapshot of it.
     ReadSnapshot(SnapshotId),
     /// A follower fetches.

@@ -25,7 +25,7 @@ use ottla_core::raft::format::{metadata_partition_dir, write_bootstrap};
 use ottla_core::raft::metadata_log::MetadataLogConfig;
 use ottla_core::raft::node::{NodeSync, RaftParams};
 use ottla_core::raft::observer::{Observer, ObserverError};
-use ottla_core::raft::shown::{Content, Question, ShownLog};
+use ottla_core::raft::served_log::{ObserverFetch, ObserverFetchResult, ServedLog};
 use ottla_core::raft::wire::{PeerMessage, Standing};
 use ottla_core::raft::{Voter, VoterSet};
 use ottla_core::storage_tool::features::effective_levels;
@@ -383,20 +383,20 @@ impl World {
 
     /// What a controller shows of its log from here on.
     fn tell_log(&mut self, id: i32) -> Run {
-        let pulse = self.process(id)?.pulse.clone();
+        let last_poll = self.process(id)?.last_poll.clone();
         let is_blind = self.bug == Some(Bug::LeadsWhileHeldUp);
         let shown = self.with_core(id, |core, now| {
             let (snapshot, is_active) = (core.snapshot_id(), core.is_active());
             let node = core.node();
             let (leader_id, epoch, log) = (node.leader_id().unwrap_or(-1), node.epoch(), node.log());
-            pulse.beat(now.mono_ms);
-            Ok(ShownLog {
+            last_poll.record(now.mono_ms);
+            Ok(ServedLog {
                 is_served: is_active && log.last_epoch() == epoch,
                 log: log.snapshot(),
                 snapshot,
                 leader_id,
                 epoch,
-                pulse,
+                last_poll,
                 silence_ms_max: (!is_blind).then_some(DEPOSED_MS),
             })
         })?;
@@ -405,7 +405,7 @@ impl World {
     }
 
     /// Answers with what there is behind the reader; when there is nothing, after a while.
-    pub fn show_metadata(&mut self, id: i32, from: i32, token: u64, question: Question, may_wait: bool) -> Run {
+    pub fn show_metadata(&mut self, id: i32, from: i32, token: u64, question: ObserverFetch, may_wait: bool) -> Run {
         let mono_ms = self.clock(id).mono_ms;
         let bytes_max = [1, 2_000, 1 << 20][self.rng.below(3) as usize];
         let Some(shown) = &self.process(id)?.shown else {
@@ -414,7 +414,7 @@ impl World {
         };
         let content = shown.read(&question, bytes_max, mono_ms);
         let leader = (shown.leader_id(mono_ms), shown.epoch);
-        if may_wait && matches!(&content, Ok(Content::Records { records, .. }) if records.is_empty()) {
+        if may_wait && matches!(&content, Ok(ObserverFetchResult::Records { records, .. }) if records.is_empty()) {
             self.due(id, SHOW_MS, 5, Task::Show(from, token, question));
             return Ok(());
         }

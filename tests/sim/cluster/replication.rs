@@ -17,7 +17,7 @@ use ottla_core::log::cleaner::Cleaning;
 use ottla_core::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, TxnCheck};
 use ottla_core::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
-    Partition, PartitionView, ProposalFate, ReadBound, Work,
+    Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -166,7 +166,7 @@ impl World {
             return Ok(());
         }
         let promise = if acks == Acks::All { Promise::All } else { Promise::Leader };
-        let work = Work {
+        let work = PartitionAppend {
             batches: vec![AppendBatch::new(batch).map_err(|e| Stop::Violation(e.to_string()))?],
             origin: AppendOrigin::Client,
             txn: TxnCheck::None,
@@ -176,7 +176,7 @@ impl World {
         self.append(id, key, work)
     }
 
-    pub fn append(&mut self, id: i32, key: Key, work: Work<Token>) -> Run {
+    pub fn append(&mut self, id: i32, key: Key, work: PartitionAppend<Token>) -> Run {
         let process = self.process(id)?;
         let refusal = match process.replicas.get(&key).map(|replica| replica.directory) {
             None => Some(KafkaError::NotLeaderOrFollower),

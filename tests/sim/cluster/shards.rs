@@ -16,7 +16,7 @@ use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard, S
 use ottla_core::coordinator::transaction::TransactionCoordinator;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::AppendOrigin;
-use ottla_core::partition::{Acks, Work};
+use ottla_core::partition::{Acks, PartitionAppend};
 use ottla_record::compression::Compression;
 
 /// `offsets.commit.timeout.ms`.
@@ -136,7 +136,7 @@ impl World {
         let (batch, txn) =
             entries.batch(Compression::None, self.clock(id).wall_ms).map_err(|error| error.to_string())?;
         let (origin, token) = (AppendOrigin::Coordinator, Token::COORDINATOR);
-        let work = Work { batches: vec![batch], origin, txn, acks: Acks::Leader, token };
+        let work = PartitionAppend { batches: vec![batch], origin, txn, acks: Acks::Leader, token };
         let (result, high_watermark) = self.with(id, key, |partition, now| {
             if let Err(failure) = partition.check_min_isr() {
                 return Ok((Vec::new(), (Err(failure), 0)));

@@ -15,7 +15,7 @@ use ottla_core::controller::ControllerCore;
 use ottla_core::metadata::MetadataImage;
 use ottla_core::partition::FollowerFetch;
 use ottla_core::raft::node::NodeSync;
-use ottla_core::raft::shown::Question;
+use ottla_core::raft::served_log::ObserverFetch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ pub enum Task {
     /// A broker without a controller asks for metadata.
     Observe,
     /// Somebody who asked for metadata has waited long enough for something new.
-    Show(i32, u64, Question),
+    Show(i32, u64, ObserverFetch),
     /// Metadata is applied.
     Publish,
     /// The controller is asked, again perhaps.

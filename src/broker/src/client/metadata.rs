@@ -12,7 +12,7 @@ use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
 use ottla_core::errors::KafkaError;
 use ottla_core::raft::checkpoint::SnapshotId;
 use ottla_core::raft::following::{FetchedMetadata, WAIT_MS_MAX};
-use ottla_core::raft::shown::{Content, Question};
+use ottla_core::raft::served_log::{ObserverFetch, ObserverFetchResult};
 use std::io;
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ impl Who {
 pub async fn fetch(
     connection: &mut Connection,
     who: &Who,
-    question: Question,
+    question: ObserverFetch,
     limit: Duration,
 ) -> io::Result<FetchedMetadata> {
     let mut partition = FetchPartition::default();
@@ -68,7 +68,7 @@ fn answer(mut response: Response) -> FetchedMetadata {
     let partition = response.partitions.pop();
     let leader = partition.as_ref().and_then(|partition| partition.leader).unwrap_or((-1, 0));
     let endpoint = response.endpoints.into_iter().find(|(id, ..)| *id == leader.0);
-    let nothing = Ok(Content::Records { records: Bytes::new(), high_watermark: -1 });
+    let nothing = Ok(ObserverFetchResult::Records { records: Bytes::new(), high_watermark: -1 });
     FetchedMetadata {
         leader,
         address: endpoint.and_then(|(_, host, port)| Some((host, u16::try_from(port).ok()?))),
@@ -76,12 +76,14 @@ fn answer(mut response: Response) -> FetchedMetadata {
     }
 }
 
-fn content(partition: FetchedPartition) -> Result<Content, KafkaError> {
+fn content(partition: FetchedPartition) -> Result<ObserverFetchResult, KafkaError> {
     refused(partition.error)?;
     Ok(match (partition.snapshot, partition.diverging) {
-        (Some(id), _) => Content::Snapshot(id),
-        (None, Some(end)) => Content::Diverging(end),
-        (None, None) => Content::Records { records: partition.records, high_watermark: partition.high_watermark },
+        (Some(id), _) => ObserverFetchResult::Snapshot(id),
+        (None, Some(end)) => ObserverFetchResult::Diverging(end),
+        (None, None) => {
+            ObserverFetchResult::Records { records: partition.records, high_watermark: partition.high_watermark }
+        }
     })
 }
 

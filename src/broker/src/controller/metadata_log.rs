@@ -3,7 +3,7 @@
 //! Written by the controller thread after each step; read by connections.
 
 use ottla_core::controller::wire::QuorumLeader;
-use ottla_core::raft::shown::ShownLog;
+use ottla_core::raft::served_log::ServedLog;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -12,7 +12,7 @@ use tokio::sync::watch;
 #[derive(Clone, Debug)]
 pub struct MetadataLogView {
     /// The log, and who leads.
-    pub shown: ShownLog,
+    pub shown: ServedLog,
     /// Where its files are.
     pub dir: PathBuf,
     /// Where the leader listens.

@@ -38,7 +38,7 @@ use ottla_core::raft::format::{metadata_partition_dir, write_bootstrap};
 use ottla_core::raft::metadata_log::MetadataLogConfig;
 use ottla_core::raft::node::{NodeSync, RaftNode, RaftParams, VoterDescription};
 use ottla_core::raft::recovery::Identity;
-use ottla_core::raft::shown::{Pulse, ShownLog};
+use ottla_core::raft::served_log::{LastPoll, ServedLog};
 use ottla_core::raft::voters::{Voter, VoterSet};
 use ottla_core::raft::wire::{PeerMessage, Standing};
 use std::collections::HashMap;
@@ -254,7 +254,7 @@ impl ControllerThread {
             transport,
             leader,
             log,
-            pulse: Pulse::default(),
+            last_poll: LastPoll::default(),
             silence_ms_max,
             log_dir,
             patience: patience.clone(),
@@ -486,7 +486,7 @@ struct Loop {
     leader: watch::Sender<QuorumLeader>,
     log: watch::Sender<Option<Arc<MetadataLogView>>>,
     /// Told to those who read the log: this thread runs.
-    pulse: Pulse,
+    last_poll: LastPoll,
     /// When others may have elected another leader without it.
     silence_ms_max: u64,
     /// The directory of the metadata log.
@@ -521,7 +521,7 @@ impl Loop {
     }
 
     fn serve(&mut self, incoming: &Receiver<Box<Message>>) -> Result<(), ControllerError> {
-        self.pulse.beat(self.clock.now().mono_ms);
+        self.last_poll.record(self.clock.now().mono_ms);
         loop {
             let deadline = self.core.next_deadline_ms();
             let first = match deadline {
@@ -540,7 +540,7 @@ impl Loop {
                 Err(RecvTimeoutError::Timeout) => {
                     self.core.tick(now)?;
                     self.drive(now)?;
-                    self.pulse.beat(now.mono_ms);
+                    self.last_poll.record(now.mono_ms);
                     continue;
                 }
                 Err(RecvTimeoutError::Disconnected) => None,
@@ -583,7 +583,7 @@ impl Loop {
             }
             self.core.tick(now)?;
             self.drive(now)?;
-            self.pulse.beat(now.mono_ms);
+            self.last_poll.record(now.mono_ms);
             if let Some(summary) = self.performance.summary(now.mono_ms) {
                 tracing::info!(target: EVENT_LOGGER, "{summary}");
             }
@@ -713,13 +713,13 @@ impl Loop {
         let silence_ms_max = (node.voters().len() > 1).then_some(self.silence_ms_max);
         let (epoch, log) = (node.epoch(), node.log());
         let leader = self.leader.borrow().clone();
-        let shown = ShownLog {
+        let shown = ServedLog {
             is_served: is_active && log.last_epoch() == epoch,
             log: log.snapshot(),
             snapshot,
             leader_id: leader.id,
             epoch: leader.epoch,
-            pulse: self.pulse.clone(),
+            last_poll: self.last_poll.clone(),
             silence_ms_max,
         };
         let view = MetadataLogView { shown, dir: self.log_dir.clone(), leader };

@@ -13,7 +13,7 @@ use ottla_core::coordinator::runtime::TransactionResult;
 use ottla_core::coordinator::transaction::api::MarkerCall;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::AppendOrigin;
-use ottla_core::partition::{Acks, AppendResult, Work};
+use ottla_core::partition::{Acks, AppendResult, PartitionAppend};
 use ottla_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -96,7 +96,13 @@ impl Transactions {
         let size = BatchSize::of(&batch);
         let (token, appended) = oneshot::channel();
         replica
-            .append(Work { batches: vec![batch], origin: AppendOrigin::Coordinator, txn, acks: Acks::All, token })
+            .append(PartitionAppend {
+                batches: vec![batch],
+                origin: AppendOrigin::Coordinator,
+                txn,
+                acks: Acks::All,
+                token,
+            })
             .await;
         Ok(Writing::Log(replica, size, appended))
     }

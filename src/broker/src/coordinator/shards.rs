@@ -24,7 +24,7 @@ use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, STEPS_LA
 use ottla_core::errors::KafkaError;
 use ottla_core::log::AppendOrigin;
 use ottla_core::metadata::{Changes, MetadataImage};
-use ottla_core::partition::{Acks, Work};
+use ottla_core::partition::{Acks, PartitionAppend};
 use ottla_record::compression::Compression;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -555,7 +555,13 @@ impl<K: Kind> Shards<K> {
             return Err(KafkaError::NotLeaderOrFollower);
         }
         let origin = AppendOrigin::Coordinator;
-        match replica.append_now(|token| Work { batches: vec![batch], origin, txn, acks: Acks::Leader, token }) {
+        match replica.append_now(|token| PartitionAppend {
+            batches: vec![batch],
+            origin,
+            txn,
+            acks: Acks::Leader,
+            token,
+        }) {
             (Ok(info), high_watermark) => Ok(Appended { base_offset: info.first_offset, high_watermark }),
             (Err(failure), _) => Err(errors::append(&failure)),
         }

@@ -20,19 +20,19 @@ const LOADS_MAX: usize = 20_000;
 /// Entries of [`Served`]: about 10 MB.
 const SERVED_MAX: usize = 500_000;
 
-/// See the module.
+/// The share sessions and share partitions of a broker.
 #[derive(Debug)]
 pub struct Shares {
     pub config: SharePartitionConfig,
     pub sessions: Mutex<ShareSessions>,
-    /// Only those that their coordinator knows stay here, and only while their group has a session.
-    pub partitions: Mutex<BTreeMap<SharePartitionKey, Arc<Led>>>,
+    /// A share partition stays here only if its coordinator knows it, and while its group has a session.
+    pub partitions: Mutex<BTreeMap<SharePartitionKey, Arc<SharePartitionHandle>>>,
     pub loads: Arc<Semaphore>,
     pub served: Mutex<Served>,
 }
 
 impl Shares {
-    /// `partitions_max`: of all sessions together.
+    /// `partitions_max` bounds the partitions of all sessions together.
     pub fn new(config: &BrokerConfig, partitions_max: usize) -> Shares {
         let sessions_max = usize::try_from(config.values.of(keys::GROUP_SHARE_MAX_SHARE_SESSIONS)).unwrap_or(0);
         Shares {
@@ -64,47 +64,48 @@ impl Served {
 
 /// A share partition that this broker leads.
 #[derive(Debug)]
-pub struct Led {
+pub struct SharePartitionHandle {
     pub key: SharePartitionKey,
-    pub state: Mutex<LedState>,
+    pub state: Mutex<SharePartitionState>,
 }
 
-/// The core, and who waits for it.
+/// A share partition's state machine, and the requests that wait for it.
 #[derive(Debug, Default)]
-pub struct LedState {
+pub struct SharePartitionState {
     pub phase: Phase,
-    /// The last in which this broker was seen to lead. It has led without a break since the state was read.
+    /// The last leader epoch in which this broker was seen to lead. It has led without a break since the state was
+    /// read.
     pub leader_epoch: i32,
-    /// Each with the offset that was next when it began to wait.
+    /// Parked ShareFetch requests, each with the offset that was next when it began to wait.
     pub fetches: Vec<(Arc<FetchWaiter>, Option<i64>)>,
     pub acknowledgements: Vec<(WriteId, oneshot::Sender<Result<(), ApiError>>)>,
-    /// When a task will look at the locks.
+    /// When a timer task will look for expired locks.
     pub timer_ms: Option<u64>,
-    /// Its group has no session here. It goes as soon as it is at rest.
+    /// The group has no session at this broker. The partition is dropped as soon as it is at rest.
     pub is_abandoned: bool,
-    /// When a member last asked for it, on the monotonic clock.
+    /// When a member last asked for this partition, on the monotonic clock.
     pub asked_ms: u64,
-    /// Its group may have been reset or deleted: the state is to be compared with the coordinator's.
-    pub is_doubted: bool,
-    /// Such a comparison is under way.
-    pub is_comparing: bool,
+    /// The group may have been reset or deleted, so the state has to be compared with the coordinator's.
+    pub needs_validation: bool,
+    /// The state is being compared with the coordinator's.
+    pub is_validating: bool,
 }
 
-impl LedState {
+impl SharePartitionState {
     /// Whether records may be handed out.
     pub fn is_trusted(&self) -> bool {
-        !self.is_doubted && !self.is_comparing
+        !self.needs_validation && !self.is_validating
     }
 }
 
-/// Its life.
+/// Where a share partition is between being loaded and being dropped.
 #[derive(Debug, Default)]
 pub enum Phase {
     #[default]
     Loading,
     Active(SharePartition),
-    /// It could not be loaded.
+    /// Loading has failed with this error.
     Failed(KafkaError),
-    /// Whoever needs it loads it anew.
+    /// The next request for this partition loads it again.
     Dropped,
 }

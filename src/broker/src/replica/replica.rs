@@ -20,7 +20,7 @@ use ottla_core::log::{
 };
 use ottla_core::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
-    Leadership, Partition, PartitionView, ProposalFate, ReadBound, Work,
+    Leadership, Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub type ProduceToken = oneshot::Sender<AppendResult>;
 #[derive(Debug)]
 pub enum Message {
     /// Append, then answer through the token.
-    Append(Work<ProduceToken>),
+    Append(PartitionAppend<ProduceToken>),
     /// Park a fetch that read up to `seen`.
     Park {
         /// The fetch.
@@ -179,7 +179,7 @@ impl State {
         }
     }
 
-    fn append_all(&mut self, works: Vec<Work<ProduceToken>>) {
+    fn append_all(&mut self, works: Vec<PartitionAppend<ProduceToken>>) {
         if works.is_empty() {
             return;
         }
@@ -203,7 +203,11 @@ impl State {
     }
 
     /// Appends for this node's own coordinator. What `flush.messages` wants is synced here and now, as Kafka does.
-    fn append_now(&mut self, work: Work<ProduceToken>, mut result: oneshot::Receiver<AppendResult>) -> AppendResult {
+    fn append_now(
+        &mut self,
+        work: PartitionAppend<ProduceToken>,
+        mut result: oneshot::Receiver<AppendResult>,
+    ) -> AppendResult {
         if let Some(error) = self.refusal() {
             return Err(AppendFailure::Log(error.into()));
         }
@@ -396,13 +400,13 @@ impl Replica {
     }
 
     /// Enters an append. In order with everything that was entered before; waits only when the inbox is full.
-    pub async fn append(&self, work: Work<ProduceToken>) {
+    pub async fn append(&self, work: PartitionAppend<ProduceToken>) {
         self.actor.send(Message::Append(work)).await;
     }
 
     /// Enters an append that is written when [`Replica::append_entered`] is called, in one write with what else is there.
     /// Gives it back when the inbox is full.
-    pub fn enter_append(&self, work: Work<ProduceToken>) -> Option<Work<ProduceToken>> {
+    pub fn enter_append(&self, work: PartitionAppend<ProduceToken>) -> Option<PartitionAppend<ProduceToken>> {
         match self.actor.enter(Message::Append(work)) {
             Err(Message::Append(work)) => Some(work),
             // What comes back is what was given.
@@ -417,7 +421,7 @@ impl Replica {
 
     /// Appends on behalf of this node and waits for the owner, not for replication. The result is the append's own; the
     /// second value is the high watermark after it.
-    pub fn append_now(&self, work: impl FnOnce(ProduceToken) -> Work<ProduceToken>) -> (AppendResult, i64) {
+    pub fn append_now(&self, work: impl FnOnce(ProduceToken) -> PartitionAppend<ProduceToken>) -> (AppendResult, i64) {
         let (token, result) = oneshot::channel();
         let work = work(token);
         debug_assert_eq!(work.acks, Acks::Leader);

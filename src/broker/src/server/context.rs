@@ -14,7 +14,7 @@ use ottla_base::clock::Now;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{Producer, TxnCheck};
-use ottla_core::partition::Work;
+use ottla_core::partition::PartitionAppend;
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::header::{RequestHeader, put_response_header};
@@ -133,7 +133,11 @@ impl Cork {
     }
 
     /// Enters `work` without writing it. Gives it back when nothing is held back now, or the inbox is full.
-    pub fn hold(&self, replica: &Arc<Replica>, work: Work<ProduceToken>) -> Option<Work<ProduceToken>> {
+    pub fn hold(
+        &self,
+        replica: &Arc<Replica>,
+        work: PartitionAppend<ProduceToken>,
+    ) -> Option<PartitionAppend<ProduceToken>> {
         if !self.is_on.load(Ordering::Relaxed) {
             return Some(work);
         }

@@ -3,7 +3,7 @@
 //! Runs in the task that asks, on the leader of the source partition. Letters of one partition go to one partition of the topic, with
 //! `acks=all`. One that was not confirmed is sent again, so it may be there twice.
 
-mod letters;
+mod records;
 
 use crate::errors;
 use crate::node::Node;
@@ -11,7 +11,6 @@ use crate::replica::validation::validate;
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
 use bytes::Bytes;
-use letters::Letters;
 use ottla_base::config::keys;
 use ottla_base::ids::uuid_to_text;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
@@ -21,10 +20,11 @@ use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::metadata::features::SHARE_VERSION;
 use ottla_core::metadata::{ConfigResource, MetadataImage, TopicImage};
-use ottla_core::partition::{Acks, Work};
-use ottla_core::share_partition::DeadLetters;
+use ottla_core::partition::{Acks, PartitionAppend};
+use ottla_core::share_partition::DlqRange;
 use ottla_protocol::messages::ProduceRequest;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use records::DlqRecords;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
@@ -35,7 +35,7 @@ const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
 const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
 
 /// For how long one batch is tried: about what Kafka's five attempts take.
-const PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_TIME: Duration = Duration::from_secs(15);
 /// Between attempts: at first, and at most.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 /// For the in-sync replicas, and for the controller.
@@ -54,10 +54,10 @@ pub fn is_enabled(image: &MetadataImage, group_id: &str) -> bool {
 /// has one. After an error all of `ranges` are archived without, so they wait for an absent topic only once.
 ///
 /// Precondition: the ranges are in order, and there is one at least.
-pub async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DeadLetters]) -> Result<i64, ApiError> {
+pub async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DlqRange]) -> Result<i64, ApiError> {
     let topic = node.metadata.image().topic_name(key.topic_id).cloned();
     let topic = topic.unwrap_or_else(|| uuid_to_text(key.topic_id).into());
-    let letters = Letters { key: key.clone(), topic, ranges: ranges.into() };
+    let letters = DlqRecords { key: key.clone(), topic, ranges: ranges.into() };
     let (mut deadline, mut backoff) = (None, BACKOFF.0);
     loop {
         let failure = match Box::pin(send_some(node, &letters)).await {
@@ -65,7 +65,7 @@ pub async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DeadLetters
             Err(failure) => failure,
         };
         let now = Instant::now();
-        if !failure.error.is_retriable() || now >= *deadline.get_or_insert(now + PATIENCE) {
+        if !failure.error.is_retriable() || now >= *deadline.get_or_insert(now + RETRY_TIME) {
             return Err(failure);
         }
         time::sleep(backoff).await;
@@ -74,7 +74,7 @@ pub async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DeadLetters
 }
 
 /// One attempt of [`enqueue`].
-async fn send_some(node: &Node, letters: &Letters) -> Result<i64, ApiError> {
+async fn send_some(node: &Node, letters: &DlqRecords) -> Result<i64, ApiError> {
     let key = &letters.key;
     let topic = destination(node, &key.group_id).await?;
     let _turn = TURNS.acquire().await;
@@ -162,7 +162,7 @@ async fn append(node: &Node, topic: &TopicImage, index: i32, records: Bytes) -> 
     let batch = AppendBatch { header: validated.header, pinned: validated.payload.len(), records: validated.payload };
     let (size, (token, appended)) = (BatchSize::of(&batch), oneshot::channel());
     let (origin, txn) = (AppendOrigin::Client, TxnCheck::None);
-    replica.append(Work { batches: vec![batch], origin, txn, acks: Acks::All, token }).await;
+    replica.append(PartitionAppend { batches: vec![batch], origin, txn, acks: Acks::All, token }).await;
     match time::timeout(Duration::from_millis(TIMEOUT_MS.into()), appended).await {
         Ok(Ok(result)) => result.map(|_| replica.meters.appended(size)).map_err(|failure| errors::append(&failure)),
         Ok(Err(_)) | Err(_) => Err(KafkaError::RequestTimedOut),

@@ -5,7 +5,7 @@
 
 use crate::coordinator::persister;
 use crate::node::Node;
-use crate::node::shares::{Led, Phase};
+use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
 use ottla_core::coordinator::share_state::ShareState;
 use ottla_core::errors::{ApiError, KafkaError};
@@ -16,15 +16,15 @@ use std::sync::Arc;
 /// The state, with a start offset, as the coordinator has it afterwards. `began` is the view in which loading began.
 pub(super) async fn state(
     node: &Node,
-    led: &Led,
+    handle: &SharePartitionHandle,
     replica: &Arc<Replica>,
     began: &PartitionView,
 ) -> Result<ShareState, KafkaError> {
-    let (key, leader_epoch) = (&led.key, began.leader_epoch);
+    let (key, leader_epoch) = (&handle.key, began.leader_epoch);
     let told = |error| for_member(error).error;
     let mut state = persister::read(node, key, leader_epoch).await.map_err(told)?;
     let view = replica.view();
-    if !view.is_leader || !matches!(led.state.lock().phase, Phase::Loading) {
+    if !view.is_leader || !matches!(handle.state.lock().phase, Phase::Loading) {
         return Err(KafkaError::NotLeaderOrFollower);
     }
     // Batches that an earlier leader has written lie below the offset at which this one began. A state without batches

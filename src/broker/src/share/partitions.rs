@@ -1,18 +1,19 @@
-//! The shell of share partitions (`SharePartitionManager`): loads them, takes their writes to the coordinator, keeps their time, drops them.
+//! Runs share partitions (`SharePartitionManager`): loads them, sends their writes to the coordinator, expires their
+//! locks, and drops them.
 //!
-//! Whoever changes a partition does the work that follows, for as long as nothing has to be waited for; a task takes over from there. So on a
-//! single node an acknowledgement wakes no thread, and no work is lost with a connection.
+//! The thread that changes a partition also does the work that follows, until that has to wait; a task takes over from
+//! there. So on a single node an acknowledgement wakes no thread, and no work is lost with a connection.
 //!
 //! Nobody tells a leader that a group was reset or deleted. That happens only to a group without members, so a
-//! partition is *doubted* whenever its group may have been without any: when it comes into a session, when it is used
-//! after a pause, and when records are taken from a member that is gone or silent. It then hands out and writes nothing
-//! until its state has been compared with the coordinator's, and is dropped if they differ.
+//! partition *needs validation* whenever its group may have been empty: when it enters a session, when it is used after
+//! being idle, and when records are taken from a member that is gone or silent. It then delivers and writes nothing
+//! until its state has been compared with the coordinator's, and is dropped if the two differ.
 
 use super::dead_letters;
 use super::loading::{self, for_member};
 use crate::coordinator::persister;
 use crate::node::Node;
-use crate::node::shares::{Led, LedState, Phase};
+use crate::node::shares::{Phase, SharePartitionHandle, SharePartitionState};
 use crate::replica::Replica;
 use crate::replica::waiter::{FetchWaiter, Parked};
 use crate::time;
@@ -20,7 +21,7 @@ use ottla_core::coordinator::share_state::{SharePartitionKey, StateUpdate};
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::partition::{FetchWait, PartitionView};
 use ottla_core::share_partition::sessions::{MemberKey, PartitionId};
-use ottla_core::share_partition::{Acknowledgement, DeadLetters, Recorded, Settings, SharePartition, Span};
+use ottla_core::share_partition::{Acknowledgement, DlqRange, Recorded, Settings, SharePartition, Span};
 use parking_lot::{Mutex, MutexGuard};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,10 +29,10 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-/// A partition that no member has asked for in this time is doubted. Members ask twice a second by default.
-const PAUSE_MS: u64 = 5_000;
+/// A partition that no member has asked for in this time needs validation. Members ask twice a second by default.
+const IDLE_MS: u64 = 5_000;
 
-/// What holds for a group now.
+/// The settings of a group in the current metadata.
 pub fn settings(node: &Node, group_id: &str) -> Settings {
     let image = node.metadata.image();
     node.shares.config.settings(&image, group_id, dead_letters::is_enabled(&image, group_id))
@@ -42,10 +43,10 @@ fn key_of(group_id: &Arc<str>, (topic_id, partition): PartitionId) -> ShareParti
 }
 
 /// The share partition, if it is here and nobody else can have led since it was loaded.
-fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<Led>> {
-    let led = Arc::clone(node.shares.partitions.lock().get(key)?);
+fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<SharePartitionHandle>> {
+    let handle = Arc::clone(node.shares.partitions.lock().get(key)?);
     let view = node.replicas.get(key.topic_id, key.partition).map(|replica| replica.view());
-    let mut state = led.state.lock();
+    let mut state = handle.state.lock();
     // Another thread may have seen a newer view.
     match view.filter(|view| view.is_leader && view.leader_epoch - 1 <= state.leader_epoch) {
         Some(view) => {
@@ -53,83 +54,92 @@ fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<Led>> {
                 node.shares.served.lock().add(key, view.leader_epoch);
             }
             let now_ms = node.clock.now().mono_ms;
-            state.is_doubted |= now_ms.saturating_sub(state.asked_ms) >= PAUSE_MS;
+            state.needs_validation |= now_ms.saturating_sub(state.asked_ms) >= IDLE_MS;
             (state.leader_epoch, state.is_abandoned) = (view.leader_epoch.max(state.leader_epoch), false);
             state.asked_ms = now_ms;
             drop(state);
-            Some(led)
+            Some(handle)
         }
         None => {
             drop(state);
-            end(node, &led, Phase::Dropped);
+            end(node, &handle, Phase::Dropped);
             None
         }
     }
 }
 
 /// The share partition of a group on `replica`. It may still be loading.
-pub fn open(node: &Arc<Node>, group_id: &Arc<str>, replica: &Arc<Replica>) -> Result<Arc<Led>, KafkaError> {
+pub fn open(
+    node: &Arc<Node>,
+    group_id: &Arc<str>,
+    replica: &Arc<Replica>,
+) -> Result<Arc<SharePartitionHandle>, KafkaError> {
     let key = key_of(group_id, (replica.topic_id, replica.index));
-    if let Some(led) = find(node, &key) {
-        if led.state.lock().is_doubted {
-            carry_on(node, &led, led.state.lock(), &settings(node, group_id));
+    if let Some(handle) = find(node, &key) {
+        if handle.state.lock().needs_validation {
+            run_effects(node, &handle, handle.state.lock(), &settings(node, group_id));
         }
-        return Ok(led);
+        return Ok(handle);
     }
     let view = replica.view();
     if !view.is_leader {
         return Err(KafkaError::NotLeaderOrFollower);
     }
     let turn = Arc::clone(&node.shares.loads).try_acquire_owned().map_err(|_| KafkaError::CoordinatorNotAvailable)?;
-    let state = LedState { leader_epoch: view.leader_epoch, asked_ms: node.clock.now().mono_ms, ..LedState::default() };
-    let new = Arc::new(Led { key: key.clone(), state: Mutex::new(state) });
-    let led = Arc::clone(node.shares.partitions.lock().entry(key).or_insert_with(|| Arc::clone(&new)));
-    if Arc::ptr_eq(&led, &new) {
+    let state = SharePartitionState {
+        leader_epoch: view.leader_epoch,
+        asked_ms: node.clock.now().mono_ms,
+        ..SharePartitionState::default()
+    };
+    let new = Arc::new(SharePartitionHandle { key: key.clone(), state: Mutex::new(state) });
+    let handle = Arc::clone(node.shares.partitions.lock().entry(key).or_insert_with(|| Arc::clone(&new)));
+    if Arc::ptr_eq(&handle, &new) {
         run(Box::pin(load(Arc::clone(node), new, Arc::clone(replica), view, turn)));
     }
-    Ok(led)
+    Ok(handle)
 }
 
-/// These partitions have come into a session of the group.
+/// Asks for the validation of partitions that have entered a session of the group.
 pub fn on_entered(node: &Arc<Node>, group_id: &Arc<str>, ids: &[PartitionId], settings: &Settings) {
-    for led in ids.iter().filter_map(|id| find(node, &key_of(group_id, *id))) {
-        let mut state = led.state.lock();
-        state.is_doubted = true;
-        carry_on(node, &led, state, settings);
+    for handle in ids.iter().filter_map(|id| find(node, &key_of(group_id, *id))) {
+        let mut state = handle.state.lock();
+        state.needs_validation = true;
+        run_effects(node, &handle, state, settings);
     }
 }
 
 async fn load(
     node: Arc<Node>,
-    led: Arc<Led>,
+    handle: Arc<SharePartitionHandle>,
     replica: Arc<Replica>,
     view: Arc<PartitionView>,
     _turn: OwnedSemaphorePermit,
 ) {
-    match loading::state(&node, &led, &replica, &view).await {
+    match loading::state(&node, &handle, &replica, &view).await {
         Ok(loaded) => {
-            let settings = settings(&node, &led.key.group_id);
-            let mut state = led.state.lock();
+            let settings = settings(&node, &handle.key.group_id);
+            let mut state = handle.state.lock();
             if let Phase::Loading = state.phase {
-                node.shares.served.lock().add(&led.key, state.leader_epoch);
+                node.shares.served.lock().add(&handle.key, state.leader_epoch);
                 state.phase = Phase::Active(SharePartition::load(&loaded, view.leader_epoch, &settings));
-                carry_on(&node, &led, state, &settings);
+                run_effects(&node, &handle, state, &settings);
             }
         }
         Err(error) => {
-            tracing::debug!(key = ?led.key, %error, "share partition cannot be loaded");
-            end(&node, &led, Phase::Failed(error));
+            tracing::debug!(key = ?handle.key, %error, "share partition cannot be loaded");
+            end(&node, &handle, Phase::Failed(error));
         }
     }
 }
 
-fn end(node: &Node, led: &Arc<Led>, phase: Phase) {
+fn end(node: &Node, handle: &Arc<SharePartitionHandle>, phase: Phase) {
     let mut partitions = node.shares.partitions.lock();
-    if partitions.get(&led.key).is_some_and(|there| Arc::ptr_eq(there, led)) {
-        partitions.remove(&led.key);
+    if partitions.get(&handle.key).is_some_and(|there| Arc::ptr_eq(there, handle)) {
+        partitions.remove(&handle.key);
     }
     drop(partitions);
-    let before = std::mem::replace(&mut *led.state.lock(), LedState { phase, ..LedState::default() });
+    let before =
+        std::mem::replace(&mut *handle.state.lock(), SharePartitionState { phase, ..SharePartitionState::default() });
     before.fetches.into_iter().for_each(|(waiter, _)| wake(waiter));
 }
 
@@ -137,9 +147,9 @@ fn wake(waiter: Arc<FetchWaiter>) {
     Parked(waiter).on_readable(u64::MAX);
 }
 
-/// Has `waiter` woken when there is something before `seen` to hand out, or anything at all.
-pub fn park(led: &Led, waiter: &Arc<FetchWaiter>, seen: Option<i64>, settings: &Settings) {
-    let mut state = led.state.lock();
+/// Parks `waiter` until a record below `seen` can be acquired, or any record if `seen` is `None`.
+pub fn park(handle: &SharePartitionHandle, waiter: &Arc<FetchWaiter>, seen: Option<i64>, settings: &Settings) {
+    let mut state = handle.state.lock();
     match &state.phase {
         Phase::Loading => {}
         Phase::Active(_) if !state.is_trusted() => {}
@@ -157,27 +167,32 @@ fn run(mut work: Pin<Box<dyn Future<Output = ()> + Send>>) {
     }
 }
 
-/// Does what follows from a change of the partition.
-pub(super) fn carry_on(node: &Arc<Node>, led: &Arc<Led>, state: MutexGuard<'_, LedState>, settings: &Settings) {
-    if let Some(errand) = effects(node, led, state, settings) {
-        run(Box::pin(ask_coordinator(Arc::clone(node), Arc::clone(led), errand, *settings)));
+/// Wakes fetches, sets the lock timer, and starts the writes that a change of the partition calls for.
+pub(super) fn run_effects(
+    node: &Arc<Node>,
+    handle: &Arc<SharePartitionHandle>,
+    state: MutexGuard<'_, SharePartitionState>,
+    settings: &Settings,
+) {
+    if let Some(request) = effects(node, handle, state, settings) {
+        run(Box::pin(ask_coordinator(Arc::clone(node), Arc::clone(handle), request, *settings)));
     }
 }
 
-/// What the coordinator is asked next. One is under way at a time.
-struct Errand {
-    /// Of a doubted partition: what the coordinator has to have first, and the leader epoch to read it with.
+/// The next read and write at the share coordinator. One step is under way at a time.
+struct PersisterStep {
+    /// For a validation: the state that the coordinator must have, and the leader epoch to read it with.
     expected: Option<(Recorded, i32)>,
     update: Option<StateUpdate>,
 }
 
-/// As [`carry_on`], but leaves the errand to the caller.
+/// As [`run_effects`], but returns the step at the coordinator instead of starting it.
 fn effects(
     node: &Arc<Node>,
-    led: &Arc<Led>,
-    mut guard: MutexGuard<'_, LedState>,
+    handle: &Arc<SharePartitionHandle>,
+    mut guard: MutexGuard<'_, SharePartitionState>,
     settings: &Settings,
-) -> Option<Errand> {
+) -> Option<PersisterStep> {
     let state = &mut *guard;
     let is_trusted = state.is_trusted();
     let Phase::Active(partition) = &mut state.phase else { return None };
@@ -190,37 +205,37 @@ fn effects(
     }
     if let Some(at_ms) = partition.next_deadline().filter(|at_ms| state.timer_ms.is_none_or(|set| *at_ms < set)) {
         state.timer_ms = Some(at_ms);
-        tokio::spawn(expire(Arc::clone(node), Arc::clone(led), at_ms));
+        tokio::spawn(expire(Arc::clone(node), Arc::clone(handle), at_ms));
     }
     let letters = partition.take_dead_letters();
     if !letters.is_empty() {
-        tokio::spawn(send(Arc::clone(node), Arc::clone(led), letters));
+        tokio::spawn(send(Arc::clone(node), Arc::clone(handle), letters));
     }
     if state.is_abandoned && partition.is_at_rest() {
         drop(guard);
-        end(node, led, Phase::Dropped);
+        end(node, handle, Phase::Dropped);
         return None;
     }
-    let recorded = partition.recorded().filter(|_| !state.is_comparing)?;
-    state.is_comparing = std::mem::take(&mut state.is_doubted);
-    let expected = state.is_comparing.then(|| (recorded, partition.leader_epoch()));
+    let recorded = partition.recorded().filter(|_| !state.is_validating)?;
+    state.is_validating = std::mem::take(&mut state.needs_validation);
+    let expected = state.is_validating.then(|| (recorded, partition.leader_epoch()));
     let update = partition.take_write();
-    (expected.is_some() || update.is_some()).then_some(Errand { expected, update })
+    (expected.is_some() || update.is_some()).then_some(PersisterStep { expected, update })
 }
 
-async fn ask_coordinator(node: Arc<Node>, led: Arc<Led>, first: Errand, settings: Settings) {
+async fn ask_coordinator(node: Arc<Node>, handle: Arc<SharePartitionHandle>, first: PersisterStep, settings: Settings) {
     let mut next = Some(first);
-    while let Some(Errand { expected, update }) = next {
+    while let Some(PersisterStep { expected, update }) = next {
         let compared = match expected {
-            Some((recorded, leader_epoch)) => Box::pin(compare(&node, &led.key, recorded, leader_epoch)).await,
+            Some((recorded, leader_epoch)) => Box::pin(compare(&node, &handle.key, recorded, leader_epoch)).await,
             None => Ok(()),
         };
-        let (is_in_doubt, has_update) = (compared.is_err(), update.is_some());
+        let (is_unvalidated, has_update) = (compared.is_err(), update.is_some());
         let result = match (compared, update) {
-            (Ok(()), Some(update)) => persister::write(&node, &led.key, update).await.map_err(for_member),
+            (Ok(()), Some(update)) => persister::write(&node, &handle.key, update).await.map_err(for_member),
             (compared, _) => compared,
         };
-        let mut state = led.state.lock();
+        let mut state = handle.state.lock();
         let Phase::Active(partition) = &mut state.phase else { return };
         if has_update {
             let written = partition.on_written(result.is_ok(), &settings, node.clock.now());
@@ -228,20 +243,20 @@ async fn ask_coordinator(node: Arc<Node>, led: Arc<Led>, first: Errand, settings
                 let _ = answer.send(result.clone());
             }
         }
-        state.is_comparing = false;
+        state.is_validating = false;
         match result.map_err(|it| it.error) {
             Ok(()) => {}
             Err(error @ (KafkaError::CoordinatorNotAvailable | KafkaError::UnknownServerError)) => {
-                tracing::warn!("Failed to record the state of share partition {:?}: {error}", led.key);
+                tracing::warn!("Failed to record the state of share partition {:?}: {error}", handle.key);
                 // A write to a state that was deleted is an UNKNOWN_SERVER_ERROR.
-                state.is_doubted |= is_in_doubt || error == KafkaError::UnknownServerError;
+                state.needs_validation |= is_unvalidated || error == KafkaError::UnknownServerError;
             }
             Err(_) => {
                 drop(state);
-                return end(&node, &led, Phase::Dropped);
+                return end(&node, &handle, Phase::Dropped);
             }
         }
-        next = effects(&node, &led, state, &settings);
+        next = effects(&node, &handle, state, &settings);
     }
 }
 
@@ -255,49 +270,53 @@ async fn compare(node: &Node, key: &SharePartitionKey, recorded: Recorded, leade
     }
 }
 
-/// Has the core do something that no request waits for. The closure says whether that is a reason for doubt.
-fn change(node: &Arc<Node>, led: &Arc<Led>, change: &dyn Fn(&mut SharePartition, &Settings) -> bool) {
-    let settings = settings(node, &led.key.group_id);
-    let mut state = led.state.lock();
-    let has_paused = node.clock.now().mono_ms.saturating_sub(state.asked_ms) >= PAUSE_MS;
+/// Applies a change that no request waits for. The closure returns whether the change calls for a validation.
+fn change(
+    node: &Arc<Node>,
+    handle: &Arc<SharePartitionHandle>,
+    change: &dyn Fn(&mut SharePartition, &Settings) -> bool,
+) {
+    let settings = settings(node, &handle.key.group_id);
+    let mut state = handle.state.lock();
+    let is_idle = node.clock.now().mono_ms.saturating_sub(state.asked_ms) >= IDLE_MS;
     if let Phase::Active(partition) = &mut state.phase {
-        let is_doubted = (change(partition, &settings) || has_paused) && partition.has_news();
-        state.is_doubted |= is_doubted;
-        carry_on(node, led, state, &settings);
+        let needs_validation = (change(partition, &settings) || is_idle) && partition.needs_write();
+        state.needs_validation |= needs_validation;
+        run_effects(node, handle, state, &settings);
     }
 }
 
-async fn expire(node: Arc<Node>, led: Arc<Led>, at_ms: u64) {
+async fn expire(node: Arc<Node>, handle: Arc<SharePartitionHandle>, at_ms: u64) {
     time::sleep(Duration::from_millis(at_ms.saturating_sub(node.clock.now().mono_ms))).await;
-    led.state.lock().timer_ms.take_if(|set| *set == at_ms);
-    if leads(&node, &led) {
-        change(&node, &led, &|partition, settings| partition.expire(settings, node.clock.now()));
+    handle.state.lock().timer_ms.take_if(|set| *set == at_ms);
+    if leads(&node, &handle) {
+        change(&node, &handle, &|partition, settings| partition.expire(settings, node.clock.now()));
     }
 }
 
-/// Ends it otherwise.
-fn leads(node: &Node, led: &Arc<Led>) -> bool {
-    let leads = node.replicas.get(led.key.topic_id, led.key.partition).is_some_and(|replica| replica.is_leader());
+/// Whether this broker still leads the partition. Drops the share partition if not.
+fn leads(node: &Node, handle: &Arc<SharePartitionHandle>) -> bool {
+    let leads = node.replicas.get(handle.key.topic_id, handle.key.partition).is_some_and(|replica| replica.is_leader());
     if !leads {
-        end(node, led, Phase::Dropped);
+        end(node, handle, Phase::Dropped);
     }
     leads
 }
 
-async fn send(node: Arc<Node>, led: Arc<Led>, mut letters: Vec<DeadLetters>) {
+async fn send(node: Arc<Node>, handle: Arc<SharePartitionHandle>, mut letters: Vec<DlqRange>) {
     letters.sort_unstable_by_key(|it| it.offsets.first);
-    // Otherwise the next leader sends them.
-    while !letters.is_empty() && leads(&node, &led) && matches!(led.state.lock().phase, Phase::Active(_)) {
-        let last = dead_letters::enqueue(&node, &led.key, &letters).await.unwrap_or_else(|error| {
+    // Records that are left stay in ARCHIVING, and the next leader writes their dead letters.
+    while !letters.is_empty() && leads(&node, &handle) && matches!(handle.state.lock().phase, Phase::Active(_)) {
+        let last = dead_letters::enqueue(&node, &handle.key, &letters).await.unwrap_or_else(|error| {
             let count: i64 = letters.iter().map(|it| it.offsets.count()).sum();
             let (first, last) = (letters[0].offsets.first, letters[letters.len() - 1].offsets.last);
             tracing::error!(
                 "{count} records of {:?} at offsets {first} to {last} are archived without dead letters: {error:?}",
-                led.key
+                handle.key
             );
             last
         });
-        change(&node, &led, &|partition, _| {
+        change(&node, &handle, &|partition, _| {
             for Span { first, last: end } in letters.iter().map(|it| it.offsets).take_while(|it| it.first <= last) {
                 partition.on_dead_letters_sent(Span { first, last: end.min(last) });
             }
@@ -310,7 +329,7 @@ async fn send(node: Arc<Node>, led: Arc<Led>, mut letters: Vec<DeadLetters>) {
     }
 }
 
-/// The fate of what a member has said of one partition.
+/// The result of a member's acknowledgements for one partition.
 #[derive(Debug)]
 pub enum Acknowledged {
     Decided(Result<(), ApiError>),
@@ -328,7 +347,7 @@ impl Acknowledged {
     }
 }
 
-/// `None` if the group does not read that partition here.
+/// Applies a member's acknowledgements. `None` if its group does not read that partition at this broker.
 pub fn acknowledge(
     node: &Arc<Node>,
     member: &MemberKey,
@@ -336,8 +355,8 @@ pub fn acknowledge(
     all: &[Acknowledgement],
     settings: &Settings,
 ) -> Option<Acknowledged> {
-    let led = find(node, &key_of(&member.group_id, id))?;
-    let mut state = led.state.lock();
+    let handle = find(node, &key_of(&member.group_id, id))?;
+    let mut state = handle.state.lock();
     let Phase::Active(partition) = &mut state.phase else { return None };
     let taken = partition.acknowledge(&member.member_id, all, settings, node.clock.now());
     let acknowledged = match taken.inspect(|_| node.metrics.acknowledged(all)) {
@@ -348,15 +367,15 @@ pub fn acknowledge(
         }
         decided => Acknowledged::Decided(decided.map(drop)),
     };
-    carry_on(node, &led, state, settings);
+    run_effects(node, &handle, state, settings);
     Some(acknowledged)
 }
 
 /// Ends a member's session, and frees what it holds.
 pub fn close_session(node: &Arc<Node>, member: &MemberKey) {
     let ids = node.shares.sessions.lock().close(member);
-    for led in ids.into_iter().filter_map(|id| find(node, &key_of(&member.group_id, id))) {
-        change(node, &led, &|partition, settings| partition.release(&member.member_id, settings));
+    for handle in ids.into_iter().filter_map(|id| find(node, &key_of(&member.group_id, id))) {
+        change(node, &handle, &|partition, settings| partition.release(&member.member_id, settings));
     }
 }
 
@@ -367,8 +386,9 @@ pub fn on_disconnected(node: &Arc<Node>, connection: u64) {
     members.iter().for_each(|member| close_session(node, member));
     let sessions = node.shares.sessions.lock();
     let partitions = node.shares.partitions.lock();
-    let abandoned: Vec<_> = partitions.values().filter(|led| !sessions.has_group(&led.key.group_id)).cloned().collect();
-    abandoned.iter().for_each(|led| led.state.lock().is_abandoned = true);
+    let abandoned: Vec<_> =
+        partitions.values().filter(|handle| !sessions.has_group(&handle.key.group_id)).cloned().collect();
+    abandoned.iter().for_each(|handle| handle.state.lock().is_abandoned = true);
     drop((partitions, sessions));
-    abandoned.iter().for_each(|led| change(node, led, &|_, _| false));
+    abandoned.iter().for_each(|handle| change(node, handle, &|_, _| false));
 }

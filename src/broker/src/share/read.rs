@@ -1,13 +1,13 @@
 //! Reading the log for a member of a share group. Only the headers of batches are looked at; records leave from where they lie.
 
-use super::partitions::carry_on;
+use super::partitions::run_effects;
 use crate::node::Node;
-use crate::node::shares::{Led, Phase};
+use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{FetchPlan, ReadError};
 use ottla_core::partition::{PartitionView, ReadBound};
-use ottla_core::share_partition::{Acquired, LogBatch, Settings, SharePartition, Span, Wanted};
+use ottla_core::share_partition::{AcquireRequest, Acquired, LogBatch, Settings, SharePartition, Span};
 use std::sync::Arc;
 
 /// What a member has got of one partition.
@@ -23,7 +23,7 @@ pub struct Taken {
 pub struct Reading<'a> {
     pub node: &'a Arc<Node>,
     pub settings: &'a Settings,
-    pub wanted: Wanted,
+    pub wanted: AcquireRequest,
     pub max_bytes: u64,
     /// It has got nothing so far, so a batch is not too large for it.
     pub is_first: bool,
@@ -31,20 +31,25 @@ pub struct Reading<'a> {
 
 impl Reading<'_> {
     /// Hands out what there is in `view`, and counts it.
-    pub fn take(&mut self, led: &Arc<Led>, replica: &Arc<Replica>, view: &PartitionView) -> Result<Taken, KafkaError> {
-        let mut state = led.state.lock();
+    pub fn take(
+        &mut self,
+        handle: &Arc<SharePartitionHandle>,
+        replica: &Arc<Replica>,
+        view: &PartitionView,
+    ) -> Result<Taken, KafkaError> {
+        let mut state = handle.state.lock();
         let Phase::Active(partition) = &mut state.phase else { return Ok(Taken::default()) };
         partition.on_log_start(view.log.log_start_offset);
         let next = partition.next_offset(self.settings);
         let Some(next) = next.filter(|next| *next < view.bound(self.settings.bound) && self.wanted.max_records > 0)
         else {
-            if partition.has_news() {
-                carry_on(self.node, led, state, self.settings);
+            if partition.needs_write() {
+                run_effects(self.node, handle, state, self.settings);
             }
             return Ok(Taken::default());
         };
         let taken = self.read(partition, next, view);
-        carry_on(self.node, led, state, self.settings);
+        run_effects(self.node, handle, state, self.settings);
         let taken = taken.map_err(|error| self.node.replicas.report_read(replica, next, &error))?;
         self.wanted.max_records -= taken.acquired.iter().map(|it| it.offsets.count()).sum::<i64>();
         self.max_bytes = self.max_bytes.saturating_sub(taken.records.size);

@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn events_of_our_modules_belong_to_kafkas_loggers() {
         for (target, logger) in [
-            ("ottla_core::log::change", "org.apache.kafka.storage.internals.log.UnifiedLog"),
+            ("ottla_core::log::roll", "org.apache.kafka.storage.internals.log.UnifiedLog"),
             ("ottla_core::log_dirs::scan", "kafka.log.LogManager"),
             ("ottla_broker::replica::manager", "kafka.server.ReplicaManager"),
             ("ottla_broker::replica::directories", "kafka.server.LogDirFailureChannel"),

@@ -4,8 +4,7 @@
 //! or wrong. That costs a walk over their headers. Compaction pays it before it removes anything. A start pays it for
 //! the log's last few KiB, which consumers that had caught up read next, and for all of the log if those disagree.
 
-use super::change::log_error_of_read;
-use super::error::{LogError, ReadError, StorageError};
+use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::{TXN_INDEX_SUFFIX, file_name};
 use super::producers::EndTxnMarker;
 use super::segment::Segment;

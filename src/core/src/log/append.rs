@@ -1,9 +1,9 @@
 //! Appending: offsets and epochs are stamped into copied headers, producers are checked, and everything that fits the
 //! segment goes out in one vectored write.
 
-use super::change::Flushed;
 use super::epochs::EpochCache;
 use super::error::{AppendError, StorageError};
+use super::flush::FlushScope;
 use super::producers::{AppendOrigin, Check, Checked, Pending};
 use super::segment::Segment;
 use super::tail::TailBatch;
@@ -507,7 +507,7 @@ impl Log {
             }
         }
         if self.is_flush_due(self.log_end_offset) {
-            let request = self.flush_request_for(self.log_end_offset, Flushed::Records).inspect_err(|error| {
+            let request = self.flush_request_for(self.log_end_offset, FlushScope::Records).inspect_err(|error| {
                 // The batches are written, but nobody may wait for a sync that does not come.
                 tracing::error!("{}: cannot prepare a flush: {error}", self.label);
                 self.offline = true;
@@ -529,7 +529,7 @@ impl Log {
             if self.epochs_unwritten {
                 self.write_epochs_if_room()?;
             }
-            self.files_to_sync(stage.end_offset, Flushed::Records)?;
+            self.files_to_sync(stage.end_offset, FlushScope::Records)?;
         }
         Ok(())
     }

@@ -30,9 +30,9 @@ mod transactions;
 pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 
 use super::abort_check::{self, Correction};
-use super::change::FlushRequest;
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
+use super::flush::FlushRequest;
 use super::reader::{BatchReader, Next};
 use super::segment::{SCAN_BYTES, Segment};
 use super::{Log, LogConfig, LogEffect, LogSnapshot};

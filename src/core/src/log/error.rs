@@ -162,6 +162,14 @@ impl LogError {
     }
 }
 
+/// The error of an operation that could not read the log: the disk failed, or the bytes are not batches.
+pub(super) fn log_error_of_read(error: ReadError) -> LogError {
+    match error {
+        ReadError::Storage(error) => LogError::Storage(error),
+        other => LogError::Unreadable(other),
+    }
+}
+
 impl ReadError {
     /// The disk, if it is the cause.
     pub fn storage(&self) -> Option<&StorageError> {

@@ -1,7 +1,6 @@
 //! Whether the indexes of a segment can be used as they were found.
 
-use super::change::log_error_of_read;
-use super::error::{LogError, ReadError};
+use super::error::{LogError, ReadError, log_error_of_read};
 use super::index::{OffsetEntry, TimeEntry};
 use super::segment::Segment;
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;

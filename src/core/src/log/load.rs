@@ -5,8 +5,7 @@
 //! is stepped over, and costs the batch that it is in. Above, a bad batch is a write that was torn, and ends the log; whole batches
 //! behind it are set aside first ([`super::damage`]).
 
-use super::change::log_error_of_read;
-use super::error::{LogError, StorageError};
+use super::error::{LogError, StorageError, log_error_of_read};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, PARTITION_METADATA,
     SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists,

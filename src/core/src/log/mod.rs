@@ -1,11 +1,14 @@
 //! A partition's log in Kafka's own files, byte for byte.
 //!
-//! Reading order: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `verification`, `index` and `txn_index`, `segment`
-//! (one segment and how to find a batch in it), `tail` (newest batches in memory), [`snapshot`] (what readers see),
-//! this file (the log as its owner sees it), `topic_id`, `append`, `change` (roll, truncate, delete, flush), `load` (opening),
-//! `index_check`, `reader` and `walk` (over damage), `recovery` (batch by batch), `damage` (where a log goes on behind it), `replay` and `window` (producers and epochs
-//! after it), `damaged_markers` and `abort_check` (transactions whose marker or index entry is damaged),
-//! [`cleaner`] (compaction) and [`moving`] (to another log directory).
+//! Reading order
+//! - Parts: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `verification`, `index`, `txn_index`,
+//!   `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
+//! - The log as its owner sees it: this file, `topic_id`, [`append`], `roll`, `flush`, `truncation`,
+//!   `retention`, `close`.
+//! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
+//! - Damage: `reader` and `walk` (stepping over it), `damage` (where a log goes on behind it), `damaged_markers` and
+//!   `abort_check` (transactions whose marker or index entry is damaged).
+//! - [`cleaner`] (compaction) and [`moving`] (to another log directory).
 //!
 //! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the
 //! owner publishes. Writes go to the page cache inline. What may block for long leaves as a [`LogEffect`]: syncs (whose
@@ -24,30 +27,34 @@
 
 mod abort_check;
 pub mod append;
-pub mod change;
 pub mod cleaner;
+mod close;
 pub mod config;
 mod damage;
 mod damaged_markers;
 pub mod epochs;
 pub mod error;
 mod files;
+mod flush;
 mod index;
 mod index_check;
+mod last_batches;
 pub mod load;
 pub mod moving;
 pub mod producers;
 mod reader;
 mod recovery;
 mod replay;
+mod retention;
+mod roll;
 mod segment;
 pub mod snapshot;
 mod tail;
 pub mod topic_id;
+mod truncation;
 mod txn_index;
 mod verification;
 mod walk;
-mod window;
 
 #[cfg(test)]
 mod crash_tests;
@@ -63,11 +70,11 @@ mod restart_tests;
 mod tests;
 
 pub use append::{AppendBatch, AppendInfo, AppendRequest};
-pub use change::{FlushRequest, FlushToken, LogEffect};
 pub use config::LogConfig;
 pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
 pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
 pub use files::{file_name, offset_of_name};
+pub use flush::{FlushRequest, FlushToken};
 pub use load::OpenParams;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
@@ -86,6 +93,19 @@ use segment::Segment;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use tail::Tail;
+
+/// Work that may block, which a log leaves to its owner's other threads.
+#[derive(Debug)]
+pub enum LogEffect {
+    /// Run the request, then tell the log ([`Log::on_flushed`]).
+    Flush(FlushRequest),
+    /// Remove these files once the monotonic clock has reached `due_mono_ms`. Files that are gone are fine.
+    DeleteFiles {
+        /// Files in the partition's directory.
+        paths: Vec<PathBuf>,
+        due_mono_ms: u64,
+    },
+}
 
 /// What the owner alone knows about the segment that is being written.
 #[derive(Debug, Default)]

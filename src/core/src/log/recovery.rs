@@ -5,10 +5,9 @@
 //! ([`super::walk`]).
 
 use super::EpochCache;
-use super::change::log_error_of_read;
 use super::damage::{copy_aside, rename_aside};
 use super::damaged_markers::{end_transactions, was_marker};
-use super::error::{LogError, StorageError};
+use super::error::{LogError, StorageError, log_error_of_read};
 use super::files::{
     DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
     rename_if_exists,

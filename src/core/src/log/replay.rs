@@ -1,9 +1,8 @@
 //! What batches that are in the log say of producers and leader epochs, read again.
 
 use super::EpochCache;
-use super::change::log_error_of_read;
 use super::damaged_markers::end_transactions;
-use super::error::{LogError, ReadError};
+use super::error::{LogError, ReadError, log_error_of_read};
 use super::files::LogFiles;
 use super::producers::ProducerStateManager;
 use super::segment::Segment;
@@ -32,7 +31,7 @@ pub(super) fn restore_producer_state(
     producers.on_log_start_incremented(offsets.start);
     let modified_ms = |offset: i64| segments.get(index_of(segments, offset)).map_or(0, |s| s.modified_ms());
     producers.date_and_expire(modified_ms, now.wall_ms);
-    super::window::refill(producers, segments)
+    super::last_batches::refill(producers, segments)
 }
 
 /// Makes the producer state that at `end`: from the present state or the newest snapshot on, whichever is nearer

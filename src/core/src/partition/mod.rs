@@ -70,9 +70,9 @@ pub enum Acks {
     All,
 }
 
-/// An append that somebody waits for.
+/// A request to append batches to this partition, with the token by which it is answered.
 #[derive(Debug)]
-pub struct Work<P> {
+pub struct PartitionAppend<P> {
     /// Validated batches; they succeed or fail together.
     pub batches: Vec<AppendBatch>,
     /// Who appends.
@@ -359,7 +359,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Appends what producers and coordinators want, in order, with as few writes as possible. Returns what can be
     /// answered now: refusals, acknowledgements of the leader, and whatever the high watermark passed.
-    pub fn append(&mut self, works: Vec<Work<P>>, now: Now) -> Vec<(P, AppendResult)> {
+    pub fn append(&mut self, works: Vec<PartitionAppend<P>>, now: Now) -> Vec<(P, AppendResult)> {
         let mut done = Vec::with_capacity(works.len());
         let Role::Leader(leader) = &self.role else {
             return works.into_iter().map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();

@@ -58,9 +58,9 @@ fn lead(p: &mut Partition<u32, Wait>, epoch: i32, isr: &[i32], replicas: &[i32])
     p.lead(&leadership(epoch, isr, replicas), NOW).unwrap()
 }
 
-fn work(token: u32, acks: Acks) -> Work<u32> {
+fn work(token: u32, acks: Acks) -> PartitionAppend<u32> {
     let batch = BatchBuilder::new(0).append_kv(NOW.wall_ms, None, Some(b"v")).build().unwrap();
-    Work {
+    PartitionAppend {
         batches: vec![AppendBatch::new(&batch).unwrap()],
         origin: AppendOrigin::Client,
         txn: TxnCheck::None,

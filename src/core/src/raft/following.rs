@@ -12,7 +12,7 @@ use crate::errors::KafkaError;
 use crate::metadata::{Changes, MetadataImage};
 use crate::raft::checkpoint::SnapshotId;
 use crate::raft::observer::{Observer, ObserverError};
-use crate::raft::shown::{Content, Question};
+use crate::raft::served_log::{ObserverFetch, ObserverFetchResult};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub struct Leader {
     pub address: Option<Address>,
 }
 
-/// An answer to a [`Question`].
+/// An answer to a [`ObserverFetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedMetadata {
     /// Who leads, as the controller knows: node id or −1, and epoch.
@@ -53,7 +53,7 @@ pub struct FetchedMetadata {
     /// Where that one listens.
     pub address: Option<Address>,
     /// What it has.
-    pub content: Result<Content, KafkaError>,
+    pub content: Result<ObserverFetchResult, KafkaError>,
 }
 
 /// What is to be done now.
@@ -62,7 +62,7 @@ pub enum Step {
     /// To ask a controller. What comes of it goes to [`Following::answered`], or to [`Following::failed`] after `within_ms` at the latest.
     Ask {
         address: Address,
-        question: Question,
+        question: ObserverFetch,
         /// How long to wait.
         within_ms: u64,
     },
@@ -168,11 +168,11 @@ impl Following {
         let is_news = (id, epoch) != (self.leader.id, self.leader.epoch);
         self.leader = Leader { id, epoch, address };
         match answer.content {
-            Ok(Content::Records { records, high_watermark }) => {
+            Ok(ObserverFetchResult::Records { records, high_watermark }) => {
                 self.observer.on_fetched(&records, high_watermark, now)?;
             }
-            Ok(Content::Diverging(end)) => self.observer.on_diverging(end, now)?,
-            Ok(Content::Snapshot(id)) => self.snapshot = Some(id),
+            Ok(ObserverFetchResult::Diverging(end)) => self.observer.on_diverging(end, now)?,
+            Ok(ObserverFetchResult::Snapshot(id)) => self.snapshot = Some(id),
             Err(_) if is_news => self.observer.doubt(),
             // It has been elected, say, and has nothing of its own epoch yet.
             Err(_) => self.pause_until_ms = now.mono_ms + RETRY_MS,

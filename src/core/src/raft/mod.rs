@@ -1,10 +1,11 @@
 //! The quorum that orders metadata: raft-rs agrees on batches, a Kafka log holds them.
 //!
-//! In reading order: [`batches`] (records ↔ KRaft batches), [`checkpoint`] (snapshot files), [`voters`], [`quorum_state`]
-//! (KRaft's own election file), [`entry_log`] (raft's entries and votes on disk), [`store`] (the same for raft-rs),
-//! [`metadata_log`] (where committed batches go), [`recovery`] (what a directory says at start), [`wire`] (what voters tell
-//! each other), [`snapshot`] (state in place of entries), [`node`] (one voter), [`format`] (what a new directory needs). For brokers without a controller: [`shown`] (what
-//! controllers tell them), [`observer`] (what they have), [`following`] (whom they ask).
+//! In reading order: [`batches`] (records ↔ KRaft batches), [`checkpoint`] (snapshot files), [`voters`],
+//! [`quorum_state`] (KRaft's own election file), [`entry_log`] (raft's entries and votes on disk), [`store`] (the same
+//! for raft-rs), [`metadata_log`] (where committed batches go), [`recovery`] (what a directory says at start), [`wire`]
+//! (what voters tell each other), [`snapshot`] (state in place of entries), [`node`] (one voter), [`format`] (what a
+//! new directory needs). For brokers without a controller: [`served_log`] (what controllers answer them), [`observer`]
+//! (their copy of the log), [`following`] (which controller they ask).
 //!
 //! Run by: the controller thread, which owns the [`node::RaftNode`]. It carries out its disk work inline, but for the entry log's syncs where
 //! there are other voters.
@@ -27,7 +28,7 @@ pub mod node;
 pub mod observer;
 pub mod quorum_state;
 pub mod recovery;
-pub mod shown;
+pub mod served_log;
 pub mod snapshot;
 pub mod store;
 #[cfg(test)]

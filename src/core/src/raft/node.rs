@@ -136,8 +136,8 @@ impl RaftParams {
         (2 * self.heartbeat_ms).saturating_mul(self.election_ticks as u64)
     }
 
-    /// By how much it can be longer where elections fail.
-    fn patience_max(&self) -> usize {
+    /// The largest factor by which failed elections stretch the election timeout.
+    fn election_backoff_max(&self) -> usize {
         usize::try_from(ELECTION_MS_MAX / self.election_ms_max().max(1)).map_or(1, |times| times.clamp(1, 100))
     }
 }
@@ -206,8 +206,8 @@ pub enum LeadershipChange {
 #[derive(Clone, Copy, Debug)]
 struct Leading {
     term: u64,
-    /// It has been told (`LeadershipChange::Gained`).
-    told: bool,
+    /// [`LeadershipChange::Gained`] was reported for this term.
+    is_reported: bool,
 }
 
 /// One voter.
@@ -276,7 +276,7 @@ impl RaftNode {
         let config = Config {
             id: recovery.store.marker().self_id,
             election_tick: params.election_ticks,
-            max_election_tick: 2 * params.election_ticks * params.patience_max(),
+            max_election_tick: 2 * params.election_ticks * params.election_backoff_max(),
             heartbeat_tick: 1,
             applied: recovery.applied,
             max_size_per_msg: 1 << 20,
@@ -491,7 +491,7 @@ impl RaftNode {
         self.check()?;
         let leads = self.is_leader().then_some(self.raw.raft.term);
         if let Some(ended) = self.leading.take_if(|leading| Some(leading.term) != leads)
-            && ended.told
+            && ended.is_reported
         {
             return Ok(Some(LeadershipChange::Lost));
         }
@@ -499,10 +499,10 @@ impl RaftNode {
         if self.leading.is_none() {
             self.begin_term(now)?;
         }
-        let told = self.leading.is_some_and(|leading| leading.told);
+        let is_reported = self.leading.is_some_and(|leading| leading.is_reported);
         let has_all = self.is_sole_voter() || self.raw.raft.apply_to_current_term() || self.has(Bug::DecidesEarly);
-        self.leading = Some(Leading { term, told: told || has_all });
-        Ok((has_all && !told).then_some(LeadershipChange::Gained { term }))
+        self.leading = Some(Leading { term, is_reported: is_reported || has_all });
+        Ok((has_all && !is_reported).then_some(LeadershipChange::Gained { term }))
     }
 
     /// What a new leader has to start from besides the committed state: batches that raft holds and the metadata log does not,
@@ -834,17 +834,17 @@ impl RaftNode {
             self.params.seed ^ id.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ raft.term.wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let draw = ottla_base::rng::Rng::from_seed(mix).below(self.params.election_ticks as u64);
         let ticks = self.params.election_ticks + usize::try_from(draw).unwrap_or(0);
-        let times = self.election_patience();
+        let times = self.election_backoff();
         self.raw.raft.set_randomized_election_timeout(ticks.saturating_mul(times));
     }
 
     /// By how much election timeouts are longer than usual. Where the disks need longer for two votes, the candidate's and
     /// another's, than it takes until the next candidate comes, nobody would ever be elected. So once two terms have gone by without a leader,
     /// each further one has twice the time. All voters see the same terms.
-    fn election_patience(&self) -> usize {
+    fn election_backoff(&self) -> usize {
         let failed = self.raw.raft.term.saturating_sub(self.led_term + 1);
         let times = 1_usize << failed.saturating_sub(1).min(16);
-        times.min(self.params.patience_max())
+        times.min(self.params.election_backoff_max())
     }
 
     #[cfg(test)]

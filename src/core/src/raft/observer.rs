@@ -22,7 +22,7 @@ use crate::raft::checkpoint::{self, CheckpointError, SnapshotId, Sync};
 use crate::raft::format::metadata_partition_dir;
 use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLog, MetadataLogConfig, MetadataLogError};
 use crate::raft::recovery::{self, RecoveryError, Replayed};
-use crate::raft::shown::Question;
+use crate::raft::served_log::ObserverFetch;
 use crate::raft::voters::VoterSet;
 use bytes::Bytes;
 use ottla_base::clock::Now;
@@ -123,13 +123,13 @@ impl Observer {
     }
 
     /// What to ask the leader of an epoch.
-    pub fn question(&self, leader_epoch: i32) -> Question {
+    pub fn question(&self, leader_epoch: i32) -> ObserverFetch {
         let Some(offset) = self.doubted else {
             let (offset, last_epoch) = self.position();
-            return Question { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0) };
+            return ObserverFetch { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0) };
         };
         let before = self.log.epoch_at(offset - 1).or(self.snapshot.map(|id| id.epoch));
-        Question { leader_epoch, offset, last_epoch: before.unwrap_or(0) }
+        ObserverFetch { leader_epoch, offset, last_epoch: before.unwrap_or(0) }
     }
 
     /// The next offset that it needs, and the epoch of its last batch; `None` when it has none.

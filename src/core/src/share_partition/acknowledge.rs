@@ -1,8 +1,8 @@
-//! What a member says of the records that it holds (`SharePartition.acknowledge`).
+//! Acknowledgements of the records that a member has acquired (`SharePartition.acknowledge`).
 //!
-//! Invariant: what one request says of a partition is taken whole or not at all.
+//! Invariant: one request's acknowledgements for a partition are applied together or not at all.
 
-use super::window::{Change, Span, State};
+use super::in_flight::{RecordState, Span, Transition};
 use super::{Settings, SharePartition, WriteId};
 use crate::errors::{ApiError, KafkaError};
 use ottla_base::clock::Now;
@@ -21,12 +21,12 @@ const RUNS_MAX: usize = 50_000;
 #[derive(Clone, Debug)]
 pub struct Acknowledgement {
     pub offsets: Span,
-    /// One for all offsets, or one for each.
+    /// One type for all offsets, or one for each.
     pub types: Vec<i8>,
 }
 
 impl Acknowledgement {
-    /// Neighbours of the same type together.
+    /// The ranges of neighbouring offsets that have the same type.
     pub fn pieces(&self) -> impl Iterator<Item = (Span, i8)> {
         let mut first = self.offsets.first;
         self.types.chunk_by(|one, next| one == next).map(move |same| {
@@ -36,7 +36,8 @@ impl Acknowledgement {
     }
 }
 
-/// Whether they are in order, and have known types for all of their offsets. `may_renew`: the request says that it renews locks.
+/// Whether the acknowledgements are in order and have a known type for each offset. `may_renew` is `IsRenewAck` of the
+/// request.
 pub fn are_well_formed(all: &[Acknowledgement], may_renew: bool) -> bool {
     let (known, mut before) = (GAP..=if may_renew { RENEW } else { REJECT }, -1);
     all.iter().all(|Acknowledgement { offsets: Span { first, last }, types }| {
@@ -47,7 +48,8 @@ pub fn are_well_formed(all: &[Acknowledgement], may_renew: bool) -> bool {
 }
 
 impl SharePartition {
-    /// Says which write decides on them, if one is needed. Precondition: [`are_well_formed`].
+    /// Applies acknowledgements. Returns the write that will record them, if one is needed. Precondition:
+    /// [`are_well_formed`].
     pub fn acknowledge(
         &mut self,
         member_id: &str,
@@ -55,37 +57,38 @@ impl SharePartition {
         settings: &Settings,
         now: Now,
     ) -> Result<Option<WriteId>, ApiError> {
-        let (mut before, mut runs) = (i64::MIN, self.window.run_count());
-        for one in all.iter().filter(|one| one.offsets.last >= self.window.start()) {
+        let (mut before, mut runs) = (i64::MIN, self.in_flight.run_count());
+        for one in all.iter().filter(|one| one.offsets.last >= self.in_flight.start()) {
             self.check(member_id, one, settings)?;
             if std::mem::replace(&mut before, one.offsets.last) == one.offsets.first {
                 return Err(wrong_state(NOT_ACQUIRED));
             }
             runs += one.pieces().count() - 1;
             let ends = [one.offsets.first, one.offsets.last + 1].map(|first| Span { first, last: first - 1 });
-            runs += ends.into_iter().filter(|end| self.window.touching(*end).next().is_some()).count();
+            runs += ends.into_iter().filter(|end| self.in_flight.touching(*end).next().is_some()).count();
         }
-        if runs > RUNS_MAX.max(self.window.run_count()) {
+        if runs > RUNS_MAX.max(self.in_flight.run_count()) {
             let text = format!("The records in flight would fall into {runs} pieces; {RUNS_MAX} are allowed.");
             return Err(ApiError::new(KafkaError::InvalidRequest, text));
         }
         let mut write = None;
         for (offsets, kind) in all.iter().flat_map(Acknowledgement::pieces) {
-            for run in self.window.carve(offsets) {
+            for run in self.in_flight.carve(offsets) {
                 let to = match (kind, &mut run.state) {
-                    (RENEW, State::Acquired(_, until_ms)) => {
+                    (RENEW, RecordState::Acquired(_, until_ms)) => {
                         *until_ms = settings.lock_until_ms(now);
                         continue;
                     }
-                    (ACCEPT, _) => State::Acknowledged,
+                    (ACCEPT, _) => RecordState::Acknowledged,
                     (RELEASE, _) => run.released(settings),
-                    (REJECT, _) => State::given_up(settings),
-                    _ => State::Archived,
+                    (REJECT, _) => RecordState::given_up(settings),
+                    _ => RecordState::Archived,
                 };
-                run.change = Some(Change { to, write: *write.insert(self.next_write), is_rejected: kind == REJECT });
+                run.change =
+                    Some(Transition { to, write: *write.insert(self.next_write), is_rejected: kind == REJECT });
             }
         }
-        self.has_news |= write.is_some();
+        self.needs_write |= write.is_some();
         Ok(write)
     }
 
@@ -95,15 +98,15 @@ impl SharePartition {
             let text = format!("Batch record not found. The {which} offset in request is past acquired records.");
             Err(ApiError::new(KafkaError::InvalidRequest, text))
         };
-        let reaches = |first, last| self.window.touching(Span { first, last }).next().is_some();
-        if !reaches(self.window.start(), first.max(self.window.start())) {
+        let reaches = |first, last| self.in_flight.touching(Span { first, last }).next().is_some();
+        if !reaches(self.in_flight.start(), first.max(self.in_flight.start())) {
             return Err(wrong_state("Batch record not found. The request batch offsets are not found in the cache."));
         } else if !reaches(first, last) {
             return past("first");
         } else if !reaches(last, last) {
             return past("last");
         }
-        for run in self.window.touching(one.offsets) {
+        for run in self.in_flight.touching(one.offsets) {
             // Kafka has other words for a batch that has been taken apart.
             return Err(wrong_state(match (run.holder(), run.offsets == run.batch) {
                 (Some(holder), _) if holder == member_id => continue,

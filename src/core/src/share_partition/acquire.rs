@@ -3,17 +3,17 @@
 //! Limits are soft, as in Kafka: a batch of the log is not cut for them unless the member asks for that (KIP-1206). Records that have failed
 //! often go out in ever smaller portions, and alone the last time, so that one bad record does not take its neighbours with it.
 
-use super::window::{Run, Span, State};
+use super::in_flight::{InFlightBatch, RecordState, Span};
 use super::{Settings, SharePartition};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 
-/// What a member asks for.
+/// The limits of one ShareFetch for one partition.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct AcquireRequest {
     pub member_id: Arc<str>,
     pub max_records: i64,
-    /// How many it would like to acknowledge at a time.
+    /// How many records the member would like to acknowledge at a time.
     pub batch_size: i64,
     /// `share.acquire.mode=record_limit`: never more than `max_records`.
     pub is_strict: bool,
@@ -23,7 +23,7 @@ pub struct Wanted {
 #[derive(Clone, Copy, Debug)]
 pub struct LogBatch {
     pub offsets: Span,
-    /// Its transaction was aborted, and the group reads only what is committed.
+    /// The batch's transaction was aborted, and the group reads only committed records.
     pub is_aborted: bool,
 }
 
@@ -35,11 +35,11 @@ pub struct Acquired {
 }
 
 /// One call of [`SharePartition::acquire`].
-struct Taking<'a> {
-    wanted: &'a Wanted,
+struct Acquisition<'a> {
+    wanted: &'a AcquireRequest,
     batches: &'a [LogBatch],
-    lock: State,
-    /// How many more may be taken.
+    lock: RecordState,
+    /// How many more records may be acquired.
     left: i64,
     taken: Vec<Acquired>,
 }
@@ -47,30 +47,30 @@ struct Taking<'a> {
 impl SharePartition {
     /// The first record that can be handed out, once the log has it. `None` while too many are in flight.
     pub fn next_offset(&self, settings: &Settings) -> Option<i64> {
-        let mut next = self.window.start();
-        for run in self.window.runs() {
-            if run.offsets.first > next || run.state == State::Available {
+        let mut next = self.in_flight.start();
+        for run in self.in_flight.runs() {
+            if run.offsets.first > next || run.state == RecordState::Available {
                 return Some(next);
             }
             next = run.offsets.last + 1;
         }
-        (self.room(settings) > 0).then_some(next)
+        (self.capacity(settings) > 0).then_some(next)
     }
 
-    fn room(&self, settings: &Settings) -> i64 {
-        settings.max_in_flight - (self.window.end() - self.window.start())
+    fn capacity(&self, settings: &Settings) -> i64 {
+        settings.max_in_flight - (self.in_flight.end() - self.in_flight.start())
     }
 
     /// How many offsets have to be read from `next_offset` on, so that a member gets all that it may.
-    pub fn reach(&self, next_offset: i64, wanted: &Wanted, settings: &Settings) -> i64 {
+    pub fn reach(&self, next_offset: i64, wanted: &AcquireRequest, settings: &Settings) -> i64 {
         let (mut left, last) = self.allowance(next_offset, wanted, settings);
         let mut next = next_offset;
-        for run in self.window.touching(Span { first: next_offset, last }) {
+        for run in self.in_flight.touching(Span { first: next_offset, last }) {
             left -= run.offsets.first - next;
             if left <= 0 {
                 return run.offsets.first + left - next_offset;
             }
-            left -= if run.state == State::Available { run.offsets.count() } else { 0 };
+            left -= if run.state == RecordState::Available { run.offsets.count() } else { 0 };
             if left <= 0 {
                 return run.batch.last - next_offset + 1;
             }
@@ -79,20 +79,21 @@ impl SharePartition {
         (next + left - 1).min(last) - next_offset + 1
     }
 
-    /// How many records a member may take, and up to which offset. A full window still hands out again what it has.
-    fn allowance(&self, next_offset: i64, wanted: &Wanted, settings: &Settings) -> (i64, i64) {
-        match self.room(settings) {
+    /// How many records a member may acquire, and up to which offset. At the limit of records in flight, those that are
+    /// available are still delivered again.
+    fn allowance(&self, next_offset: i64, wanted: &AcquireRequest, settings: &Settings) -> (i64, i64) {
+        match self.capacity(settings) {
             room @ 1.. => (wanted.max_records.min(room), i64::MAX),
-            _ => (wanted.max_records.min(self.window.end() - next_offset), self.window.end() - 1),
+            _ => (wanted.max_records.min(self.in_flight.end() - next_offset), self.in_flight.end() - 1),
         }
     }
 
-    /// `batches` are what the log has from `next_offset` on, in order.
+    /// Acquires records for a member. `batches` are those of the log from `next_offset` on, in order.
     pub fn acquire(
         &mut self,
         next_offset: i64,
         batches: &[LogBatch],
-        wanted: &Wanted,
+        wanted: &AcquireRequest,
         settings: &Settings,
         now: Now,
     ) -> Vec<Acquired> {
@@ -100,10 +101,10 @@ impl SharePartition {
         let (left, bound) = self.allowance(next_offset, wanted, settings);
         let (mut next, last) = (next_offset.max(first.offsets.first), last.offsets.last.min(bound));
         self.pass_over(Span { first: next_offset, last: next - 1 });
-        let lock = State::Acquired(Arc::clone(&wanted.member_id), settings.lock_until_ms(now));
-        let mut taking = Taking { wanted, batches, lock, left, taken: Vec::new() };
+        let lock = RecordState::Acquired(Arc::clone(&wanted.member_id), settings.lock_until_ms(now));
+        let mut taking = Acquisition { wanted, batches, lock, left, taken: Vec::new() };
         while next <= last && taking.left > 0 {
-            let known = self.window.touching(Span { first: next, last }).next().map(|run| (run.offsets, run.batch));
+            let known = self.in_flight.touching(Span { first: next, last }).next().map(|run| (run.offsets, run.batch));
             next = 1 + match known {
                 Some((offsets, batch)) if offsets.first <= next => {
                     self.take_again(Span { first: next, last: batch.last.min(last) }, &mut taking, settings)
@@ -115,25 +116,25 @@ impl SharePartition {
             };
         }
         let taken = self.without_aborted(taking.taken, batches);
-        self.window.advance();
+        self.in_flight.advance();
         taken
     }
 
-    /// Compaction has taken these.
+    /// Archives offsets whose records were removed by compaction.
     fn pass_over(&mut self, offsets: Span) {
         if offsets.first > offsets.last {
             return;
         }
-        for hole in self.window.holes(offsets) {
-            self.window.insert(Run::new(hole, hole, State::Archived, 0));
+        for hole in self.in_flight.holes(offsets) {
+            self.in_flight.insert(InFlightBatch::new(hole, hole, RecordState::Archived, 0));
         }
-        self.window.carve(offsets).filter(|run| run.state == State::Available).for_each(|run| {
-            run.state = State::Archived;
+        self.in_flight.carve(offsets).filter(|run| run.state == RecordState::Available).for_each(|run| {
+            run.state = RecordState::Archived;
         });
     }
 
-    /// Of offsets that have never been handed out. Says up to where.
-    fn take_new(&mut self, Span { mut first, last }: Span, taking: &mut Taking<'_>) -> i64 {
+    /// Acquires offsets that were never delivered. Returns the last offset that it dealt with.
+    fn take_new(&mut self, Span { mut first, last }: Span, taking: &mut Acquisition<'_>) -> i64 {
         let enough = last.min(first + taking.left - 1);
         let from = |offset: i64| &taking.batches[taking.batches.partition_point(|it| it.offsets.last < offset)..];
         let holding = from(enough).first().filter(|batch| batch.offsets.first <= enough);
@@ -144,9 +145,14 @@ impl SharePartition {
             let batch = Span { first, last: cuts.find(is_far).map_or(last, |cut| cut - 1) };
             let offsets = if taking.wanted.is_strict { Span { first, last: enough } } else { batch };
             if offsets.last < batch.last {
-                self.window.insert(Run::new(Span { first: enough + 1, last }, batch, State::Available, 0));
+                self.in_flight.insert(InFlightBatch::new(
+                    Span { first: enough + 1, last },
+                    batch,
+                    RecordState::Available,
+                    0,
+                ));
             }
-            self.window.insert(Run::new(offsets, batch, taking.lock.clone(), 1));
+            self.in_flight.insert(InFlightBatch::new(offsets, batch, taking.lock.clone(), 1));
             taking.taken.push(Acquired { offsets, delivery_count: 1 });
             taking.left -= offsets.count();
             first = batch.last + 1;
@@ -154,11 +160,12 @@ impl SharePartition {
         last
     }
 
-    /// What is available of `offsets`, which are of one batch in flight. Says up to where it has looked.
-    fn take_again(&mut self, offsets: Span, taking: &mut Taking<'_>, settings: &Settings) -> i64 {
+    /// Acquires what is available of `offsets`, which lie in one in-flight batch. Returns the last offset that it dealt
+    /// with.
+    fn take_again(&mut self, offsets: Span, taking: &mut Acquisition<'_>, settings: &Settings) -> i64 {
         let limit = settings.delivery_limit;
         let often = (limit / 2 + limit % 2).max(2);
-        let available = self.window.touching(offsets).filter(|run| run.state == State::Available);
+        let available = self.in_flight.touching(offsets).filter(|run| run.state == RecordState::Available);
         let available: Vec<_> = available.map(|run| (run.offsets, run.batch, run.delivery_count)).collect();
         let is_throttled = available.iter().any(|(.., delivery_count)| *delivery_count >= often);
         let earlier = taking.taken.len();
@@ -180,7 +187,7 @@ impl SharePartition {
             let first = run.first.max(offsets.first);
             let offsets = Span { first, last: run.last.min(offsets.last).min(first.saturating_add(most - 1)) };
             let delivery_count = before.saturating_add(1);
-            for run in self.window.carve(offsets) {
+            for run in self.in_flight.carve(offsets) {
                 (run.state, run.delivery_count) = (taking.lock.clone(), delivery_count);
             }
             match taking.taken[earlier..].last_mut() {
@@ -207,7 +214,7 @@ impl SharePartition {
             let touching = &batches[batches.partition_point(|batch| batch.offsets.last < first)..];
             for batch in touching.iter().take_while(|batch| batch.offsets.first <= last).filter(|it| it.is_aborted) {
                 let aborted = Span { first: batch.offsets.first.max(first), last: batch.offsets.last.min(last) };
-                self.window.carve(aborted).for_each(|run| run.state = State::Archived);
+                self.in_flight.carve(aborted).for_each(|run| run.state = RecordState::Archived);
                 kept.push(Acquired { offsets: Span { first, last: aborted.first - 1 }, delivery_count });
                 first = aborted.last + 1;
             }

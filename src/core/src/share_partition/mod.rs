@@ -1,8 +1,9 @@
-//! One partition as one share group consumes it, at the partition's leader (KIP-932): which records are free, held by whom, or done with.
+//! One partition as one share group consumes it, at the partition's leader (KIP-932): which records are available,
+//! acquired by whom, or finished.
 //!
-//! Modules in reading order: `settings`, `window` (the records in flight), `acquire`, `acknowledge`, `recorded`, [`sessions`]. This file has the way to the
-//! share coordinator. The shell reads the log, keeps the time, and carries out [`SharePartition::take_write`] and
-//! [`SharePartition::take_dead_letters`] after every call.
+//! Reading order: `settings`, `in_flight`, `acquire`, `acknowledge`, `recorded`, `invariants`, [`sessions`]. This file
+//! has the writes to the share coordinator. The broker reads the log, keeps the time, and carries out
+//! [`SharePartition::take_write`] and [`SharePartition::take_dead_letters`] after every call.
 //!
 //! Invariants
 //! - A record is held by one member at a time. That it is held is not recorded, as in Kafka: a new leader hands it out again.
@@ -11,85 +12,86 @@
 
 mod acknowledge;
 mod acquire;
+mod in_flight;
 mod recorded;
 pub mod sessions;
 mod settings;
-mod window;
 
 #[cfg(test)]
 mod tests;
 
 pub use acknowledge::{Acknowledgement, are_well_formed};
-pub use acquire::{Acquired, LogBatch, Wanted};
+pub use acquire::{AcquireRequest, Acquired, LogBatch};
+pub use in_flight::Span;
 pub use recorded::Recorded;
 pub use settings::{Reset, Settings, SharePartitionConfig};
-pub use window::Span;
 
-use self::window::{Run, State, Window};
+use self::in_flight::{InFlightBatch, InFlightRecords, RecordState};
 use crate::coordinator::share_state::{ShareState, StateBatch, StateUpdate};
 use ottla_base::clock::Now;
 
-/// Names a write to the coordinator. They count up.
+/// Identifies a write to the coordinator. Later writes have higher ids.
 pub type WriteId = u64;
 
-/// See the module.
+/// The delivery state of one partition's records for one share group.
 #[derive(Clone, Debug)]
 pub struct SharePartition {
     state_epoch: i32,
     leader_epoch: i32,
-    window: Window,
+    in_flight: InFlightRecords,
     recorded: Recorded,
-    /// Something waits for `next_write`.
-    has_news: bool,
+    /// A change waits for the write `next_write`.
+    needs_write: bool,
     next_write: WriteId,
     is_writing: bool,
-    dead_letters: Vec<DeadLetters>,
+    dead_letters: Vec<DlqRange>,
 }
 
 /// Records that are to be copied to the group's dead-letter topic. [`SharePartition::on_dead_letters_sent`] has to follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DeadLetters {
+pub struct DlqRange {
     pub offsets: Span,
     pub delivery_count: i16,
-    /// Otherwise they were delivered too often.
+    /// A member rejected the records. If false, they reached the delivery count limit.
     pub is_rejected: bool,
 }
 
 impl SharePartition {
-    /// From what the coordinator has. Precondition: that has a start offset, so every leader begins at the same place.
+    /// Builds the partition from the coordinator's state. Precondition: the state has a start offset, so that every
+    /// leader begins at the same record.
     pub fn load(state: &ShareState, leader_epoch: i32, settings: &Settings) -> SharePartition {
         let mut partition = SharePartition {
             state_epoch: state.state_epoch,
             leader_epoch,
-            window: Window::new(state.start_offset),
+            in_flight: InFlightRecords::new(state.start_offset),
             recorded: Recorded::of(state),
-            has_news: false,
+            needs_write: false,
             next_write: 0,
             is_writing: false,
             dead_letters: Vec::new(),
         };
         for batch in &state.batches {
-            let offsets = Span { first: batch.first_offset.max(partition.window.end()), last: batch.last_offset };
+            let offsets = Span { first: batch.first_offset.max(partition.in_flight.end()), last: batch.last_offset };
             if offsets.first > offsets.last || offsets.last == i64::MAX {
                 continue;
             }
-            let (state, delivery_count) = (State::of_id(batch.delivery_state), batch.delivery_count);
-            if state == State::Archiving {
+            let (state, delivery_count) = (RecordState::of_id(batch.delivery_state), batch.delivery_count);
+            if state == RecordState::Archiving {
                 let is_rejected = delivery_count < settings.delivery_limit;
-                partition.dead_letters.push(DeadLetters { offsets, delivery_count, is_rejected });
+                partition.dead_letters.push(DlqRange { offsets, delivery_count, is_rejected });
             }
-            partition.window.insert(Run::new(offsets, offsets, state, delivery_count));
+            partition.in_flight.insert(InFlightBatch::new(offsets, offsets, state, delivery_count));
         }
-        partition.window.advance();
+        partition.in_flight.advance();
         partition
     }
 
-    /// Everything below is done with.
+    /// The share-partition start offset: all records below it are acknowledged or archived.
     pub fn start_offset(&self) -> i64 {
-        self.window.start()
+        self.in_flight.start()
     }
 
-    /// The epoch in which it was loaded, and writes.
+    /// The leader epoch in which the state was loaded. Writes to the coordinator carry it.
     pub fn leader_epoch(&self) -> i32 {
         self.leader_epoch
     }
@@ -100,29 +102,29 @@ impl SharePartition {
     }
 
     /// Whether something waits for the next write.
-    pub fn has_news(&self) -> bool {
-        self.has_news
+    pub fn needs_write(&self) -> bool {
+        self.needs_write
     }
 
     /// The log has no records below `offset` any more. The coordinator hears of it, so that the lag leaves them out.
     pub fn on_log_start(&mut self, offset: i64) {
-        self.has_news |= offset > self.window.start();
-        self.window.drop_below(offset);
+        self.needs_write |= offset > self.in_flight.start();
+        self.in_flight.drop_below(offset);
     }
 
-    /// From the start offset to the last record that was handed out.
+    /// How many offsets lie between the start offset and the last record that was acquired.
     pub fn records_in_flight(&self) -> i64 {
-        self.window.end().saturating_sub(self.window.start())
+        self.in_flight.end().saturating_sub(self.in_flight.start())
     }
 
-    /// A member is gone: what it holds is free again. Says whether it held any.
+    /// Releases the records of a member that is gone. Returns whether it held any.
     pub fn release(&mut self, member_id: &str, settings: &Settings) -> bool {
         self.give_back(&|run| run.holder() == Some(member_id), settings)
     }
 
     /// When [`SharePartition::expire`] has something to do, on the monotonic clock.
     pub fn next_deadline(&self) -> Option<u64> {
-        self.window.runs().filter(|run| run.holder().is_some()).filter_map(Run::deadline_ms).min()
+        self.in_flight.runs().filter(|run| run.holder().is_some()).filter_map(InFlightBatch::deadline_ms).min()
     }
 
     /// Takes records from members whose locks have run out. Says whether there were any.
@@ -130,36 +132,36 @@ impl SharePartition {
         self.give_back(&|run| run.holder().is_some() && run.has_expired(now), settings)
     }
 
-    fn give_back(&mut self, applies: &dyn Fn(&Run) -> bool, settings: &Settings) -> bool {
+    fn give_back(&mut self, applies: &dyn Fn(&InFlightBatch) -> bool, settings: &Settings) -> bool {
         let mut is_any = false;
-        for run in self.window.runs_mut().filter(|run| applies(run)) {
+        for run in self.in_flight.runs_mut().filter(|run| applies(run)) {
             run.begin(run.released(settings), self.next_write);
             is_any = true;
         }
-        self.has_news |= is_any;
+        self.needs_write |= is_any;
         is_any
     }
 
-    pub fn take_dead_letters(&mut self) -> Vec<DeadLetters> {
+    pub fn take_dead_letters(&mut self) -> Vec<DlqRange> {
         std::mem::take(&mut self.dead_letters)
     }
 
-    /// Or it was given up.
+    /// Archives `offsets` after their dead letters were written, or after that was given up.
     pub fn on_dead_letters_sent(&mut self, offsets: Span) {
-        for run in self.window.carve(offsets).filter(|run| run.state == State::Archiving) {
-            run.begin(State::Archived, self.next_write);
-            self.has_news = true;
+        for run in self.in_flight.carve(offsets).filter(|run| run.state == RecordState::Archiving) {
+            run.begin(RecordState::Archived, self.next_write);
+            self.needs_write = true;
         }
     }
 
-    /// What the coordinator is to hear next. [`SharePartition::on_written`] has to follow.
+    /// The next write to the coordinator, if one is due. [`SharePartition::on_written`] has to follow.
     pub fn take_write(&mut self) -> Option<StateUpdate> {
-        if self.is_writing || !std::mem::take(&mut self.has_news) {
+        if self.is_writing || !std::mem::take(&mut self.needs_write) {
             return None;
         }
         (self.is_writing, self.next_write) = (true, self.next_write + 1);
         let (mut batches, mut complete) = (Vec::new(), 0);
-        for run in self.window.runs() {
+        for run in self.in_flight.runs() {
             let Span { first, last } = run.offsets;
             if let Some(change) = &run.change {
                 let (delivery_state, delivery_count) = (change.to.id(), run.delivery_count);
@@ -173,7 +175,7 @@ impl SharePartition {
             state_epoch: self.state_epoch,
             leader_epoch: self.leader_epoch,
             // As in Kafka it is the one from before this write, and tools show that.
-            start_offset: self.window.start(),
+            start_offset: self.in_flight.start(),
             delivery_complete_count: i32::try_from(complete).unwrap_or(i32::MAX),
             batches,
         };
@@ -181,36 +183,36 @@ impl SharePartition {
         Some(update)
     }
 
-    /// The write under way is decided. Says which it was.
+    /// Applies or drops the changes of the write that was under way, and returns its id.
     pub fn on_written(&mut self, is_recorded: bool, settings: &Settings, now: Now) -> WriteId {
         let write = self.next_write - 1;
         self.is_writing = false;
         if is_recorded {
             self.recorded.on_confirmed();
         }
-        for run in self.window.runs_mut() {
+        for run in self.in_flight.runs_mut() {
             let Some(change) = run.change.take_if(|change| change.write == write) else { continue };
             // A member may try again for as long as it has the lock.
-            if is_recorded || run.state == State::Archiving {
+            if is_recorded || run.state == RecordState::Archiving {
                 run.state = change.to;
             } else if run.has_expired(now) {
                 run.state = run.released(settings);
             }
-            if run.state == State::Archiving {
+            if run.state == RecordState::Archiving {
                 let is_rejected = is_recorded && change.is_rejected;
-                self.dead_letters.push(DeadLetters {
+                self.dead_letters.push(DlqRange {
                     offsets: run.offsets,
                     delivery_count: run.delivery_count,
                     is_rejected,
                 });
             }
         }
-        self.window.advance();
+        self.in_flight.advance();
         write
     }
 
-    /// Whether it can be forgotten: nothing is on its way to the coordinator or to the dead-letter topic.
+    /// Whether the partition can be dropped: nothing is on its way to the coordinator or to the dead-letter topic.
     pub fn is_at_rest(&self) -> bool {
-        !self.is_writing && !self.has_news && self.window.runs().all(|run| run.state != State::Archiving)
+        !self.is_writing && !self.needs_write && self.in_flight.runs().all(|run| run.state != RecordState::Archiving)
     }
 }

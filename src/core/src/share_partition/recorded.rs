@@ -4,7 +4,7 @@
 //! Nobody tells a leader that a group was reset or deleted, and state epochs repeat: two resets may have the same one,
 //! and a group that is made again counts from the beginning. So the epoch alone does not show a new beginning.
 
-use super::window::State;
+use super::in_flight::RecordState;
 use crate::coordinator::share_state::{ShareState, StateBatch, StateUpdate};
 
 /// What the coordinator has at least and at most, if nobody but this leader has changed the state.
@@ -53,7 +53,7 @@ impl ShareState {
 
     /// The write that records all of it.
     pub fn as_update(&self, leader_epoch: i32) -> StateUpdate {
-        let done = self.batches.iter().filter(|batch| State::of_id(batch.delivery_state).is_final());
+        let done = self.batches.iter().filter(|batch| RecordState::of_id(batch.delivery_state).is_final());
         let count = |batch: &StateBatch| batch.last_offset.saturating_sub(batch.first_offset).saturating_add(1);
         StateUpdate {
             state_epoch: self.state_epoch,

@@ -20,7 +20,7 @@ use ottla_core::coordinator::transaction::api::{
 };
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{AppendBatch, AppendOrigin, ProducerStateEntry, TxnCheck};
-use ottla_core::partition::{Acks, Work};
+use ottla_core::partition::{Acks, PartitionAppend};
 
 impl World {
     /// The partition of a topic, if this machine believes that it leads it.
@@ -88,7 +88,11 @@ impl World {
             Request::Produce(_, _, batch) => {
                 let token = Token { to: asked.from, call: asked.token, payload: key_of(&batch), promise: Promise::All };
                 let batches = vec![AppendBatch::new(&batch).map_err(|error| error.to_string())?];
-                self.append(id, key, Work { batches, origin: AppendOrigin::Client, txn: check, acks: Acks::All, token })
+                self.append(
+                    id,
+                    key,
+                    PartitionAppend { batches, origin: AppendOrigin::Client, txn: check, acks: Acks::All, token },
+                )
             }
             Request::CommitOffset(attempt) => {
                 let Attempt { producer, copies, .. } = &self.txn.ledger.attempts[attempt];
@@ -149,7 +153,11 @@ impl World {
         // The ledger looks whether it was kept.
         let token = Token { to: asked.from, call: asked.token, payload: 0, promise: Promise::Leader };
         self.tempt(id, 400);
-        self.append(id, key, Work { batches: vec![batch], origin: AppendOrigin::Coordinator, txn, acks, token })
+        self.append(
+            id,
+            key,
+            PartitionAppend { batches: vec![batch], origin: AppendOrigin::Coordinator, txn, acks, token },
+        )
     }
 
     /// For a planted bug.

@@ -11,7 +11,7 @@ use ottla_core::log::cleaner::{Candidate, CleanerConfig};
 use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::log_dirs::{Offsets, scan_log_dir};
 use ottla_core::metadata::partition::{LeaderRecoveryState, PartitionRegistration};
-use ottla_core::partition::{Acks, AppendResult, Work};
+use ottla_core::partition::{Acks, AppendResult, PartitionAppend};
 use ottla_record::batch::BatchBuilder;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -187,9 +187,9 @@ impl Storage for Busy {
     }
 }
 
-fn work(token: ProduceToken) -> Work<ProduceToken> {
+fn work(token: ProduceToken) -> PartitionAppend<ProduceToken> {
     let batch = BatchBuilder::new(0).append_kv(1, None, Some(b"v")).build().unwrap();
-    Work {
+    PartitionAppend {
         batches: vec![AppendBatch::new(&batch).unwrap()],
         origin: AppendOrigin::Client,
         txn: TxnCheck::None,
@@ -859,7 +859,7 @@ fn beyond_the_bound_the_partition_with_most_producers_forgets_those_that_were_si
         let mut builder = BatchBuilder::new(0);
         builder.producer(id, 0, sequence).transactional(is_transactional).append_kv(1, None, Some(b"v"));
         let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
-        replica.append_now(|token| Work { batches, ..work(token) }).0.unwrap();
+        replica.append_now(|token| PartitionAppend { batches, ..work(token) }).0.unwrap();
     };
     let known = |replica: &Replica| -> Vec<i64> {
         replica.with_partition(|partition, _| partition.log().producers().map(|it| it.producer_id).collect())

@@ -85,12 +85,12 @@ fn share_sessions(page: &mut Page<'_>, node: &Node) -> fmt::Result {
 fn share_partitions(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     let image = node.metadata.image_full();
     let all: Vec<_> = node.shares.partitions.lock().values().cloned().collect();
-    let mut samples = all.iter().filter_map(|led| {
-        let Phase::Active(partition) = &led.state.lock().phase else { return None };
+    let mut samples = all.iter().filter_map(|handle| {
+        let Phase::Active(partition) = &handle.state.lock().phase else { return None };
         let labels = vec![
-            ("group", led.key.group_id.to_string()),
-            ("partition", led.key.partition.to_string()),
-            ("topic", image.topic_name(led.key.topic_id)?.to_string()),
+            ("group", handle.key.group_id.to_string()),
+            ("partition", handle.key.partition.to_string()),
+            ("topic", image.topic_name(handle.key.topic_id)?.to_string()),
         ];
         Some((labels, partition.records_in_flight() as f64))
     });

@@ -7,7 +7,7 @@
 //! Versions
 //! - 1: the lag: the records from the start offset to the high watermark whose delivery is not complete (KIP-1226).
 
-use super::share_groups::{self, Errand};
+use super::share_groups::{self, PersisterRequest};
 use super::{NO_ROOM, Room, text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use ottla_base::ids::{Uuid, ZERO_UUID};
@@ -82,9 +82,10 @@ async fn describe(context: &RequestContext, asked: &Asked, room: &mut Room) -> R
 
 async fn with_offsets(context: &RequestContext, group_id: &str, topic_id: Uuid, mut topic: Topic) -> Topic {
     let node = context.node();
-    let errands = topic.partitions.iter().map(|it| (topic_id, it.partition_index, Errand::Summary)).collect();
+    let requests =
+        topic.partitions.iter().map(|it| (topic_id, it.partition_index, PersisterRequest::Summary)).collect();
     let mut lagging = Vec::new();
-    for (partition, summary) in topic.partitions.iter_mut().zip(share_groups::run(node, group_id, errands).await) {
+    for (partition, summary) in topic.partitions.iter_mut().zip(share_groups::run(node, group_id, requests).await) {
         let Ok(Some(summary)) = summary else { continue };
         (partition.start_offset, partition.leader_epoch) = (summary.start_offset, summary.leader_epoch);
         if summary.start_offset != -1 && summary.delivery_complete_count != -1 {

@@ -35,7 +35,7 @@ use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::metadata::image::{MetadataImage, TopicImage};
-use ottla_core::partition::{Acks, AppendResult, Work};
+use ottla_core::partition::{Acks, AppendResult, PartitionAppend};
 use ottla_record::batch::validate::{
     MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, ValidatedBatch, check_request, peek_transactional,
 };
@@ -406,13 +406,13 @@ fn entering(
     txn: TxnCheck,
     acks: i16,
     frame_bytes: usize,
-) -> (Work<ProduceToken>, BatchSize, oneshot::Receiver<AppendResult>) {
+) -> (PartitionAppend<ProduceToken>, BatchSize, oneshot::Receiver<AppendResult>) {
     let (token, result) = oneshot::channel();
     let pinned = if validated.recompressed { validated.payload.len() } else { frame_bytes };
     let batch = AppendBatch { header: validated.header, records: validated.payload, pinned };
     let size = BatchSize::of(&batch);
     let acks = if acks == -1 { Acks::All } else { Acks::Leader };
-    (Work { batches: vec![batch], origin: AppendOrigin::Client, txn, acks, token }, size, result)
+    (PartitionAppend { batches: vec![batch], origin: AppendOrigin::Client, txn, acks, token }, size, result)
 }
 
 /// Counts as Kafka does: the errors that it expects are no failures.

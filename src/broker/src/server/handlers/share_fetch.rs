@@ -20,7 +20,7 @@ use bytes::Bytes;
 use encode::{Partition, Response};
 use gather::{Asked, gather};
 use ottla_core::errors::KafkaError;
-use ottla_core::share_partition::Wanted;
+use ottla_core::share_partition::AcquireRequest;
 use ottla_core::share_partition::sessions::{CLOSE_EPOCH, OPEN_EPOCH, PartitionId};
 use ottla_protocol::generated::ShareFetchRequest;
 use std::sync::Arc;
@@ -94,7 +94,7 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
     let asked = Asked {
         member: &member,
         turn,
-        wanted: Wanted {
+        wanted: AcquireRequest {
             member_id: Arc::clone(&member.member_id),
             max_records: request.max_records.into(),
             batch_size: request.batch_size.into(),

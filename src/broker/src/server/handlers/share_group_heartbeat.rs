@@ -6,7 +6,7 @@
 //! - The states of new partitions are initialized after the answer, as in Kafka. A later heartbeat has them assigned.
 //! - Now and then a heartbeat has the group's states checked, and those that were lost begin anew. Kafka does not.
 
-use super::share_groups::{self, Errand};
+use super::share_groups::{self, PersisterRequest};
 use super::{text, typed_api};
 use crate::node::Node;
 use crate::server::context::RequestContext;
@@ -96,8 +96,8 @@ async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts:
 /// The first failure, if any. `__consumer_offsets` may have forgotten a state that `__share_group_state` still has, in a
 /// power failure or an unclean election. That state stays: a new one would skip what the group has not read.
 async fn begin_states(node: &Arc<Node>, group_id: &str, state_epoch: i32, starts: &[Start]) -> Option<ApiError> {
-    let errands = starts.iter().map(|it| (it.topic_id, it.partition, Errand::Summary)).collect();
-    let summaries = share_groups::run(node, group_id, errands).await;
+    let requests = starts.iter().map(|it| (it.topic_id, it.partition, PersisterRequest::Summary)).collect();
+    let summaries = share_groups::run(node, group_id, requests).await;
     let mut missing = Vec::new();
     for (start, summary) in starts.iter().zip(summaries) {
         match summary {
@@ -120,8 +120,9 @@ async fn begin_states(node: &Arc<Node>, group_id: &str, state_epoch: i32, starts
 /// or an unclean election. Without a state no member can fetch that partition.
 async fn restore_lost_states(node: Arc<Node>, group_id: String, state_epoch: i32) {
     let Ok(initialized) = node.groups.initialized_partitions(&group_id).await else { return };
-    let errands = initialized.all().iter().map(|one| (one.topic_id, one.partition, Errand::Summary)).collect();
-    let summaries = share_groups::run(&node, &group_id, errands).await;
+    let requests =
+        initialized.all().iter().map(|one| (one.topic_id, one.partition, PersisterRequest::Summary)).collect();
+    let summaries = share_groups::run(&node, &group_id, requests).await;
     // The answers may have taken long, and the offsets may have been deleted on purpose meanwhile.
     let Ok(still) = node.groups.initialized_partitions(&group_id).await else { return };
     let mut lost = Vec::new();

@@ -53,7 +53,7 @@ pub(super) async fn ask(node: &Node, group_id: &str, operation: Operation) -> Re
 
 /// What a share coordinator is asked about a partition.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Errand {
+pub(super) enum PersisterRequest {
     Initialize { state_epoch: i32, start_offset: i64 },
     Delete,
     Summary,
@@ -63,20 +63,20 @@ pub(super) enum Errand {
 pub(super) async fn run(
     node: &Arc<Node>,
     group_id: &str,
-    errands: Vec<(Uuid, i32, Errand)>,
+    requests: Vec<(Uuid, i32, PersisterRequest)>,
 ) -> Vec<Result<Option<StateSummary>, ApiError>> {
-    let mut results = vec![Err(with_own_text(KafkaError::CoordinatorNotAvailable)); errands.len()];
+    let mut results = vec![Err(with_own_text(KafkaError::CoordinatorNotAvailable)); requests.len()];
     let (group_id, mut waiting, mut running) =
-        (Arc::<str>::from(group_id), errands.into_iter().enumerate(), JoinSet::new());
+        (Arc::<str>::from(group_id), requests.into_iter().enumerate(), JoinSet::new());
     let mut goes_on = true;
     loop {
         while goes_on
             && running.len() < CONCURRENT_MAX
-            && let Some((at, (topic_id, partition, errand))) = waiting.next()
+            && let Some((at, (topic_id, partition, request))) = waiting.next()
         {
             let (node, key) =
                 (Arc::clone(node), SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition });
-            running.spawn(async move { (at, errand.run(&node, &key).await) });
+            running.spawn(async move { (at, request.run(&node, &key).await) });
         }
         let Some(Ok((at, result))) = running.join_next().await else { return results };
         // The persister has been patient already, and would be so again for each of the rest.
@@ -87,14 +87,14 @@ pub(super) async fn run(
     }
 }
 
-impl Errand {
+impl PersisterRequest {
     async fn run(self, node: &Node, key: &SharePartitionKey) -> Result<Option<StateSummary>, ApiError> {
         match self {
-            Errand::Initialize { state_epoch, start_offset } => {
+            PersisterRequest::Initialize { state_epoch, start_offset } => {
                 persister::initialize(node, key, state_epoch, start_offset).await.map(|()| None)
             }
-            Errand::Delete => persister::delete(node, key).await.map(|()| None),
-            Errand::Summary => persister::summary(node, key).await.map(Some),
+            PersisterRequest::Delete => persister::delete(node, key).await.map(|()| None),
+            PersisterRequest::Summary => persister::summary(node, key).await.map(Some),
         }
     }
 }
@@ -106,8 +106,9 @@ pub(super) async fn initialize(
     state_epoch: i32,
     starts: &[Start],
 ) -> Vec<Option<ApiError>> {
-    let errand = |it: &Start| (it.topic_id, it.partition, Errand::Initialize { state_epoch, start_offset: it.offset });
-    run(node, group_id, starts.iter().map(errand).collect()).await.into_iter().map(Result::err).collect()
+    let initialize =
+        |it: &Start| (it.topic_id, it.partition, PersisterRequest::Initialize { state_epoch, start_offset: it.offset });
+    run(node, group_id, starts.iter().map(initialize).collect()).await.into_iter().map(Result::err).collect()
 }
 
 /// Deletes the states of a group without members in some topics, or in all. The result for each topic that had any; `None` if none ever had.
@@ -120,8 +121,9 @@ pub(super) async fn delete(
         return Ok(None);
     };
     let topics = partitions.list();
-    let errands = topics.iter().flat_map(|(id, partitions)| partitions.iter().map(|at| (*id, *at, Errand::Delete)));
-    let mut results = run(node, group_id, errands.collect()).await.into_iter();
+    let requests =
+        topics.iter().flat_map(|(id, partitions)| partitions.iter().map(|at| (*id, *at, PersisterRequest::Delete)));
+    let mut results = run(node, group_id, requests.collect()).await.into_iter();
     let of_topic = |(topic_id, partitions): &(Uuid, Vec<i32>)| {
         let failures = results.by_ref().take(partitions.len()).filter_map(Result::err);
         (*topic_id, failures.fold(KafkaError::None, |_, failure| failure.error))

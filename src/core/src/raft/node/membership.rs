@@ -80,7 +80,7 @@ impl RaftNode {
 
     /// Whether it leads, and has everything that was committed before its term.
     pub fn leads_for_certain(&self) -> bool {
-        self.is_leader() && self.leading.is_some_and(|leading| leading.told)
+        self.is_leader() && self.leading.is_some_and(|leading| leading.is_reported)
     }
 
     /// Proposes `voters`, which differ from the present ones in one voter at most. The offset of their record; `None` when they cannot

@@ -7,7 +7,7 @@ use crate::raft::checkpoint::{self, NewCheckpoint, SnapshotId};
 use crate::raft::following::{Address, FetchedMetadata, Following, Limits, Step};
 use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLog, MetadataLogConfig};
 use crate::raft::observer::{Observer, ObserverError};
-use crate::raft::shown::{Content, Pulse, ShownLog};
+use crate::raft::served_log::{LastPoll, ObserverFetchResult, ServedLog};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
@@ -27,12 +27,12 @@ fn address(id: i32) -> Address {
 }
 
 /// What controller `id` shows, which leads in `epoch` and has so many batches of each epoch.
-fn shown(id: i32, epoch: i32, batches_of: &[(i32, usize)]) -> ShownLog {
+fn shown(id: i32, epoch: i32, batches_of: &[(i32, usize)]) -> ServedLog {
     shown_since(5, id, epoch, batches_of)
 }
 
 /// As [`shown`], of a quorum that was founded at that time.
-fn shown_since(ms: i64, id: i32, epoch: i32, batches_of: &[(i32, usize)]) -> ShownLog {
+fn shown_since(ms: i64, id: i32, epoch: i32, batches_of: &[(i32, usize)]) -> ServedLog {
     let disk: Arc<dyn Storage> = Arc::new(SimStorage::new());
     disk.create_dir_all(Path::new(DIR)).unwrap();
     let mut log = KafkaMetadataLog::open(disk, Path::new(DIR), MetadataLogConfig::default(), 0, at(0)).unwrap();
@@ -42,13 +42,13 @@ fn shown_since(ms: i64, id: i32, epoch: i32, batches_of: &[(i32, usize)]) -> Sho
             log.append(&batch, at(0)).unwrap();
         }
     }
-    ShownLog {
+    ServedLog {
         log: log.snapshot(),
         snapshot: None,
         leader_id: id,
         epoch,
         is_served: true,
-        pulse: Pulse::default(),
+        last_poll: LastPoll::default(),
         silence_ms_max: None,
     }
 }
@@ -62,7 +62,7 @@ fn following(disk: &SimStorage) -> Following {
 }
 
 /// Asks until there is nothing new, while whoever is asked answers as `shown` says.
-fn follow(broker: &mut Following, shown: &ShownLog, ms: u64) -> Result<(), ObserverError> {
+fn follow(broker: &mut Following, shown: &ServedLog, ms: u64) -> Result<(), ObserverError> {
     for turn in 0..20 {
         let now = at(ms + 50 * turn);
         let question = match broker.next(now) {
@@ -112,7 +112,7 @@ fn a_controller_that_does_not_answer_is_left_for_the_next_one() {
 fn a_controller_that_stands_still_shows_nobody_who_leads() {
     let mut leader = shown(2, 3, &[(3, 2)]);
     leader.silence_ms_max = Some(1_000);
-    leader.pulse.beat(5_000);
+    leader.last_poll.record(5_000);
     let mut broker = following(&SimStorage::new());
     follow(&mut broker, &leader, 5_000).unwrap();
     assert_eq!(broker.leader().id, 2);
@@ -247,7 +247,7 @@ fn content_is_what_the_log_has_behind_the_reader() {
     let Step::Ask { mut question, .. } = broker.next(at(0)) else { panic!() };
     assert_eq!(leader.read(&question, 1, 0), Err(KafkaError::FencedLeaderEpoch));
     question.leader_epoch = 3;
-    let Ok(Content::Records { records, high_watermark }) = leader.read(&question, 1, 0) else { panic!() };
+    let Ok(ObserverFetchResult::Records { records, high_watermark }) = leader.read(&question, 1, 0) else { panic!() };
     assert!(!records.is_empty(), "one batch at least");
     assert_eq!(high_watermark, leader.log.log_end_offset);
     follow(&mut broker, &leader, 0).unwrap();

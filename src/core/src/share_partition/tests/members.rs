@@ -4,7 +4,7 @@ use super::bugs::Bug;
 use super::simulation::{Leader, World};
 use super::{at, said};
 use crate::share_partition::acknowledge::{ACCEPT, REJECT, RELEASE, RENEW};
-use crate::share_partition::{Acquired, LogBatch, Wanted};
+use crate::share_partition::{AcquireRequest, Acquired, LogBatch};
 
 const MEMBERS: usize = 3;
 
@@ -29,7 +29,7 @@ impl Leader {
 impl World {
     pub fn fetch(&mut self, index: usize) {
         let (member, settings, now) = (self.below(MEMBERS), self.planted_settings(), at(self.now_ms));
-        let wanted = Wanted {
+        let wanted = AcquireRequest {
             member_id: member.to_string().into(),
             max_records: 1 + self.below(20) as i64,
             batch_size: self.below(12) as i64,

@@ -45,7 +45,7 @@ impl Case {
         let Some(next) = self.partition.next_offset(&self.settings) else { return Vec::new() };
         let span = |n: i64| Span { first: n * self.size, last: (n + 1) * self.size - 1 };
         let batches = (next / self.size..).map(|n| LogBatch { offsets: span(n), is_aborted: false });
-        let wanted = Wanted { member_id: "m".into(), max_records, batch_size, is_strict };
+        let wanted = AcquireRequest { member_id: "m".into(), max_records, batch_size, is_strict };
         let batches: Vec<_> = batches.take(50).collect();
         let acquired = self.partition.acquire(next, &batches, &wanted, &self.settings, at(0));
         acquired.iter().map(|it| (it.offsets.first, it.offsets.last, it.delivery_count)).collect()

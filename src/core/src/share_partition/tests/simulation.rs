@@ -14,7 +14,7 @@ use crate::coordinator::share_state::{
 };
 use crate::metadata::MetadataImage;
 use crate::metadata::loader::MetadataLoader;
-use crate::share_partition::{DeadLetters, LogBatch, Settings, SharePartition, Span, WriteId};
+use crate::share_partition::{DlqRange, LogBatch, Settings, SharePartition, Span, WriteId};
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_record::generated::metadata::{MetadataRecord, PartitionRecord, TopicRecord};
@@ -31,7 +31,7 @@ pub struct Leader {
     pub epoch: i32,
     /// The write under way, once the coordinator has it: how long its log has to be committed.
     writing: Option<Result<usize, ()>>,
-    letters: Vec<DeadLetters>,
+    letters: Vec<DlqRange>,
     /// Offset → who has it, until when.
     pub locks: BTreeMap<i64, (usize, u64)>,
     /// Offset → its last delivery count here, or the one that a release had before this leader began.
@@ -224,7 +224,7 @@ impl World {
     fn send_dead_letters(&mut self, index: usize) {
         let leader = &mut self.leaders[index];
         leader.letters.extend(leader.core.take_dead_letters());
-        if let Some(DeadLetters { offsets, .. }) = leader.letters.pop() {
+        if let Some(DlqRange { offsets, .. }) = leader.letters.pop() {
             leader.core.on_dead_letters_sent(offsets);
             self.dead_letters.extend(offsets.first..=offsets.last);
             self.seen.insert("dead letters");

@@ -23,7 +23,7 @@ use kafka_protocol::messages::fetch_request::FetchPartition;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, METADATA_TOPIC_ID};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
-use ottla_core::raft::shown::{Content, Question};
+use ottla_core::raft::served_log::{ObserverFetch, ObserverFetchResult};
 use std::time::Duration;
 
 pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
@@ -70,7 +70,7 @@ pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
 }
 
 fn read(view: &MetadataLogView, asked: &FetchPartition, max_bytes: i32, mono_ms: u64) -> Partition {
-    let question = Question {
+    let question = ObserverFetch {
         leader_epoch: asked.current_leader_epoch,
         offset: asked.fetch_offset,
         last_epoch: asked.last_fetched_epoch,
@@ -83,10 +83,10 @@ fn read(view: &MetadataLogView, asked: &FetchPartition, max_bytes: i32, mono_ms:
         out.high_watermark = view.shown.log.log_end_offset;
         out.last_stable_offset = -1;
         match content {
-            Content::Records { records, .. } if records.is_empty() => {}
-            Content::Records { records, .. } => out.records = vec![Part::Bytes(records)],
-            Content::Snapshot(id) => out.snapshot_id = Some((id.end_offset, id.epoch)),
-            Content::Diverging(end) => out.diverging_epoch = Some((end.epoch, end.offset)),
+            ObserverFetchResult::Records { records, .. } if records.is_empty() => {}
+            ObserverFetchResult::Records { records, .. } => out.records = vec![Part::Bytes(records)],
+            ObserverFetchResult::Snapshot(id) => out.snapshot_id = Some((id.end_offset, id.epoch)),
+            ObserverFetchResult::Diverging(end) => out.diverging_epoch = Some((end.epoch, end.offset)),
         }
     }
     out.current_leader = Some((view.shown.leader_id(mono_ms), view.shown.epoch));

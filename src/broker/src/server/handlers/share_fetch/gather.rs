@@ -1,7 +1,7 @@
 //! The wait of a ShareFetch for records that nobody holds (`DelayedShareFetch`).
 
 use super::encode::Partition;
-use crate::node::shares::{Led, Phase};
+use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
 use crate::replica::waiter::{CancelOnDrop, FetchWaiter};
 use crate::server::context::RequestContext;
@@ -14,7 +14,7 @@ use crate::time::{self, Instant};
 use ottla_core::errors::KafkaError;
 use ottla_core::partition::PartitionView;
 use ottla_core::share_partition::sessions::{MemberKey, PartitionId};
-use ottla_core::share_partition::{Settings, Wanted};
+use ottla_core::share_partition::{AcquireRequest, Settings};
 use std::sync::Arc;
 
 /// What the request says.
@@ -22,7 +22,7 @@ pub(super) struct Asked<'a> {
     pub member: &'a MemberKey,
     /// Its epoch, and its connection.
     pub turn: (i32, u64),
-    pub wanted: Wanted,
+    pub wanted: AcquireRequest,
     pub min_bytes: u64,
     pub max_bytes: u64,
     pub deadline: Instant,
@@ -33,7 +33,7 @@ pub(super) struct Asked<'a> {
 struct Source {
     id: PartitionId,
     replica: Arc<Replica>,
-    led: Arc<Led>,
+    handle: Arc<SharePartitionHandle>,
 }
 
 /// What was seen of a [`Source`].
@@ -57,7 +57,7 @@ pub(super) async fn gather(
                 return Ok(None);
             }
             let replica = node.find_replica(&name, id.1)?;
-            Ok(Some(Source { id, led: partitions::open(node, &asked.member.group_id, &replica)?, replica }))
+            Ok(Some(Source { id, handle: partitions::open(node, &asked.member.group_id, &replica)?, replica }))
         });
         match opened {
             Ok(source) => sources.extend(source),
@@ -92,8 +92,8 @@ pub(super) async fn gather(
             tokio::task::yield_now().await;
         }
         let waiter = CancelOnDrop(FetchWaiter::new(i64::try_from(missing).unwrap_or(i64::MAX).max(1)));
-        for (Source { replica, led, .. }, Seen { view, next }) in sources.iter().zip(seen) {
-            partitions::park(led, &waiter.0, next, asked.settings);
+        for (Source { replica, handle, .. }, Seen { view, next }) in sources.iter().zip(seen) {
+            partitions::park(handle, &waiter.0, next, asked.settings);
             if next.is_some() {
                 let bound = asked.settings.bound;
                 replica.park(Arc::clone(&waiter.0), bound, view.bound(bound)).await;
@@ -108,7 +108,7 @@ pub(super) async fn gather(
 
 fn look(context: &RequestContext, asked: &Asked<'_>, source: &mut Source) -> Result<Seen, KafkaError> {
     let view = source.replica.view();
-    let state = source.led.state.lock();
+    let state = source.handle.state.lock();
     let is_current = view.is_leader && view.leader_epoch == state.leader_epoch;
     match &state.phase {
         Phase::Failed(error) => return Err(*error),
@@ -118,7 +118,7 @@ fn look(context: &RequestContext, asked: &Asked<'_>, source: &mut Source) -> Res
         Phase::Loading if is_current => return Ok(Seen { view, next: None }),
         _ => drop(state),
     }
-    source.led = partitions::open(context.node(), &asked.member.group_id, &source.replica)?;
+    source.handle = partitions::open(context.node(), &asked.member.group_id, &source.replica)?;
     Ok(Seen { view, next: None })
 }
 
@@ -143,8 +143,8 @@ fn take(
 ) -> Vec<(PartitionId, Partition)> {
     let (node, wanted) = (context.node(), asked.wanted.clone());
     let mut reading = Reading { node, settings: asked.settings, wanted, max_bytes: asked.max_bytes, is_first: true };
-    let one = |(Source { id, replica, led }, seen): (&Source, &Seen)| {
-        let read = reading.take(led, replica, &seen.view).map(|Taken { acquired, records }| {
+    let one = |(Source { id, replica, handle }, seen): (&Source, &Seen)| {
+        let read = reading.take(handle, replica, &seen.view).map(|Taken { acquired, records }| {
             replica.meters.mark(TopicMeter::BytesOut, records.size as usize);
             Partition { acquired, records: parts_of(records, node, replica), ..Partition::default() }
         });

@@ -1,29 +1,29 @@
-//! Fills the duplicate windows of producers again after a log has been opened or truncated. Run by the log's owner.
+//! Restores the last five batches of each producer, by which retries are recognised, after a log was opened or
+//! truncated. Run by the log's owner.
 //!
-//! A producer snapshot keeps the last batch of each producer (Kafka's format has room for no more). A client that had
-//! five batches in flight when the broker died sends all five again. With a window of one, the first four would be out of
-//! order, and the client's way out, a new epoch, writes them a second time: Apache Kafka does that. So headers are read
-//! backwards: those of the log's end at once, before compaction or retention can take them, and older ones when a
-//! retry asks for them.
+//! A producer snapshot holds only the last batch of a producer: Kafka's format has no room for more. A client with five
+//! batches in flight when the broker died sends all five again. If only the last were known, the first four would be
+//! out of order, and the client would bump its epoch and write them twice, as it does with Apache Kafka. So batch
+//! headers are read backwards: those near the log's end at once, before compaction or retention can take them, and
+//! older ones when a retry needs them.
 //!
-//! Invariant: batches are only added below those that the entry knows, of the epoch that it has; the last sequence stays.
+//! Invariant: only older batches of a producer's current epoch are added, so its last sequence never changes.
 
 use super::Log;
-use super::change::log_error_of_read;
-use super::error::{AppendError, LogError, ReadError};
+use super::error::{AppendError, LogError, ReadError, log_error_of_read};
 use super::producers::{BatchMetadata, ProducerStateManager};
 use super::segment::{SCAN_BYTES, Segment};
 use ottla_record::batch::BatchHeader;
 use std::sync::Arc;
 
-/// How much of the log's end is looked at before anybody asks.
+/// How much of the log's end is read when the log is opened or truncated.
 const REFILL_BYTES: u64 = 4 << 20;
 /// How much is read for one retry, while the partition's other appends wait. The next retry goes on from there.
 const RETRY_BYTES: u64 = 16 << 20;
-/// Walked at a time; batches have to be walked forwards.
+/// How much is read at a time. Within a chunk, batches can only be walked forwards.
 const CHUNK_BYTES: u64 = 128 << 10;
 
-/// Looks among the newest batches for those of the producers whose windows are not full.
+/// Reads the newest headers for the producers of which fewer than five batches are known.
 pub(super) fn refill(producers: &mut ProducerStateManager, segments: &[Arc<Segment>]) -> Result<(), LogError> {
     let mut budget = REFILL_BYTES;
     for segment in segments.iter().rev() {
@@ -43,8 +43,7 @@ pub(super) fn refill(producers: &mut ProducerStateManager, segments: &[Arc<Segme
 }
 
 impl Log {
-    /// The batch that a client's refused batch repeats, if that is one of its producer's last five and was only not
-    /// read again yet.
+    /// The batch that `retry` repeats, if it is one of its producer's last five and had not been restored yet.
     pub(super) fn find_retried(&mut self, retry: &BatchHeader) -> Result<Option<BatchMetadata>, AppendError> {
         self.look_back(retry, RETRY_BYTES).map_err(|error| match error {
             ReadError::Storage(error) => AppendError::Storage(error),
@@ -56,7 +55,7 @@ impl Log {
         Ok(self.producers.find_duplicate(retry))
     }
 
-    /// Fills the window of `retry`'s producer until it reaches back to `retry`, reading about `budget` bytes at most.
+    /// Restores older batches of `retry`'s producer back to `retry`, reading about `budget` bytes at most.
     pub(super) fn look_back(&mut self, retry: &BatchHeader, mut budget: u64) -> Result<(), ReadError> {
         let id = retry.producer_id;
         while let Some(below) = self.producers.unread_below(retry).filter(|_| budget > 0) {
@@ -81,10 +80,10 @@ impl Log {
     }
 }
 
-/// A stretch of a segment.
+/// The batch headers in a range of a segment's bytes.
 #[derive(Default)]
 struct Chunk {
-    /// Those that were wanted, oldest first.
+    /// The headers that were asked for, oldest first.
     headers: Vec<BatchHeader>,
     first_offset: Option<i64>,
     bytes_read: u64,

@@ -3,52 +3,52 @@
 use bytes::Bytes;
 use ottla_core::coordinator::share_state::SharePartitionKey;
 use ottla_core::log::LogSnapshot;
-use ottla_core::share_partition::DeadLetters;
+use ottla_core::share_partition::DlqRange;
 use ottla_record::batch::builder::Record;
 use ottla_record::batch::stream::for_each_record;
 use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORD_BATCH_OVERHEAD};
 use std::sync::Arc;
 
-/// Of a batch with several letters, whatever the topic takes.
+/// The size limit of a batch with several records, even if the topic allows more.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// What the lengths, deltas and attributes of a letter take at most.
 const FRAMING_BYTES: usize = 40;
 
-/// One for each offset of some ranges.
+/// The dead-letter records for some ranges of a source partition, one for each offset.
 #[derive(Clone, Debug)]
-pub struct Letters {
+pub struct DlqRecords {
     pub key: SharePartitionKey,
-    /// The name of the source.
+    /// The name of the source topic.
     pub topic: Arc<str>,
-    /// In order.
-    pub ranges: Arc<[DeadLetters]>,
+    /// Ordered by offset.
+    pub ranges: Arc<[DlqRange]>,
 }
 
-impl Letters {
-    /// A batch with the first of them, at least one, and the last offset that it tells of. Keys and values are copied
-    /// from `source`, which may block. A record that is gone, cannot be read or is too large for the topic has a letter
-    /// without them.
+impl DlqRecords {
+    /// A batch with as many of the first records as fit, at least one, and the last source offset in it. Keys and
+    /// values are copied from `source`, which may block. They are left out where the source record is gone, unreadable,
+    /// or too large for the topic.
     pub fn batch(&self, source: Option<&LogSnapshot>, bytes_max: usize, wall_ms: i64) -> Option<(Bytes, i64)> {
         let (ranges, builder) = (&*self.ranges, BatchBuilder::new(0));
-        let mut batch = Filling { letters: self, ranges, last_offset: -1, builder, bytes_max, wall_ms };
+        let mut batch = DlqBatchBuilder { letters: self, ranges, last_offset: -1, builder, bytes_max, wall_ms };
         while source.and_then(|log| batch.copy_from(log)).is_some() {}
         batch.fill_below(i64::MAX);
         Some((batch.builder.build().ok()?, batch.last_offset))
     }
 }
 
-struct Filling<'a> {
-    letters: &'a Letters,
-    /// Those that still lack a letter; none once the batch is full.
-    ranges: &'a [DeadLetters],
-    /// Of the last letter so far.
+struct DlqBatchBuilder<'a> {
+    letters: &'a DlqRecords,
+    /// The ranges that still lack a record. Empty once the batch is full.
+    ranges: &'a [DlqRange],
+    /// The source offset of the last record that was added.
     last_offset: i64,
     builder: BatchBuilder,
     bytes_max: usize,
     wall_ms: i64,
 }
 
-impl Filling<'_> {
+impl DlqBatchBuilder<'_> {
     fn next_offset(&self) -> Option<i64> {
         self.ranges.first().map(|range| range.offsets.first.max(self.last_offset + 1))
     }
@@ -81,7 +81,7 @@ impl Filling<'_> {
 
     fn add(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
         let (Some(range), Some(next)) = (self.ranges.first().copied(), self.next_offset()) else { return };
-        let Letters { key: source, topic, .. } = self.letters;
+        let DlqRecords { key: source, topic, .. } = self.letters;
         let [partition, offset, count] =
             [source.partition.into(), next, range.delivery_count.into()].map(|number| number.to_string());
         let message = match range.is_rejected {

@@ -1,9 +1,11 @@
-//! The metadata log as a controller shows it to brokers that follow it without a vote (`KafkaRaftClient.tryCompleteFetchRequest`).
+//! The metadata log as a controller serves it to observers: brokers that follow it without a vote
+//! (`KafkaRaftClient.tryCompleteFetchRequest`).
 //!
-//! Written by the controller's thread, read by whoever answers: the two may be on different threads, and the first may be held up.
+//! The controller's thread publishes a [`ServedLog`], and Fetch handlers read it on other threads, also while the
+//! controller's thread is stalled.
 //!
 //! Invariants
-//! - Only what is committed is shown, and only by the active controller, once something of its own term is.
+//! - Only what is committed is served, and only by the active controller, once something of its own term is.
 //! - A controller whose thread stands still knows nothing of who leads: others may have elected another one.
 
 use crate::errors::KafkaError;
@@ -14,13 +16,13 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering as Atomic};
 
-/// When the controller's thread has last had its turn. It has one in each heartbeat's time where there are several voters.
+/// When the controller's thread last ran its loop. With several voters it does so at least once for each heartbeat.
 #[derive(Clone, Debug, Default)]
-pub struct Pulse(Arc<AtomicU64>);
+pub struct LastPoll(Arc<AtomicU64>);
 
-impl Pulse {
-    /// It has its turn.
-    pub fn beat(&self, mono_ms: u64) {
+impl LastPoll {
+    /// Notes that the controller's thread runs at `mono_ms`.
+    pub fn record(&self, mono_ms: u64) {
         self.0.store(mono_ms, Atomic::Release);
     }
 
@@ -29,9 +31,9 @@ impl Pulse {
     }
 }
 
-/// The log at one moment.
+/// The committed metadata log and the quorum's leader at one moment.
 #[derive(Clone, Debug)]
-pub struct ShownLog {
+pub struct ServedLog {
     /// The committed log.
     pub log: Arc<LogSnapshot>,
     /// The newest snapshot.
@@ -39,50 +41,50 @@ pub struct ShownLog {
     /// Who leads the quorum; −1 when nobody is known to.
     pub leader_id: i32,
     pub epoch: i32,
-    /// This controller does, and has committed something in its term: what it serves is never taken back.
+    /// This controller leads and has committed an entry of its term, so nothing that it serves can be taken back.
     pub is_served: bool,
-    /// Of the thread that keeps this up to date.
-    pub pulse: Pulse,
-    /// Without a pulse for so long, another one may lead. `None` where there is no other voter.
+    /// Shows whether the thread that publishes this view still runs.
+    pub last_poll: LastPoll,
+    /// After so long without a poll, another controller may lead. `None` where there is no other voter.
     pub silence_ms_max: Option<u64>,
 }
 
-/// What somebody who follows the log asks.
+/// An observer's fetch of the metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Question {
-    /// The epoch that it follows.
+pub struct ObserverFetch {
+    /// The leader epoch that the observer knows.
     pub leader_epoch: i32,
-    /// The next offset that it needs.
+    /// The next offset that the observer needs.
     pub offset: i64,
-    /// Epoch of the batch before.
+    /// The epoch of the observer's last batch.
     pub last_epoch: i32,
 }
 
-/// What there is for it.
+/// The answer to an [`ObserverFetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Content {
-    /// What follows.
+pub enum ObserverFetchResult {
+    /// The records from the fetch offset on.
     Records {
         /// Whole batches, the last one possibly cut.
         records: Bytes,
         /// Everything below is committed.
         high_watermark: i64,
     },
-    /// The logs part: the last epoch that both may have, and where it ends here.
+    /// The logs diverge: the last epoch that both may have, and where it ends in this log.
     Diverging(OffsetAndEpoch),
-    /// The log does not go back as far: this is to be read first.
+    /// The log does not reach back to the fetch offset: the observer has to read this snapshot first.
     Snapshot(SnapshotId),
 }
 
-impl ShownLog {
+impl ServedLog {
     /// Who leads, as far as can be told at `mono_ms`; −1 when that is nobody.
     pub fn leader_id(&self, mono_ms: u64) -> i32 {
-        let silence_ms = mono_ms.saturating_sub(self.pulse.last_ms());
+        let silence_ms = mono_ms.saturating_sub(self.last_poll.last_ms());
         if self.silence_ms_max.is_some_and(|max| silence_ms > max) { -1 } else { self.leader_id }
     }
 
-    /// Answers a question at `mono_ms`, with about `bytes_max`.
-    pub fn read(&self, asked: &Question, bytes_max: u32, mono_ms: u64) -> Result<Content, KafkaError> {
+    /// Answers a fetch at `mono_ms`, with about `bytes_max` bytes of records.
+    pub fn read(&self, asked: &ObserverFetch, bytes_max: u32, mono_ms: u64) -> Result<ObserverFetchResult, KafkaError> {
         if asked.leader_epoch.min(asked.last_epoch) < 0 || asked.offset < 0 {
             return Err(KafkaError::InvalidRequest);
         }
@@ -94,7 +96,7 @@ impl ShownLog {
             }
             Ordering::Equal => {}
         }
-        if let Some(elsewhere) = self.is_elsewhere(asked) {
+        if let Some(elsewhere) = self.redirect(asked) {
             return Ok(elsewhere);
         }
         let high_watermark = self.log.log_end_offset;
@@ -102,7 +104,7 @@ impl ShownLog {
             Ok(self.log.read(asked.offset, bytes_max, high_watermark, true)?.read_all()?)
         };
         match read() {
-            Ok(records) => Ok(Content::Records { records, high_watermark }),
+            Ok(records) => Ok(ObserverFetchResult::Records { records, high_watermark }),
             Err(error) => {
                 tracing::error!(%error, "the metadata log cannot be read");
                 Err(KafkaError::KafkaStorageError)
@@ -110,14 +112,15 @@ impl ShownLog {
         }
     }
 
-    /// From where a reader goes on, unless that is where it is (`ReplicatedLog.validateOffsetAndEpoch`).
-    fn is_elsewhere(&self, asked: &Question) -> Option<Content> {
+    /// The snapshot or diverging epoch for an observer that cannot go on from its fetch offset
+    /// (`ReplicatedLog.validateOffsetAndEpoch`).
+    fn redirect(&self, asked: &ObserverFetch) -> Option<ObserverFetchResult> {
         let (offset, epoch) = (asked.offset, asked.last_epoch);
         let snapshot = self.snapshot.filter(|id| id.end_offset > 0);
         if let Some(id) = snapshot
             && (offset == 0 || offset < self.log.log_start_offset || epoch < id.epoch && offset < id.end_offset)
         {
-            return Some(Content::Snapshot(id));
+            return Some(ObserverFetchResult::Snapshot(id));
         }
         if offset == 0 {
             return None;
@@ -128,8 +131,8 @@ impl ShownLog {
             // The reader has just read it, and the log may know nothing of its epoch.
             Some(id) if (id.end_offset, id.epoch) == (offset, epoch) => None,
             // It could not go back to where both logs part.
-            Some(id) if end.offset < self.log.log_start_offset => Some(Content::Snapshot(id)),
-            _ => Some(Content::Diverging(end)),
+            Some(id) if end.offset < self.log.log_start_offset => Some(ObserverFetchResult::Snapshot(id)),
+            _ => Some(ObserverFetchResult::Diverging(end)),
         }
     }
 }

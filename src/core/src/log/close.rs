@@ -1,0 +1,66 @@
+//! Closing a log for a clean stop, and renaming its directory when the replica is deleted or replaced.
+
+use super::error::StorageError;
+use super::{Log, LogEffect};
+use ottla_base::clock::Now;
+
+impl Log {
+    /// Writes what a clean stop leaves: complete indexes, and a producer snapshot at the log end offset. Syncs nothing;
+    /// [`Self::close_clean`] does both.
+    pub fn seal(&mut self) -> Result<(), StorageError> {
+        self.check_online()?;
+        self.abort_cleaning();
+        // An epoch that nothing was written in is not worth a file.
+        if self.epochs_unwritten && self.recovery_point < self.log_end_offset {
+            self.write_epochs()?;
+        }
+        let segment = self.active_segment()?;
+        segment.with_indexes(|indexes, files| indexes.seal(files, segment.base_offset))?;
+        self.producers.set_map_end_offset(self.log_end_offset);
+        let snapshot = self.producers.take_snapshot(&self.files);
+        if let Some(name) = snapshot.map_err(|e| self.files.error("producer snapshot", e))? {
+            self.note_change(Some(name));
+        }
+        Ok(())
+    }
+
+    /// Seals and syncs the log for a clean stop. Blocks for as long as the disk takes. The log stays usable.
+    pub fn close_clean(&mut self, now: Now) -> Result<(), StorageError> {
+        let sealed = match self.seal() {
+            // The stop is not clean then, but the records are synced all the same.
+            Err(error) if error.is_disk_full() => Err(error),
+            sealed => Ok(sealed?),
+        };
+        if let Some(request) = self.flush_request(self.log_end_offset)? {
+            request.run().map_err(|e| self.files.error("", e))?;
+            self.on_flushed(request.token(), now);
+        }
+        self.effects.retain(|effect| !matches!(effect, LogEffect::Flush(_)));
+        self.release_idle();
+        sealed
+    }
+
+    /// Renames the partition's directory within its log directory, for a deletion or for a future replica that takes
+    /// over. The rename is synced: otherwise a power cut could bring the old name back, and a recreated topic would
+    /// take the directory for its own.
+    pub fn rename_dir(&mut self, name: &str) -> Result<(), StorageError> {
+        self.rename_dir_unsynced(name)?;
+        let dir = self.files.dir();
+        match dir.parent() {
+            Some(parent) => self.files.storage.sync_dir(parent).map_err(|e| StorageError::new(parent, e)),
+            None => Ok(()),
+        }
+    }
+
+    /// As [`Log::rename_dir`], for many at once: the caller syncs the log directory afterwards.
+    pub fn rename_dir_unsynced(&mut self, name: &str) -> Result<(), StorageError> {
+        self.abort_cleaning();
+        let from = self.files.dir();
+        let to = from.with_file_name(name);
+        self.files.storage.rename(&from, &to).map_err(|e| StorageError::new(&from, e))?;
+        self.files.set_dir(to);
+        self.label = self.files.label();
+        self.note_change(None);
+        Ok(())
+    }
+}

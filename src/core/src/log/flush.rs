@@ -1,0 +1,186 @@
+//! Flushing: which files have to be synced, and how a finished sync moves the recovery point.
+//!
+//! The log's owner never waits for the disk here. It hands out a [`FlushRequest`], another thread runs it, and the
+//! request's [`FlushToken`] comes back through [`Log::on_flushed`].
+
+use super::error::StorageError;
+use super::{Log, LogEffect};
+use ottla_base::clock::Now;
+use ottla_base::storage::{File, OpenMode, Storage};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Which files a flush syncs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FlushScope {
+    Everything,
+    /// For producers that wait: leaves out the offset and time indexes of the active segment. A start after a crash
+    /// rebuilds those, and a roll or a clean stop syncs them.
+    Records,
+}
+
+/// What a flush covers. It is handed back to the log when the flush has succeeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FlushToken {
+    up_to: i64,
+    recovery_point: i64,
+    generation: u64,
+    dir_changes: u64,
+}
+
+/// Files and directories to sync. If a sync fails, the log directory must leave service: the kernel has dropped the
+/// pages, so a second try would prove nothing.
+#[derive(Debug)]
+pub struct FlushRequest {
+    storage: Arc<dyn Storage>,
+    files: Vec<Arc<dyn File>>,
+    paths: Vec<PathBuf>,
+    dirs: Vec<PathBuf>,
+    token: FlushToken,
+}
+
+impl FlushRequest {
+    /// Syncs the files and directories. Blocks for as long as the disk takes.
+    pub fn run(&self) -> io::Result<()> {
+        // The directory may be renamed or removed while this waits; then there is nothing left to keep.
+        let gone_is_fine = |result: io::Result<()>| match result {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+            other => other,
+        };
+        for file in &self.files {
+            file.sync()?;
+        }
+        for path in &self.paths {
+            gone_is_fine(self.storage.open(path, OpenMode::Read).and_then(|file| file.sync()))?;
+        }
+        for dir in &self.dirs {
+            gone_is_fine(self.storage.sync_dir(dir))?;
+        }
+        Ok(())
+    }
+
+    /// The token for [`Log::on_flushed`], to be used after [`Self::run`] has succeeded.
+    pub fn token(&self) -> FlushToken {
+        self.token
+    }
+}
+
+impl Log {
+    /// The syncs after which everything below `up_to` survives a power cut; `None` if none is needed. The recovery
+    /// point does not advance while the disk has no room for the leader epoch checkpoint.
+    pub fn flush_request(&mut self, up_to: i64) -> Result<Option<FlushRequest>, StorageError> {
+        self.flush_request_for(up_to, FlushScope::Everything)
+    }
+
+    pub(super) fn flush_request_for(
+        &mut self,
+        up_to: i64,
+        what: FlushScope,
+    ) -> Result<Option<FlushRequest>, StorageError> {
+        let up_to = up_to.min(self.log_end_offset.max(self.active_segment_base_offset()));
+        if self.epochs_unwritten && up_to > self.recovery_point {
+            self.write_epochs_if_room()?;
+        }
+        let recovery_point = if self.epochs_unwritten { self.recovery_point } else { up_to };
+        let dir_synced = self.dir_changes == self.dir_changes_synced;
+        if up_to <= self.flushed_end_offset
+            && recovery_point <= self.recovery_point
+            && self.unsynced.is_empty()
+            && dir_synced
+        {
+            return Ok(None);
+        }
+        let files = self.files_to_sync(up_to, what)?;
+        let paths = self.unsynced.iter().map(|(name, _)| self.files.path(name)).collect();
+        let mut dirs = Vec::new();
+        if !dir_synced {
+            let dir = self.files.dir();
+            dirs.extend(dir.parent().map(PathBuf::from));
+            dirs.insert(0, dir);
+        }
+        let token = FlushToken {
+            up_to: up_to.min(self.log_end_offset),
+            recovery_point: recovery_point.min(self.log_end_offset),
+            generation: self.generation,
+            dir_changes: self.dir_changes,
+        };
+        Ok(Some(FlushRequest { storage: self.files.storage.clone(), files, paths, dirs, token }))
+    }
+
+    /// The open files of the segments that have records between the recovery point and `up_to`.
+    pub(super) fn files_to_sync(&self, up_to: i64, what: FlushScope) -> Result<Vec<Arc<dyn File>>, StorageError> {
+        let first = self.segments.partition_point(|s| s.base_offset <= self.recovery_point).saturating_sub(1);
+        let mut files = Vec::new();
+        for segment in self.segments.iter().skip(first).filter(|s| s.base_offset < up_to) {
+            files.push(segment.log_file().map_err(|e| segment.error(e))?);
+            let of_indexes = segment.with_indexes(|ix, files| {
+                if what == FlushScope::Records && segment.base_offset == self.active_segment_base_offset() {
+                    return Ok([None, None, ix.txn.file_to_sync(files)?]);
+                }
+                Ok([ix.offset.file_to_sync(files)?, ix.time.file_to_sync(files)?, ix.txn.file_to_sync(files)?])
+            })?;
+            files.extend(of_indexes.into_iter().flatten());
+        }
+        Ok(files)
+    }
+
+    pub(super) fn lower_recovery_point(&mut self, offset: i64) {
+        self.recovery_point = self.recovery_point.min(offset);
+        self.flushed_end_offset = self.flushed_end_offset.min(offset);
+    }
+
+    /// Whether `token` is of this log, and the log was not truncated or replaced since the flush began.
+    pub fn is_current(&self, token: FlushToken) -> bool {
+        token.generation == self.generation
+    }
+
+    /// Advances the recovery point after a flush has succeeded. Ignores a flush that began before a truncation.
+    pub fn on_flushed(&mut self, token: FlushToken, now: Now) {
+        if token.generation != self.generation {
+            return;
+        }
+        self.unsynced.retain(|(_, change)| *change > token.dir_changes);
+        self.dir_changes_synced = self.dir_changes_synced.max(token.dir_changes);
+        if token.up_to > self.flushed_end_offset {
+            self.flushed_end_offset = token.up_to.min(self.log_end_offset);
+            self.last_flush_mono_ms = now.mono_ms;
+        }
+        self.recovery_point = self.recovery_point.max(token.recovery_point.min(self.log_end_offset));
+    }
+
+    /// Has the next flush sync the directory, and the file `name` if one is given.
+    pub(super) fn note_change(&mut self, name: Option<String>) {
+        self.dir_changes += 1;
+        if let Some(name) = name {
+            self.unsynced.retain(|(known, _)| *known != name);
+            self.unsynced.push((name, self.dir_changes));
+        }
+    }
+
+    /// When `flush.ms` asks for the next flush; `None` when everything is flushed or it is not set.
+    pub fn flush_deadline_mono_ms(&self) -> Option<u64> {
+        if self.flushed_end_offset >= self.log_end_offset || self.config.flush_ms == i64::MAX {
+            return None;
+        }
+        Some(self.last_flush_mono_ms.saturating_add(u64::try_from(self.config.flush_ms).unwrap_or(0)))
+    }
+
+    /// Asks for a flush if `flush.ms` is due. No producer waits for it, so after an error the next try is `flush.ms`
+    /// later.
+    pub fn maybe_flush(&mut self, now: Now) -> Result<(), StorageError> {
+        if self.flush_deadline_mono_ms().is_none_or(|deadline| deadline > now.mono_ms) {
+            return Ok(());
+        }
+        self.last_flush_mono_ms = now.mono_ms;
+        let request = self.flush_request(self.log_end_offset)?;
+        self.effects.extend(request.map(LogEffect::Flush));
+        Ok(())
+    }
+
+    pub(super) fn replace_file(&mut self, name: &str, content: &[u8]) -> Result<(), StorageError> {
+        self.files.replace(name, content)?;
+        self.note_change(Some(name.to_owned()));
+        Ok(())
+    }
+}

@@ -1,0 +1,143 @@
+//! Retention: raising the log start offset, and deleting the segments that are below it, too old or too many.
+
+use super::error::{LogError, StorageError};
+use super::files::DELETED_SUFFIX;
+use super::segment::{Indexes, Segment};
+use super::{Log, LogEffect};
+use ottla_base::clock::Now;
+use std::sync::Arc;
+
+impl Log {
+    /// Raises the log start offset, for DeleteRecords or to follow a leader's. Returns false if it is at or above
+    /// `offset` already.
+    pub fn increment_log_start_offset(&mut self, offset: i64) -> Result<bool, LogError> {
+        self.check_online()?;
+        if offset > self.high_watermark {
+            return Err(LogError::AboveHighWatermark {
+                dir: self.label.clone(),
+                offset,
+                high_watermark: self.high_watermark,
+            });
+        }
+        if offset <= self.log_start_offset {
+            return Ok(false);
+        }
+        // Kafka raises the recovery point too. But a crash may bring an older start back, and what lies between has
+        // perhaps not been flushed.
+        self.log_start_offset = offset;
+        tracing::info!("[UnifiedLog partition={}] Incremented log start offset to {offset}", self.label);
+        self.producers.on_log_start_incremented(offset);
+        self.snapshot = None;
+        if Arc::make_mut(&mut self.epochs).truncate_from_start(offset) {
+            self.write_epochs_if_room()?;
+        }
+        Ok(true)
+    }
+
+    /// Deletes the segments below the log start offset and, with `cleanup.policy=delete`, those beyond
+    /// `retention.bytes` or `retention.ms`. Segments that reach above the high watermark stay. Returns how many were
+    /// deleted. A log without an append since the last call also releases its files and memory.
+    pub fn delete_old_segments(&mut self, now: Now) -> Result<usize, LogError> {
+        let deleted = self.delete_by_retention(now);
+        if self.log_end_offset == self.end_at_last_retention {
+            self.release_idle();
+        }
+        self.end_at_last_retention = self.log_end_offset;
+        deleted
+    }
+
+    fn delete_by_retention(&mut self, now: Now) -> Result<usize, LogError> {
+        self.check_online()?;
+        if self.cleaning.strong_count() > 0 {
+            // As in Kafka: segments that are being cleaned are not deleted meanwhile.
+            return Ok(0);
+        }
+        let start = self.log_start_offset;
+        let mut deleted = self.delete_while(now, |_, next| Ok(next.is_some_and(|base| base <= start)))?;
+        if !self.config.delete {
+            return Ok(deleted);
+        }
+        let limit = u64::try_from(self.config.retention_bytes).ok();
+        let size: u64 = self.segments.iter().map(|s| s.size()).sum();
+        if let Some(mut excess) = limit.and_then(|limit| size.checked_sub(limit)) {
+            deleted += self.delete_while(now, |segment, _| {
+                let fits = segment.size() <= excess;
+                if fits {
+                    excess -= segment.size();
+                }
+                Ok(fits)
+            })?;
+        }
+        if self.config.retention_ms >= 0 {
+            let retention_ms = self.config.retention_ms;
+            deleted += self.delete_while(now, |segment, _| {
+                Ok(now.wall_ms.saturating_sub(segment.largest_timestamp()?) > retention_ms)
+            })?;
+        }
+        Ok(deleted)
+    }
+
+    /// Deletes the oldest segments while `condition` holds. It gets a segment and the base offset of the next one.
+    fn delete_while(
+        &mut self,
+        now: Now,
+        mut condition: impl FnMut(&Segment, Option<i64>) -> Result<bool, StorageError>,
+    ) -> Result<usize, LogError> {
+        let mut count = 0;
+        for (index, segment) in self.segments.iter().enumerate() {
+            let next = self.segments.get(index + 1).map(|s| s.base_offset);
+            let upper_bound = next.unwrap_or(self.log_end_offset);
+            if self.high_watermark < upper_bound
+                || (next.is_none() && segment.size() == 0)
+                || !condition(segment, next)?
+            {
+                break;
+            }
+            count += 1;
+        }
+        if count == 0 {
+            return Ok(0);
+        }
+        if count == self.segments.len() {
+            match self.roll(None, now) {
+                // Deleting the older segments makes room for a later roll.
+                Err(error) if error.is_disk_full() && count > 1 => count -= 1,
+                // The only segment may be what fills the disk, and its indexes go with it.
+                Err(error) if error.is_disk_full() => self.roll_with(Indexes::seal_if_room, None, now)?,
+                rolled => rolled?,
+            }
+        }
+        let Some(new_start) = self.segments.get(count).map(|s| s.base_offset) else { return Ok(0) };
+        // The log start offset moves first, so that no reader looks for records that are about to go.
+        if new_start > self.log_start_offset {
+            self.increment_log_start_offset(new_start)?;
+        }
+        self.recovery_point = self.recovery_point.max(new_start);
+        self.flushed_end_offset = self.flushed_end_offset.max(new_start);
+        let segments = Arc::make_mut(&mut self.segments);
+        let rest = segments.split_off(count);
+        let removed = std::mem::replace(segments, rest);
+        self.snapshot = None;
+        self.delete_segments(&removed, now)?;
+        let bases: Vec<i64> = removed.iter().map(|s| s.base_offset).collect();
+        tracing::info!("[LocalLog partition={}] Deleting segments {bases:?}", self.label);
+        Ok(count)
+    }
+
+    /// Renames the files of `removed` to `*.deleted`, and asks for their removal after `file.delete.delay.ms`. The
+    /// caller has taken the segments out of the log.
+    pub(super) fn delete_segments(&mut self, removed: &[Arc<Segment>], now: Now) -> Result<(), StorageError> {
+        let mut paths = Vec::new();
+        for segment in removed {
+            paths.extend(segment.rename_files(DELETED_SUFFIX)?);
+            let marked = self.producers.mark_snapshot_deleted(&self.files, segment.base_offset);
+            paths.extend(marked.map_err(|e| self.files.error("producer snapshot", e))?);
+        }
+        if !paths.is_empty() {
+            self.note_change(None);
+            let due_mono_ms = now.mono_ms.saturating_add(self.config.file_delete_delay_ms);
+            self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,179 @@
+//! Truncation: a follower cuts the end off its log, or drops all of it and starts at another offset.
+//!
+//! A truncation that fails halfway takes the log offline: only opening it again can tell what its files hold.
+
+use super::Log;
+use super::error::{LogError, ReadError, StorageError, log_error_of_read};
+use super::files::{INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists};
+use super::replay::restore_producer_state;
+use super::segment::{BatchPosition, Segment};
+use ottla_base::clock::Now;
+use std::sync::Arc;
+
+impl Log {
+    /// Cuts the log so that it ends at `offset`. If `offset` lies inside a batch, the whole batch goes. Returns false
+    /// if the log has nothing at or above `offset`.
+    pub fn truncate_to(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
+        self.check_online()?;
+        if offset < 0 {
+            return Err(LogError::NegativeOffset { dir: self.label.clone(), offset });
+        }
+        if offset >= self.log_end_offset {
+            // A leader that wrote nothing may still have an entry in the epoch cache.
+            if Arc::make_mut(&mut self.epochs).truncate_from_end(self.log_end_offset) {
+                self.snapshot = None;
+                self.epochs_unwritten = true;
+            }
+            return Ok(false);
+        }
+        tracing::info!("[UnifiedLog partition={}] Truncating to offset {offset}", self.label);
+        if self.segments.first().is_none_or(|s| s.base_offset > offset) {
+            self.truncate_fully_and_start_at(offset, None, now)?;
+            return Ok(true);
+        }
+        let result = self.truncate_within(offset, now);
+        self.go_offline_on_error(&result);
+        result.map(|()| true)
+    }
+
+    /// Takes the log offline if a truncation has failed halfway.
+    fn go_offline_on_error(&mut self, result: &Result<(), LogError>) {
+        if let Err(error) = result {
+            self.offline = true;
+            self.lacked = error.passes();
+        }
+    }
+
+    fn truncate_within(&mut self, offset: i64, now: Now) -> Result<(), LogError> {
+        self.abort_cleaning();
+        self.generation += 1;
+        self.lower_recovery_point(offset);
+        self.tail.clear();
+        let keep = self.segments.partition_point(|s| s.base_offset <= offset);
+        let removed = Arc::make_mut(&mut self.segments).split_off(keep);
+        let segment = self.active_segment()?;
+        let size = segment.size();
+        // A batch that holds the offset goes as a whole, and the log ends before it. (In Kafka it would end at the
+        // offset, with a hole before it that nothing could fill.)
+        let (cut, offset) = match segment.locate(offset, size) {
+            Ok(None) => (size, offset),
+            Ok(Some(batch)) if !batch.header.is_legacy() => (batch.position, batch.header.base_offset.min(offset)),
+            // A message set of format 0 or 1 does not state its first offset, and neither does a damaged batch.
+            Ok(Some(BatchPosition { position, .. })) | Err(ReadError::Corrupt { position, .. }) => {
+                (position, segment.end_before(position).map_err(log_error_of_read)?.min(offset))
+            }
+            Err(error) => return Err(log_error_of_read(error)),
+        };
+        if self.producers.is_empty() && has_marker(&segment, cut, &removed).map_err(log_error_of_read)? {
+            // Cutting the marker reopens a transaction whose producer has expired, so the replay must not be skipped.
+            self.producers.invalidate();
+        }
+        self.lower_recovery_point(offset);
+        self.delete_segments(&removed, now)?;
+        segment.with_indexes(|indexes, files| indexes.truncate_to(files, segment.base_offset, offset))?;
+        let file = segment.log_file().map_err(|e| segment.error(e))?;
+        file.set_len(cut).map_err(|e| segment.error(e))?;
+        self.cut_unsynced = true;
+        if !removed.is_empty() {
+            self.files.storage.sync_dir(&self.files.dir()).map_err(|e| segment.error(e))?;
+        }
+        segment.set_size(cut);
+        self.start_active(now);
+        self.log_end_offset = offset;
+        segment.recompute_max_timestamp().map_err(log_error_of_read)?;
+        self.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
+        self.log_start_offset = self.log_start_offset.min(offset);
+        restore_producer_state(&mut self.producers, &self.files, &self.segments, self.log_start_offset..offset, now)?;
+        self.high_watermark = self.high_watermark.min(offset);
+        // Transactions that end below the high watermark are decided, also those that were just replayed.
+        self.producers.on_high_watermark(self.high_watermark);
+        self.snapshot = None;
+        // The cut indexes have to be synced before the recovery point passes them.
+        for suffix in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX] {
+            self.note_change(Some(file_name(segment.base_offset, suffix)));
+        }
+        Ok(())
+    }
+
+    /// Syncs the last truncation, if that is still due. This must precede the next append: otherwise a power cut could
+    /// leave old batches in front of new ones, each of them valid. A caller that truncates many logs syncs them after
+    /// the last one, so that the file system commits once.
+    pub fn sync_truncation(&mut self) -> Result<(), StorageError> {
+        if !self.cut_unsynced {
+            return Ok(());
+        }
+        let segment = self.active_segment()?;
+        let file = segment.log_file().map_err(|e| segment.error(e))?;
+        if let Err(source) = file.sync() {
+            self.offline = true;
+            return Err(segment.error(source));
+        }
+        self.cut_unsynced = false;
+        Ok(())
+    }
+
+    /// Syncs a truncation that an earlier opening of this log left unfinished.
+    pub fn sync_half_truncation(&mut self) -> Result<(), StorageError> {
+        let dir = self.files.dir();
+        self.files.storage.sync_dir(&dir).map_err(|e| StorageError::new(&dir, e))?;
+        self.cut_unsynced = true;
+        self.sync_truncation()
+    }
+
+    /// Deletes all records. The log then ends at `offset`, and starts at `log_start_offset` or else at `offset`.
+    pub fn truncate_fully_and_start_at(
+        &mut self,
+        offset: i64,
+        log_start_offset: Option<i64>,
+        now: Now,
+    ) -> Result<(), LogError> {
+        self.check_online()?;
+        self.abort_cleaning();
+        self.generation += 1;
+        let result = self.restart_at(offset, log_start_offset, now);
+        self.go_offline_on_error(&result);
+        result
+    }
+
+    fn restart_at(&mut self, offset: i64, log_start_offset: Option<i64>, now: Now) -> Result<(), LogError> {
+        self.tail.clear();
+        let removed = std::mem::take(&mut self.segments);
+        self.delete_segments(&removed, now)?;
+        // The old checkpoint would mislead, and the disk may have no room for a new one.
+        let epochs = self.files.path(LEADER_EPOCH_CHECKPOINT);
+        remove_if_exists(self.files.storage.as_ref(), &epochs).map_err(|e| StorageError::new(&epochs, e))?;
+        let segment = Segment::create(self.files.clone(), offset, now.wall_ms)?;
+        // After a power cut, the deleted segments must not come back beside the new one.
+        let dir = self.files.dir();
+        self.files.storage.sync_dir(&dir).map_err(|e| StorageError::new(&dir, e))?;
+        self.segments = Arc::new(vec![Arc::new(segment)]);
+        self.cut_unsynced = false;
+        self.start_active(now);
+        self.log_end_offset = offset;
+        self.log_start_offset = log_start_offset.unwrap_or(offset);
+        self.lower_recovery_point(offset);
+        // Nothing is left that could be flushed.
+        self.flushed_end_offset = offset;
+        self.high_watermark = offset;
+        self.note_change(None);
+        Arc::make_mut(&mut self.epochs).clear();
+        self.write_epochs_if_room()?;
+        let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
+        cleared.map_err(|e| self.files.error("producer snapshot", e))?;
+        self.snapshot = None;
+        Ok(())
+    }
+}
+
+/// Whether a transaction ends in `segment` from `position` on, or in one of the `later` ones.
+fn has_marker(segment: &Arc<Segment>, position: u64, later: &[Arc<Segment>]) -> Result<bool, ReadError> {
+    for (segment, start) in std::iter::once((segment, position)).chain(later.iter().map(|later| (later, 0))) {
+        let mut scan = segment.scan(start, segment.size())?;
+        while let Some(batch) = scan.next_whole()? {
+            if batch.header.is_control() && batch.header.has_producer_id() {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
