@@ -1,6 +1,7 @@
 //! The log directories that a node starts with: locked, formatted if they are new, identified, looked through.
 
-use super::start::{StartError, failed, is_quorum_of_one};
+use super::config::is_quorum_of_one;
+use super::error::{StartError, failed};
 use crate::controller::thread::ControllerThread;
 use crate::node::config::NodeConfig;
 use crate::replica::manager::LogDir;

@@ -3,9 +3,9 @@
 //!
 //! Runs on the control runtime.
 
+use super::error::{StartError, failed};
 use super::housekeeping;
 use super::registration::Registration;
-use super::start::{StartError, failed};
 use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::time;

@@ -1,22 +1,33 @@
-//! Puts a node together and ends it.
+//! Starts a node, puts it together, and stops it.
 //!
-//! In reading order: [`start`] (start and stop, in their order), [`signals`], [`directories`], [`lifecycle`] (the broker at its
-//! controller), [`registration`] (what it says of itself), [`publisher`] (tells every part of new metadata), [`housekeeping`]
-//! (periodic work), [`host`] (this machine's names).
+//! In reading order: [`start`] (the order of a start), [`options`] and [`config`] (what it is given), [`directories`]
+//! (log directories), [`binding`] (ports), [`wiring`] (the parts of a node), [`lifecycle`] and [`registration`] (the
+//! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
+//! [`running`] (the order of a stop).
 
+mod binding;
+mod config;
 mod directories;
+mod error;
 mod host;
 pub mod housekeeping;
 mod lifecycle;
+mod metadata_source;
+mod options;
 pub mod publisher;
+mod ready_file;
 pub mod registration;
 mod reserve;
+mod running;
 mod signals;
-pub mod start;
+mod start;
 mod volume;
+mod wiring;
 
+pub use config::{configuration, explain_config};
+pub use error::StartError;
+pub use options::Options;
+pub use ready_file::write_ready_file;
+pub use running::RunningNode;
 pub use signals::Signals;
-pub use start::{
-    Options, RunningNode, StartError, configuration, explain_config, run_until_signal, start, start_on,
-    write_ready_file,
-};
+pub use start::{run_until_signal, start, start_on};

@@ -1,0 +1,47 @@
+//! Binds the ports of the listeners, and finds the endpoints that the node advertises.
+
+use super::config::is_quorum_of_one;
+use super::error::{StartError, failed};
+use super::host;
+use crate::node::config::NodeConfig;
+use crate::server::listener::SocketOptions;
+use crate::server::listeners::Bound;
+use ottla_base::config::Endpoint;
+use ottla_core::metadata::registration::Endpoint as MetadataEndpoint;
+
+/// Binds all listeners. With `any_port` (`--port 0`), several nodes may be started side by side from one file: a node
+/// whose controller port is taken chooses a free one, unless other controllers would look for it there.
+pub(super) fn bind(config: &mut NodeConfig, options: SocketOptions, any_port: bool) -> Result<Vec<Bound>, StartError> {
+    let is_alone = match &config.quorum.voters[..] {
+        [] => is_quorum_of_one(config),
+        voters => voters.iter().all(|voter| voter.node_id == config.node_id),
+    };
+    let mut all = Vec::new();
+    for endpoint in config.listeners.clone() {
+        let may_move = any_port && is_alone && config.is_controller_listener(&endpoint.listener);
+        let elsewhere = Endpoint { port: 0, ..endpoint.clone() };
+        let bound = match Bound::bind(&endpoint, options) {
+            Err(error) if may_move => Bound::bind(&elsewhere, options).map_err(|_| error),
+            bound => bound,
+        };
+        let bound = bound.map_err(failed)?;
+        let advertised = config.broker.advertised_controller_listeners.iter_mut();
+        advertised.filter(|e| e.listener == endpoint.listener && bound.endpoint.port == 0).for_each(|e| e.port = 0);
+        all.push(bound);
+    }
+    Ok(all)
+}
+
+/// The endpoints as they are registered. One without a host gets this machine's name.
+pub(super) fn advertise(endpoints: Vec<Endpoint>) -> Vec<(String, MetadataEndpoint)> {
+    endpoints
+        .into_iter()
+        .map(|endpoint| {
+            let host = endpoint.host.filter(|h| !h.is_empty()).unwrap_or_else(host::own_name);
+            (
+                endpoint.listener,
+                MetadataEndpoint { host, port: endpoint.port, security_protocol: endpoint.protocol as i16 },
+            )
+        })
+        .collect()
+}

@@ -1,0 +1,140 @@
+//! Reads the configuration of a node: the file, variables, overrides and `config.providers`.
+
+use super::error::{StartError, failed};
+use super::host;
+use super::options::Options;
+use crate::node::config::NodeConfig;
+use ottla_base::config::explain::{Explained, explain};
+use ottla_base::config::notices::Notice;
+use ottla_base::config::providers::{self, Machine};
+use ottla_base::config::{BrokerConfig, Settings, Sources};
+use std::path::Path;
+use tracing::{info, warn};
+
+/// The configuration that the node runs with. Refuses what is not supported, and logs the warnings.
+pub(super) fn load_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<NodeConfig, StartError> {
+    let broker = read_config(options, ephemeral_dir)?;
+    broker.check_supported().map_err(failed)?;
+    for notice in broker.notices() {
+        match notice {
+            Notice::Warning(text) => warn!(target: "kafka.server.KafkaConfig", "{text}"),
+            Notice::Remark(text) => info!(target: "kafka.server.KafkaConfig", "{text}"),
+        }
+    }
+    Ok(NodeConfig::new(broker))
+}
+
+/// Every value that a start with these options would use, and what it would warn about.
+pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>), StartError> {
+    let config = read_config(options, None)?;
+    let refused =
+        config.check_supported().err().map(|error| format!("a node with this configuration does not start: {error}"));
+    Ok((explain(&config), refused.into_iter().chain(config.notices().iter().map(ToString::to_string)).collect()))
+}
+
+/// The configuration that a start with these options would use, whether or not it could start with it.
+pub fn configuration(options: &Options) -> Result<BrokerConfig, StartError> {
+    read_config(options, None)
+}
+
+fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<BrokerConfig, StartError> {
+    let content = match &options.properties {
+        Some(path) => Some(std::fs::read(path).map_err(|e| failed(format!("{} cannot be read: {e}", path.display())))?),
+        None => None,
+    };
+    let mut overrides = options.overrides.clone();
+    if let Some(dir) = ephemeral_dir {
+        overrides.push(format!("log.dirs={}", dir.display()));
+        overrides.push(format!("metadata.log.dir={}", dir.display()));
+    }
+    let default_log_dir = super::volume::default_log_dir(options.variable(ottla_base::config::VOLUME_VARIABLE));
+    let mut settings = Settings::load(Sources {
+        file: options.properties.clone().zip(content.as_deref()),
+        environment: if options.ignores_variables { Vec::new() } else { options.environment.clone() },
+        overrides,
+        port: options.port,
+        default_log_dir: default_log_dir.display().to_string(),
+    })
+    .map_err(failed)?;
+    providers::resolve(&mut settings, &Machine(&options.environment)).map_err(failed)?;
+    BrokerConfig::new(settings).map_err(failed)
+}
+
+/// Whether `controller.quorum.bootstrap.servers` leaves no doubt that this controller is the only one. Nothing else
+/// tells a new node from one that has lost its disk, which must not begin a second history.
+pub(super) fn is_quorum_of_one(config: &NodeConfig) -> bool {
+    let is_own = |(server, port): &(String, u16)| {
+        config.controller_listeners().chain(&config.advertised_controller_listeners).any(|own| {
+            // Port 0 is chosen by the system, so it may be any.
+            (own.port == *port || own.port == 0)
+                && (host::is_local(server) || own.host.as_ref().is_some_and(|host| host.eq_ignore_ascii_case(server)))
+        })
+    };
+    match &config.quorum.bootstrap_servers[..] {
+        [] => true,
+        [server] => !config.quorum.auto_join && is_own(server),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_controller_is_alone_only_if_the_one_server_is_itself() {
+        let listeners = |controller: &str| format!("listeners=PLAINTEXT://:9092,CONTROLLER://{controller}");
+        let own = host::own_name();
+        for (controller, servers, more, alone) in [
+            (":9093", "localhost:9093", "", true),
+            (":9093", "127.0.0.1:9093", "", true),
+            (":9093", "[::1]:9093", "", true),
+            (":9093", "0.0.0.0:9093", "", true),
+            (":9093", &*format!("{own}:9093"), "", true),
+            ("127.0.0.1:0", "127.0.0.1:0", "", true),
+            ("10.0.0.1:9093", "10.0.0.1:9093", "", true),
+            (":9093", "Kafka-0.example:9093", "advertised.listeners=CONTROLLER://kafka-0.example:9093", true),
+            (":9093", "kafka-0.example:9093", "", false),
+            (":9093", "localhost:9094", "", false),
+            (":9093", "10.0.0.1:9093", "", false),
+            (":9093", "localhost:9093,localhost:9094", "", false),
+            (":9093", "localhost:9093", "controller.quorum.auto.join.enable=true", false),
+        ] {
+            let mut overrides = vec![
+                listeners(controller),
+                "controller.listener.names=CONTROLLER".to_owned(),
+                format!("controller.quorum.bootstrap.servers={servers}"),
+            ];
+            overrides.extend((!more.is_empty()).then(|| more.replace("=CONTROLLER", "=PLAINTEXT://h:9092,CONTROLLER")));
+            let config = load_config(&Options { overrides, ..Options::default() }, None).unwrap();
+            assert_eq!(is_quorum_of_one(&config), alone, "{controller} {servers} {more}");
+        }
+    }
+
+    #[test]
+    fn keys_reach_those_who_obey_them() {
+        let overrides = [
+            "socket.send.buffer.bytes=1000",
+            "socket.receive.buffer.bytes=-1",
+            "socket.listen.backlog.size=7",
+            "offsets.retention.minutes=3",
+            "offsets.retention.check.interval.ms=4",
+            "offset.metadata.max.bytes=5",
+            "offsets.commit.timeout.ms=6",
+            "offsets.load.buffer.size=8",
+            "initial.broker.registration.timeout.ms=9",
+            "controller.quorum.election.timeout.ms=4000",
+        ];
+        let options =
+            Options { overrides: overrides.iter().map(|text| (*text).to_owned()).collect(), ..Options::default() };
+        let config = load_config(&options, None).unwrap();
+        assert_eq!((config.send_buffer_bytes, config.receive_buffer_bytes), (Some(1000), None));
+        assert_eq!(config.listen_backlog, 7);
+        let groups = crate::coordinator::groups::group_config(&config);
+        assert_eq!((groups.offsets_retention_ms, groups.offsets_retention_check_interval_ms), (180_000, 4));
+        assert_eq!(groups.offset_metadata_max_bytes, 5);
+        assert_eq!((config.groups.offsets_commit_timeout_ms, config.groups.offsets_load_buffer_bytes), (6, 8));
+        assert_eq!(config.controller.initial_registration_timeout_ms, 9);
+        assert_eq!(config.quorum.election_timeout_ms, Some(4000));
+    }
+}

@@ -1,0 +1,48 @@
+//! The thread that a node gets its metadata from: its own controller, or an observer of the quorum.
+
+use crate::controller::handle::OwnController;
+use crate::controller::observer::ObserverThread;
+use crate::controller::thread::ControllerThread;
+use ottla_core::controller::wire::QuorumLeader;
+use tokio::sync::watch;
+
+/// Where a node's metadata comes from.
+#[derive(Debug)]
+pub(super) enum MetadataSource {
+    /// A controller in this process.
+    Own(ControllerThread),
+    /// The log of controllers elsewhere.
+    Observed(ObserverThread),
+}
+
+impl MetadataSource {
+    pub(super) fn own(&self) -> Option<OwnController> {
+        match self {
+            MetadataSource::Own(thread) => {
+                Some(OwnController { inbox: thread.inbox(), log: thread.log(), observers: thread.observers() })
+            }
+            MetadataSource::Observed(_) => None,
+        }
+    }
+
+    pub(super) fn leader(&self) -> watch::Receiver<QuorumLeader> {
+        match self {
+            MetadataSource::Own(thread) => thread.leader(),
+            MetadataSource::Observed(thread) => thread.leader(),
+        }
+    }
+
+    pub(super) fn lacks_room(&self) -> watch::Receiver<bool> {
+        match self {
+            MetadataSource::Own(thread) => thread.lacks_room(),
+            MetadataSource::Observed(thread) => thread.lacks_room(),
+        }
+    }
+
+    pub(super) fn stop(&mut self) {
+        match self {
+            MetadataSource::Own(thread) => thread.stop(),
+            MetadataSource::Observed(thread) => thread.stop(),
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! A node that serves: announces it, waits for a reason to end, and stops.
+//!
+//! Order at stop: ready file removed → the controller takes this broker's leaderships → connections ended, coordinators
+//! unloaded, runtimes stopped → metadata log closed, publisher ended → logs closed, checkpoints and markers written.
+
+use super::error::StartError;
+use super::lifecycle;
+use super::metadata_source::MetadataSource;
+use super::ready_file::write_ready_file;
+use super::signals::Signals;
+use crate::node::Node;
+use crate::server::listeners::Listeners;
+use ottla_base::config::keys;
+use ottla_base::storage::lock::DirLock;
+use ottla_core::metadata::features::KAFKA_VERSION;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::JoinHandle;
+use std::time::Duration;
+use tokio::runtime::Runtime;
+use tracing::{error, info, warn};
+
+/// A node that serves. Dropping it without [`RunningNode::stop`] is like a crash.
+#[derive(Debug)]
+pub struct RunningNode {
+    pub(super) node: Arc<Node>,
+    /// Where clients connect first.
+    pub(super) bootstrap: String,
+    /// Bound addresses by listener.
+    pub(super) addresses: Vec<(String, SocketAddr)>,
+    pub(super) data: Option<Runtime>,
+    pub(super) control: Option<Runtime>,
+    pub(super) listeners: Arc<Listeners>,
+    pub(super) metadata_source: MetadataSource,
+    pub(super) publisher: Option<JoinHandle<()>>,
+    pub(super) ready_file: Option<PathBuf>,
+    /// The directory of an ephemeral node, removed at the stop.
+    pub(super) ephemeral: Option<PathBuf>,
+    /// The locks of the log directories, held until the last file is closed.
+    pub(super) _locks: Vec<DirLock>,
+}
+
+impl RunningNode {
+    /// What handlers share.
+    pub fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    /// `host:port` of the first advertised listener.
+    pub fn bootstrap(&self) -> &str {
+        &self.bootstrap
+    }
+
+    /// A bound address of the first client listener.
+    pub fn address(&self) -> Option<SocketAddr> {
+        let client = |name: &str| !self.node.config.is_controller_listener(name);
+        self.addresses.iter().find(|(name, _)| client(name)).map(|(_, address)| *address)
+    }
+
+    /// Returns when the node is to stop: at a signal, or, with the reason, when it cannot go on.
+    pub(super) async fn wait(&self, signals: &mut Signals) -> Result<(), StartError> {
+        let directories = self.node.replicas.directories();
+        let mut changes = directories.subscribe();
+        let failure = async {
+            loop {
+                if let Some(reason) = directories.fatal() {
+                    return reason;
+                }
+                // The sender lives as long as the node.
+                let _ = changes.changed().await;
+            }
+        };
+        tokio::select! {
+            _ = signals.wait() => Ok(()),
+            reason = failure => {
+                error!(target: "kafka.log.LogManager", "{reason}");
+                Err(StartError { message: reason, while_serving: true })
+            }
+        }
+    }
+
+    /// Announces that the node serves: `/ready`, the lines that harnesses wait for, and the ready file.
+    pub(super) fn announce(&self) -> Result<(), StartError> {
+        self.node.serves.store(true, Ordering::Release);
+        let id = self.node.id;
+        if self.node.config.roles.broker {
+            info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.");
+            info!(target: "kafka.network.SocketServer", "[SocketServer listenerType=BROKER, nodeId={id}] Enabling request processing.");
+            info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] Transition from STARTING to STARTED");
+        } else {
+            info!(target: "kafka.network.SocketServer", "[SocketServer listenerType=CONTROLLER, nodeId={id}] Enabling request processing.");
+        }
+        info!(target: "org.apache.kafka.common.utils.AppInfoParser", "Kafka version: {KAFKA_VERSION}");
+        info!(target: "org.apache.kafka.common.utils.AppInfoParser", "Kafka commitId: unknown");
+        let start_ms = self.node.clock.now().wall_ms;
+        info!(target: "org.apache.kafka.common.utils.AppInfoParser", "Kafka startTimeMs: {start_ms}");
+        info!(target: "kafka.server.KafkaRaftServer", "[KafkaRaftServer nodeId={id}] Kafka Server started");
+        match &self.ready_file {
+            Some(path) => write_ready_file(path, &self.bootstrap),
+            None => Ok(()),
+        }
+    }
+
+    /// Bound addresses of a listener.
+    pub fn addresses_of(&self, listener: &str) -> Vec<SocketAddr> {
+        self.addresses.iter().filter(|(name, _)| name == listener).map(|(_, address)| *address).collect()
+    }
+
+    /// Stops cleanly.
+    pub fn stop(self) -> Result<(), StartError> {
+        self.stop_hurried_by(std::future::pending())
+    }
+
+    /// Stops cleanly. Once `hurry` is ready, the node no longer waits for other brokers to take over its partitions.
+    pub(super) fn stop_hurried_by(mut self, hurry: impl Future<Output = ()>) -> Result<(), StartError> {
+        let id = self.node.id;
+        info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] shutting down");
+        if let Some(path) = &self.ready_file {
+            let _ = std::fs::remove_file(path);
+        }
+        let epoch = self.node.controller.broker_epoch();
+        let controlled = self.node.config.roles.broker && self.node.config.values.of(keys::CONTROLLED_SHUTDOWN_ENABLE);
+        if let Some(control) = self.control.as_ref().filter(|_| controlled) {
+            info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Transitioning from RUNNING to PENDING_CONTROLLED_SHUTDOWN.");
+            control.block_on(async {
+                let handed_over = async {
+                    if let Err(error) = lifecycle::hand_over(&self.node).await {
+                        warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Controlled shutdown failed: {error}");
+                    }
+                    lifecycle::send_clients_on(&self.node).await;
+                };
+                tokio::select! {
+                    () = handed_over => {}
+                    () = hurry => {}
+                }
+            });
+        }
+        self.listeners.close_all();
+        self.node.coordinators.iter().for_each(|coordinators| coordinators.unload_all());
+        self.node.replicas.stop_cleaning();
+        // Nothing appends after this: connections are gone with their runtime.
+        for runtime in [self.control.take(), self.data.take()].into_iter().flatten() {
+            runtime.shutdown_timeout(Duration::from_secs(5));
+        }
+        self.metadata_source.stop();
+        if let Some(publisher) = self.publisher.take() {
+            let _ = publisher.join();
+        }
+        self.node.replicas.shut_down(epoch);
+        if let Some(dir) = &self.ephemeral {
+            let _ = std::fs::remove_dir_all(dir);
+        }
+        info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] shut down completed");
+        Ok(())
+    }
+}

@@ -1,0 +1,271 @@
+//! Makes the parts of a node and connects them: replicas, the metadata source, coordinators, the publisher.
+//!
+//! Runs once, on the thread that starts the node. No listener is open yet.
+
+use super::directories::Directories;
+use super::error::{StartError, failed};
+use super::lifecycle;
+use super::metadata_source::MetadataSource;
+use super::options::Options;
+use super::publisher::Publisher;
+use super::registration::Registration;
+use crate::controller::observer::ObserverThread;
+use crate::controller::thread::{ControllerThread, QuorumStart};
+use crate::controller::{ControllerHandle, MetadataCache, Notice};
+use crate::coordinator::{Brokers, Coordinators, GroupCoordinators, Host, Releases, ShareCoordinators, Transactions};
+use crate::limits::budget::Budget;
+use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
+use crate::limits::quotas::Quotas;
+use crate::node::Node;
+use crate::node::config::NodeConfig;
+use crate::node::configs::DynamicMaps;
+use crate::node::life::Life;
+use crate::replica::ReplicaManager;
+use crate::replica::effects::EffectRunner;
+use crate::replica::fetchers::Fetchers;
+use crate::replica::manager::Parts;
+use crate::security::Security;
+use crate::server::listeners::Listeners;
+use crate::telemetry::metrics::Metrics;
+use crate::time;
+use ottla_base::clock::Clock;
+use ottla_base::rng::Rng;
+use ottla_base::storage::Storage;
+use ottla_core::broker_lifecycle::BrokerLifecycle;
+use ottla_core::fetch_session::FetchSessions;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::mpsc;
+use std::thread::JoinHandle;
+use tokio::runtime::Handle;
+
+/// Bytes that the newest batches of all logs may keep in memory for readers at the tail.
+const TAIL_CACHE_BYTES: usize = 16 << 20;
+/// Partitions that all fetch sessions may remember together.
+const FETCH_SESSION_PARTITIONS_MAX: usize = 1 << 20;
+/// Roughly what one partition takes in a fetch session. Sessions may take as many bytes as the node's budget has.
+const FETCH_SESSION_PARTITION_BYTES: usize = 384;
+/// Fetches and requests between nodes have a budget of their own: the node's budget divided by this.
+const PEER_BUDGET_DIVISOR: usize = 4;
+
+/// What the parts of a node are made from.
+pub(super) struct Wiring<'a> {
+    pub options: &'a Options,
+    pub storage: Arc<dyn Storage>,
+    pub clock: Arc<dyn Clock>,
+    pub security: Arc<Security>,
+    pub metrics: Arc<Metrics>,
+    pub dirs: &'a Directories,
+    pub listeners: &'a Arc<Listeners>,
+    pub registration: &'a Registration,
+    pub control: &'a Handle,
+    pub data: &'a Handle,
+    pub rng: Rng,
+}
+
+/// A node that follows the metadata, and has neither registered nor opened a listener.
+pub(super) struct Wired {
+    pub node: Arc<Node>,
+    pub metadata_source: MetadataSource,
+    /// The `metadata` thread. It ends when the last sender of notices is gone.
+    pub publisher: JoinHandle<()>,
+    /// Wakes the publisher.
+    pub notices: mpsc::Sender<Notice>,
+    pub effects: Arc<EffectRunner>,
+}
+
+impl Wiring<'_> {
+    /// Makes all parts, and starts the metadata source and the publisher.
+    pub fn wire(mut self, config: NodeConfig) -> Result<Wired, StartError> {
+        let effects = EffectRunner::new(
+            Arc::clone(&self.storage),
+            Arc::clone(&self.clock),
+            self.data.clone(),
+            Arc::clone(&self.metrics),
+        );
+        let replicas = self.replica_manager(&config, &effects)?;
+        let (limits, unknown_hosts) = ConnectionLimits::of(&config);
+        if let Some(host) = unknown_hosts.first() {
+            return Err(failed(format!("max.connections.per.ip.overrides: {host} is not known")));
+        }
+        let (notices, incoming) = mpsc::channel();
+        let metadata_source = if config.roles.controller {
+            MetadataSource::Own(self.start_controller(&config, notices.clone())?)
+        } else {
+            MetadataSource::Observed(self.start_observer(&config, notices.clone())?)
+        };
+        let node = Arc::new(self.node(config, replicas, &metadata_source, limits));
+        let publisher = self.publisher(&node);
+        let thread = std::thread::Builder::new().name("metadata".into());
+        let publisher = thread.spawn(move || publisher.run(&incoming)).map_err(failed)?;
+        Ok(Wired { node, metadata_source, publisher, notices, effects })
+    }
+
+    fn replica_manager(
+        &mut self,
+        config: &NodeConfig,
+        effects: &Arc<EffectRunner>,
+    ) -> Result<Arc<ReplicaManager>, StartError> {
+        let parts = Parts {
+            node_id: config.node_id,
+            storage: Arc::clone(&self.storage),
+            clock: Arc::clone(&self.clock),
+            dirs: self.dirs.dirs.clone(),
+            metadata_dir: self.dirs.metadata_dir.clone(),
+            config: config.broker.clone(),
+            tail_cache_bytes: TAIL_CACHE_BYTES,
+            effects: Arc::clone(effects),
+            rng: self.rng.fork(),
+        };
+        ReplicaManager::new(parts).map_err(failed)
+    }
+
+    fn start_controller(
+        &mut self,
+        config: &NodeConfig,
+        notices: mpsc::Sender<Notice>,
+    ) -> Result<ControllerThread, StartError> {
+        let endpoints = self.registration.controller_endpoints.iter();
+        let started = ControllerThread::start(QuorumStart {
+            config,
+            storage: Arc::clone(&self.storage),
+            clock: Arc::clone(&self.clock),
+            cluster_id: self.dirs.cluster_id.clone(),
+            metadata_dir: self.dirs.metadata_dir.clone(),
+            directory_id: self.dirs.metadata_directory_id,
+            endpoints: endpoints.map(|(name, e)| (name.clone(), e.host.clone(), e.port)).collect(),
+            images: notices,
+            runtime: self.control.clone(),
+            dialer: Arc::clone(&self.security.controllers),
+            rng: self.rng.fork(),
+        });
+        let (thread, image) = started.map_err(failed)?;
+        // The controller's listener must not open before the stored security settings are in force.
+        self.security.reconfigure(config, DynamicMaps::of(config.node_id, &image).configs());
+        self.security.follow(&image, false);
+        Ok(thread)
+    }
+
+    fn start_observer(&self, config: &NodeConfig, notices: mpsc::Sender<Notice>) -> Result<ObserverThread, StartError> {
+        let started = ObserverThread::start(
+            config,
+            &self.dirs.cluster_id,
+            self.dirs.metadata_directory_id,
+            Arc::clone(&self.storage),
+            notices,
+            Arc::clone(&self.clock),
+            Arc::clone(&self.security.controllers),
+            time::thread_start(self.options.clock.clone()),
+        );
+        started.map_err(failed)
+    }
+
+    /// Everything that handlers share, with the coordinators.
+    fn node(
+        &mut self,
+        config: NodeConfig,
+        replicas: Arc<ReplicaManager>,
+        source: &MetadataSource,
+        limits: ConnectionLimits,
+    ) -> Node {
+        let id = config.node_id;
+        let metadata = MetadataCache::new();
+        let controller = Arc::new(ControllerHandle::new(
+            id,
+            &self.dirs.cluster_id,
+            source.own(),
+            source.leader(),
+            Arc::clone(&metadata),
+            Arc::clone(&self.security.controllers),
+        ));
+        let host = Host {
+            clock: Arc::clone(&self.clock),
+            metadata: Arc::clone(&metadata),
+            runtime: self.data.clone(),
+            dialer: Arc::clone(&self.security.brokers),
+        };
+        let releases = Arc::new(Releases::new(&config, &host));
+        let share_coordinators =
+            ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), self.rng.fork());
+        let dead_letter_leaders = Brokers::new(&config, &host, format!("dlq-client-{id}"));
+        let groups = GroupCoordinators::new(&config, host, self.rng.fork());
+        let transactions = Transactions::new(
+            &config,
+            Arc::clone(&groups),
+            Arc::clone(&replicas),
+            Arc::clone(&controller),
+            Arc::clone(&releases),
+            self.rng.fork(),
+        );
+        // Groups are loaded first: transactions send them markers.
+        let coordinators: Vec<Arc<dyn Coordinators>> =
+            vec![groups.clone(), transactions.shards.clone(), share_coordinators.clone()];
+        let budget_bytes = usize::try_from(config.sockets.memory_budget_bytes).unwrap_or(usize::MAX);
+        let session_partitions_max = FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES);
+        Node {
+            id,
+            cluster_id: self.dirs.cluster_id.clone(),
+            clock: Arc::clone(&self.clock),
+            budget: Budget::new(budget_bytes),
+            peer_budget: Budget::new(budget_bytes / PEER_BUDGET_DIVISOR),
+            connections: ConnectionCounts::new(limits.clone()),
+            controller_connections: ConnectionCounts::new(limits),
+            security: Arc::clone(&self.security),
+            quotas: Arc::new(Quotas::new(&config.values, &self.clock)),
+            metadata,
+            replicas,
+            controller,
+            groups,
+            transactions,
+            share_coordinators,
+            dead_letter_leaders,
+            releases,
+            coordinators,
+            fetch_sessions: Mutex::new(FetchSessions::new(
+                usize::try_from(config.fetch.session_slots).unwrap_or(0),
+                session_partitions_max,
+            )),
+            shares: crate::node::shares::Shares::new(&config, session_partitions_max),
+            rng: Mutex::new(self.rng.fork()),
+            metrics: Arc::clone(&self.metrics),
+            serves: AtomicBool::new(false),
+            life: Life::new(BrokerLifecycle::new(id, lifecycle::limits(&config))),
+            sent_on_ms: AtomicU64::new(0),
+            creating: Arc::default(),
+            config,
+        }
+    }
+
+    /// The publisher holds the parts that follow the metadata, and not the node itself.
+    fn publisher(&self, node: &Node) -> Publisher {
+        let fetchers = Fetchers::new(
+            &node.config,
+            self.data.clone(),
+            Arc::clone(&node.metadata),
+            Arc::clone(&node.replicas),
+            Arc::clone(&node.controller),
+            Arc::clone(&node.security.brokers),
+        );
+        Publisher {
+            node_id: node.id,
+            metadata: Arc::clone(&node.metadata),
+            replicas: Arc::clone(&node.replicas),
+            controller: Arc::clone(&node.controller),
+            fetchers,
+            groups: Arc::clone(&node.groups),
+            transactions: Arc::clone(&node.transactions),
+            share_coordinators: Arc::clone(&node.share_coordinators),
+            coordinators: node.coordinators.clone(),
+            connections: Arc::clone(&node.connections),
+            controller_connections: Arc::clone(&node.controller_connections),
+            quotas: Arc::clone(&node.quotas),
+            metrics: Arc::clone(&node.metrics),
+            listeners: Arc::clone(self.listeners),
+            config: node.config.broker.clone(),
+            security: Arc::clone(&node.security),
+            incarnation_id: self.registration.incarnation_id,
+            started: false,
+        }
+    }
+}
