@@ -3,7 +3,7 @@
 //! `ottla_core::log_manager` decides what happens in which order; here are the locks, and the threads that cut and close many logs side by side. Runs
 //! on the blocking pool, and on the thread that stops the node.
 
-use super::{CLOSERS, ReplicaManager};
+use super::ReplicaManager;
 use crate::replica::Replica;
 use ottla_base::clock::Now;
 use ottla_core::log::{Damage, Log, StorageError};
@@ -13,6 +13,9 @@ use ottla_core::partition::FetchPosition;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// Logs that are closed or cut at once.
+const CLOSERS: usize = 16;
 
 impl ReplicaManager {
     /// Writes `replication-offset-checkpoint` where it changed.

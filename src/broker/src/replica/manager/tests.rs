@@ -1,15 +1,22 @@
 //! Replicas on a simulated disk: what a manager does with directories that are not as they should be.
 
+use super::settings::valid_overrides;
 use super::*;
 use crate::replica::cleaner::{self, Look};
+use crate::replica::log_config;
 use crate::replica::replica::ProduceToken;
 use ottla_base::clock::SystemClock;
+use ottla_base::config::topic::TopicOverrides;
 use ottla_base::config::{Settings, Sources};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
+use ottla_base::ids::DIRECTORY_LOST;
 use ottla_base::storage::{DirEntry, File, OpenMode, SimStorage};
+use ottla_core::log::Log;
 use ottla_core::log::cleaner::{Candidate, CleanerConfig};
 use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::log_dirs::{Offsets, scan_log_dir};
+use ottla_core::metadata::changes::{LocalPartition, LocalReplicaChanges};
+use ottla_core::metadata::image::MetadataImage;
 use ottla_core::metadata::partition::{LeaderRecoveryState, PartitionRegistration};
 use ottla_core::partition::{Acks, AppendResult, PartitionAppend};
 use ottla_record::batch::BatchBuilder;

@@ -1,0 +1,141 @@
+//! Takes logs out of service for good: those of deleted topics are removed after a delay, and strays are renamed and
+//! kept.
+//!
+//! Runs on the `metadata` thread.
+
+use super::ReplicaManager;
+use ottla_base::ids::Uuid;
+use ottla_core::log::StorageError;
+use ottla_core::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
+use ottla_core::log_manager::{ByDirectory, put_away};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+impl ReplicaManager {
+    /// Takes replicas out of service for good. Their logs are removed after a delay, or kept as strays. Checkpoints are
+    /// written and synced once for each log directory, however many replicas go.
+    pub(super) fn delete(&self, deletes: &[(Uuid, Arc<str>, i32)], kind: DirKind) {
+        let mut gone = ByDirectory::<BTreeSet<_>>::new();
+        let mut renamed = Vec::new();
+        for (topic_id, topic, index) in deletes {
+            let Some((directory, result)) = self.rename_deleted(*topic_id, topic, *index, kind) else { continue };
+            gone.entry(directory).or_default().insert((topic.to_string(), *index));
+            match result {
+                Ok((path, _)) if kind == DirKind::Stray => tracing::warn!(
+                    "{topic}-{index} is missing in the metadata of the cluster, and no record says that it was deleted: its log is kept as {}",
+                    path.display()
+                ),
+                Ok(to_remove) => renamed.push(to_remove),
+                Err(error) => {
+                    tracing::error!(%topic, partition = index, %error, "the log of a deleted topic cannot be renamed");
+                }
+            }
+        }
+        self.settle_gone(&gone);
+        for (path, delay_ms) in renamed {
+            self.effects.remove_dir_later(path, delay_ms);
+        }
+    }
+
+    /// Takes a replica out of service and renames its directory to `*-delete` or `*-stray`, without a sync. Returns the
+    /// log directory, with the new path and the delay of its removal in ms. `None` if nothing is known of the
+    /// partition.
+    fn rename_deleted(
+        &self,
+        topic_id: Uuid,
+        topic: &str,
+        index: i32,
+        kind: DirKind,
+    ) -> Option<(usize, Result<(PathBuf, u64), StorageError>)> {
+        // The log cannot move to another directory after this.
+        self.call_off(topic_id, index);
+        for future in self.moves.take_found(topic, index) {
+            let name = suffixed_dir_name(topic, index, kind, &mut self.rng.lock());
+            self.set_future_aside(&future.path, &name, (kind == DirKind::Delete).then_some(0));
+        }
+        let (replica, failed) = {
+            let mut replicas = self.replicas.write();
+            let key = (topic_id, index);
+            (replicas.remove(&key), self.failed.write().remove(&key))
+        };
+        if let Some(replica) = replica {
+            let name = suffixed_dir_name(topic, index, kind, &mut self.rng.lock());
+            let directory = self.directories.index_of(replica.directory());
+            let renamed = replica.retire(|partition, _| {
+                let delay_ms = partition.log().config().file_delete_delay_ms;
+                partition.log_mut().rename_dir_unsynced(&name).map(|()| (partition.log().dir(), delay_ms))
+            });
+            return Some((directory, renamed));
+        }
+        let known = failed?.known;
+        if self.other_owner(topic, topic_id, index, &known).is_some() {
+            return None;
+        }
+        let directory = known.directory;
+        let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
+        Some((directory, self.put_away(topic, index, directory, kind).map(|path| (path, delay_ms))))
+    }
+
+    /// Renames the log of a partition that is not open.
+    fn put_away(&self, topic: &str, index: i32, directory: usize, kind: DirKind) -> Result<PathBuf, StorageError> {
+        put_away(&*self.storage, self.directories.path(directory), (topic, index), kind, &mut self.rng.lock())
+    }
+
+    /// Syncs the renaming of partition directories and removes them from the checkpoints. Must be called before other
+    /// logs of the same names are created.
+    fn settle_gone(&self, gone: &ByDirectory<BTreeSet<(String, i32)>>) {
+        let failed = self.logs.lock().settle_gone(&*self.storage, gone);
+        let uncleaned = gone.iter().filter_map(|(directory, partitions)| {
+            let forgotten = self.forget_cleaned(partitions, *directory);
+            forgotten.err().map(|error| (*directory, error))
+        });
+        for (directory, error) in failed.into_iter().chain(uncleaned) {
+            warn_unforgotten(&error);
+            self.directory_failed(directory, &error);
+        }
+    }
+
+    /// Logs that no topic claims any longer become `-stray` and are left alone (`LogManager`; KAFKA-16234). Called once,
+    /// when the first image has been applied.
+    pub fn set_strays_aside(&self) {
+        self.settled.store(true, Ordering::Relaxed);
+        let mut gone = ByDirectory::<BTreeSet<_>>::new();
+        let found = std::mem::take(&mut *self.found.lock());
+        for ((topic, partition), known) in found {
+            if !self.is_open_in_other_case(&topic, partition, known.directory)
+                && let Err(error) = self.rename_stray(&topic, partition, known.directory)
+            {
+                tracing::error!("a stray replica cannot be renamed: {error}");
+            }
+            gone.entry(known.directory).or_default().insert((topic, partition));
+        }
+        self.settle_gone(&gone);
+        let failed = self.failed.read();
+        self.set_stray_futures_aside(|topic, index| failed.iter().any(|(key, f)| key.1 == index && &*f.topic == topic));
+    }
+
+    /// Renames one log to `*-stray`, so that a log of the same name can be created.
+    pub(super) fn set_aside(&self, topic: &str, partition: i32, directory: usize) -> Result<(), StorageError> {
+        self.rename_stray(topic, partition, directory)?;
+        self.found.lock().remove(&(topic.to_owned(), partition));
+        self.settle_gone(&ByDirectory::from([(directory, BTreeSet::from([(topic.to_owned(), partition)]))]));
+        Ok(())
+    }
+
+    fn rename_stray(&self, topic: &str, partition: i32, directory: usize) -> Result<(), StorageError> {
+        let stray = self.put_away(topic, partition, directory, DirKind::Stray)?;
+        tracing::warn!(
+            "Found a stray replica {}, which is not in the metadata of the cluster; it is renamed to {}",
+            log_dir_name(topic, partition),
+            stray.display()
+        );
+        Ok(())
+    }
+}
+
+/// Logs that a checkpoint still names logs that are gone.
+pub(super) fn warn_unforgotten(error: &StorageError) {
+    tracing::warn!("{error}: what it says of logs that are gone is taken out before others of their names are made");
+}

@@ -1,0 +1,156 @@
+//! What follows when a disk fails or is full: replicas and log directories go offline, and are tried again if the cause
+//! may pass.
+//!
+//! Errors are reported from any thread. Replicas go offline on the blocking pool, so the caller does not wait.
+
+use super::ReplicaManager;
+use crate::replica::directories::Outcome;
+use crate::replica::replica::Replica;
+use ottla_base::ids::{DIRECTORY_LOST, Uuid};
+use ottla_core::errors::KafkaError;
+use ottla_core::log::{Damage, ReadError, StorageError};
+use ottla_core::log_manager::FailedLog;
+use std::sync::Arc;
+
+impl ReplicaManager {
+    /// Reports a disk error of the log of `replica`. Returns at once; what goes offline does so later.
+    pub fn report(self: &Arc<Self>, replica: &Arc<Replica>, error: &StorageError) {
+        let directory = self.directories.index_of(replica.directory());
+        match self.directories.report(directory, error) {
+            Outcome::AsBefore | Outcome::BecameFull => {}
+            Outcome::ReplicaFailed => {
+                let (replica, text) = (Arc::clone(replica), error.to_string());
+                self.effects.later(move |manager| manager.fail_alone(&replica, &text, false));
+            }
+            Outcome::WentOffline => self.effects.later(move |manager| manager.stop_serving(directory)),
+        }
+    }
+
+    /// Reports a failed read at `offset`, and returns the error for the client.
+    ///
+    /// A read may fail only because retention or compaction has just removed its files. So it counts only if the disk
+    /// itself has failed, or if a second look finds the damaged bytes again. Damaged bytes fail only the reads that ask
+    /// for them, unless another replica is in sync: then that one is to lead.
+    pub fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, error: &ReadError) -> KafkaError {
+        match error {
+            ReadError::OutOfRange { .. } => return KafkaError::OffsetOutOfRange,
+            ReadError::Storage(error) if error.damage() == Damage::Directory => self.report(replica, error),
+            ReadError::Storage(_) => {}
+            ReadError::Corrupt { .. } => {
+                let log = &replica.view().log;
+                if let Err(error @ ReadError::Corrupt { .. }) = log.verify(offset) {
+                    if !is_led_with_others(replica) {
+                        tracing::error!(topic = %replica.topic, partition = replica.index, offset, %error, "damaged records are not served");
+                        return KafkaError::CorruptMessage;
+                    }
+                    let replica = Arc::clone(replica);
+                    self.effects.later(move |manager| manager.step_back(&replica, &error));
+                }
+            }
+        }
+        KafkaError::KafkaStorageError
+    }
+
+    /// Reports a failed read of a file in a log directory that its replica has moved out of.
+    pub fn report_read_elsewhere(self: &Arc<Self>, directory: Uuid, source: std::io::Error) {
+        let directory = self.directories.index_of(directory);
+        let error = StorageError::new(self.directories.path(directory).to_path_buf(), source);
+        if error.damage() == Damage::Directory {
+            self.directory_failed(directory, &error);
+        }
+    }
+
+    /// Reports a disk error of a file that belongs to no open log.
+    pub(in crate::replica) fn directory_failed(&self, directory: usize, error: &StorageError) {
+        if self.directories.report(directory, error) == Outcome::WentOffline {
+            self.effects.later(move |manager| manager.stop_serving(directory));
+        }
+    }
+
+    /// Takes all replicas of a failed log directory offline.
+    pub(in crate::replica) fn stop_serving(&self, directory: usize) {
+        for replica in self.all() {
+            if self.directories.index_of(replica.directory()) == directory {
+                self.fail(&replica, &"its log directory has failed");
+            }
+        }
+    }
+
+    /// Takes a replica out of service, for the life of this process: its disk cannot be trusted.
+    pub fn fail(&self, replica: &Replica, error: &dyn std::fmt::Display) {
+        self.give_up(replica, error, false);
+    }
+
+    /// As [`ReplicaManager::fail`]; `clean` if the log was closed cleanly before.
+    fn give_up(&self, replica: &Replica, error: &dyn std::fmt::Display, clean: bool) {
+        tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the replica goes offline");
+        let (topic, directory) = (Arc::clone(&replica.topic), self.directories.index_of(replica.directory()));
+        let failed = replica.with_partition(|partition, _| FailedLog::open(topic, partition.log(), directory, clean));
+        replica.fail();
+        let key = (replica.topic_id, replica.index);
+        let mut replicas = self.replicas.write();
+        // The replica may have been deleted meanwhile, and another made in its place.
+        if replicas.get(&key).is_some_and(|known| std::ptr::eq(&**known, replica)) {
+            replicas.remove(&key);
+            let has_lacked = failed.lacked;
+            self.failed.write().insert(key, failed);
+            if has_lacked {
+                self.some_lacked.notify_one();
+            }
+        }
+    }
+
+    /// As [`ReplicaManager::fail`], while the rest of the log directory stays in service. Heartbeats report whole
+    /// directories only. So the replica is assigned to the lost directory, and the controller elects another leader.
+    fn fail_alone(&self, replica: &Replica, error: &dyn std::fmt::Display, clean: bool) {
+        let key = (replica.topic_id, replica.index);
+        let has_followers = replica.has_followers();
+        self.give_up(replica, error, clean);
+        // The key is absent if another replica has taken this one's place.
+        if has_followers && self.failed.read().contains_key(&key) {
+            self.tell_assignment(key, DIRECTORY_LOST);
+        }
+    }
+
+    /// Leaves a partition with damaged records to the other replicas that are in sync. The disk works, so the log is
+    /// closed cleanly.
+    fn step_back(&self, replica: &Arc<Replica>, error: &ReadError) {
+        let is_served = self.get(replica.topic_id, replica.index).is_some_and(|served| Arc::ptr_eq(&served, replica));
+        if is_served && is_led_with_others(replica) {
+            let closed = replica.retire(|partition, now| partition.log_mut().close_clean(now));
+            self.fail_alone(replica, error, closed.is_ok());
+        }
+    }
+
+    /// Waits for a failure that may pass by itself: a full directory, or a log that could not be opened for now.
+    pub async fn something_may_pass(&self) {
+        let mut changes = self.directories.subscribe();
+        while !self.directories.any_full() && !self.has_lacked() {
+            tokio::select! {
+                // The sender lives as long as the manager.
+                _ = changes.changed() => {}
+                () = self.some_lacked.notified() => {}
+            }
+        }
+    }
+
+    /// Whether some log has failed because the process lacked memory or file descriptors.
+    fn has_lacked(&self) -> bool {
+        self.failed.read().values().any(|failed| failed.lacked)
+    }
+
+    /// Checks whether full directories have free space again. True if logs that could not be opened should be retried.
+    pub fn probe_directories(&self) -> bool {
+        let has_space = self.directories.probe(&*self.storage);
+        if has_space {
+            // What could not be written is tried again.
+            self.effects.changes.mark();
+        }
+        if has_space { !self.failed.read().is_empty() } else { self.has_lacked() }
+    }
+}
+
+/// Whether this replica leads and another one is in sync.
+fn is_led_with_others(replica: &Replica) -> bool {
+    replica.with_partition(|partition, _| partition.isr().len()) > 1
+}

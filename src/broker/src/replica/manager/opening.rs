@@ -1,0 +1,162 @@
+//! Opens the log of a replica, or creates it (Kafka's `LogManager.getOrCreateLog`).
+//!
+//! Runs where roles change. A log that cannot be opened is remembered as failed, with the reason.
+
+use super::ReplicaManager;
+use crate::replica::log_config;
+use crate::replica::replica::Replica;
+use ottla_base::ids::DIRECTORY_LOST;
+use ottla_core::log::{Log, LogConfig, LogError, OpenParams};
+use ottla_core::log_dirs::names::log_dir_name;
+use ottla_core::log_manager::{FailedLog, KnownLog, open_or_replace};
+use ottla_core::metadata::changes::LocalPartition;
+use ottla_core::metadata::image::MetadataImage;
+use ottla_core::partition::Partition;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+impl ReplicaManager {
+    /// The replica of a partition, with its log opened or created. `None` if the log cannot be opened.
+    pub(super) fn ensure(self: &Arc<Self>, change: &LocalPartition, image: &MetadataImage) -> Option<Arc<Replica>> {
+        let key = (change.topic_id, change.index);
+        // A request that was given up may reach the controller after a later one, so a wrong assignment is corrected
+        // whenever the metadata shows it.
+        let is_believed_lost = change.partition.directory(self.node_id) == Some(DIRECTORY_LOST);
+        // The lock is held, or this assignment could replace that of a replica that has just failed.
+        if let Some(replica) = self.replicas.read().get(&key) {
+            if is_believed_lost {
+                self.return_assignments(BTreeMap::from([(key, replica.directory())]));
+                self.assigned.notify_one();
+            }
+            return Some(Arc::clone(replica));
+        }
+        let mut known = self.known(change)?;
+        if self.directories.is_offline(known.directory) {
+            let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: false, lacked: false };
+            self.failed.write().insert(key, failed);
+            return None;
+        }
+        let settings = self.settings(&change.topic, image);
+        let set_aside = |known: &KnownLog| {
+            self.set_aside(&change.topic, change.index, known.directory)?;
+            Ok(self.anew(known.directory))
+        };
+        let open = |known: &KnownLog| self.open(change, known, log_config(&settings));
+        let servable = self.check_servable(change, &known, image);
+        let log = match servable.and_then(|()| open_or_replace(&mut known, open, set_aside)) {
+            Ok(log) => log,
+            Err(error) => {
+                let failed = FailedLog::unopened(Arc::clone(&change.topic), known, &error);
+                let before = self.failed.write().insert(key, failed.clone());
+                let is_news = failed.is_news(before.as_ref());
+                if is_news {
+                    tracing::error!(topic = %change.topic, partition = change.index, %error, "the log cannot be opened");
+                }
+                if (is_news || !is_believed_lost) && change.partition.replicas.len() > 1 {
+                    self.made_anew.lock().not_opened(key, &known);
+                    self.tell_assignment(key, DIRECTORY_LOST);
+                }
+                if failed.lacked {
+                    self.some_lacked.notify_one();
+                }
+                if let Some(error) = error.storage() {
+                    self.directory_failed(known.directory, error);
+                }
+                return None;
+            }
+        };
+        let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
+        let partition = Partition::new(change.topic_id, self.node_id, log, min_isr, Arc::clone(&self.peers));
+        let replica = Arc::new(Replica::new(
+            Arc::clone(&change.topic),
+            change.index,
+            self.directories.all()[known.directory].id,
+            partition,
+            settings,
+            self.directories.full_flag(known.directory),
+            Arc::clone(&self.clock),
+            Arc::clone(&self.effects),
+        ));
+        // Inserted before it is removed from `failed`, so that a checkpoint written meanwhile has the log.
+        self.replicas.write().insert(key, Arc::clone(&replica));
+        let had_failed = self.failed.write().remove(&key).is_some();
+        if known.was_missing {
+            self.made_anew.lock().has_to_tell(key);
+        }
+        if had_failed || known.was_missing {
+            // The controller may have been told that the log is lost, or may take it for the log that was there before.
+            self.tell_assignment(key, replica.directory());
+        } else {
+            self.assign(change, replica.directory());
+        }
+        self.resume_move(&replica);
+        Some(replica)
+    }
+
+    /// What is known of a log that is about to be opened. `None` if this process must not open it.
+    fn known(&self, change: &LocalPartition) -> Option<KnownLog> {
+        if let Some(failed) = self.failed.read().get(&(change.topic_id, change.index)) {
+            return (!failed.was_open).then_some(failed.known);
+        }
+        // The entry stays in `found` while the log is opened, so that a checkpoint written meanwhile keeps its offsets.
+        let found = self.found.lock().get(&(change.topic.to_string(), change.index)).copied();
+        let found = match found {
+            Some(found) => Some(found),
+            None => self.adopt_future(change).ok()?,
+        };
+        Some(found.unwrap_or_else(|| self.anew(self.out_of_reach(change).unwrap_or_else(|| self.place(change)))))
+    }
+
+    /// A log that is to be created in `directory`. Before the first image is applied, it replaces a lost one.
+    fn anew(&self, directory: usize) -> KnownLog {
+        let was_missing = !self.settled.load(Ordering::Relaxed);
+        KnownLog { directory, is_new: true, was_missing, ..KnownLog::default() }
+    }
+
+    /// Makes a future log the current one, if the controller has been told of it and the current log is missing
+    /// (`LogManager.recoverAbandonedFutureLogs`). If the rename fails, the replica is marked as failed, so that no
+    /// empty log is created in its place.
+    fn adopt_future(&self, change: &LocalPartition) -> Result<Option<KnownLog>, ()> {
+        let assigned = self.assigned_dir(change);
+        let future = assigned.and_then(|dir| self.moves.take_found_in(&change.topic, change.index, dir));
+        let Some(future) = future else { return Ok(None) };
+        let known = KnownLog { directory: future.directory, clean: future.clean, ..KnownLog::default() };
+        let name = log_dir_name(&change.topic, change.index);
+        tracing::info!("Attempting to recover abandoned future log for {name} at {}", future.path.display());
+        let dir = self.directories.path(future.directory);
+        if let Err(error) = self.storage.rename(&future.path, &dir.join(&name)) {
+            tracing::error!("{} cannot be renamed: {error}", future.path.display());
+            self.moves.leave(&change.topic, change.index, future);
+            let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, lacked: false };
+            self.failed.write().insert((change.topic_id, change.index), failed);
+            return Err(());
+        }
+        if let Err(error) = self.storage.sync_dir(dir) {
+            // After a power failure the next start finds the future log again, and adopts it again.
+            tracing::warn!("{} cannot be synced: {error}", dir.display());
+        }
+        Ok(Some(known))
+    }
+
+    fn open(&self, change: &LocalPartition, known: &KnownLog, config: LogConfig) -> Result<Log, LogError> {
+        let name = (change.topic.to_string(), change.index);
+        self.logs.lock().prepare(&*self.storage, known, &name)?;
+        if known.is_new && known.was_missing {
+            self.note_made_anew([name.clone()])?;
+        }
+        if known.is_new {
+            self.forget_cleaned(&BTreeSet::from([name]), known.directory)?;
+        }
+        let params = OpenParams {
+            cleaned_offset: self.cleaner.cleaned_up_to(&change.topic, change.index),
+            is_replicated: change.partition.replicas.len() > 1,
+            producer_id_expiration_ms: self.producer_id_expiration_ms.load(Ordering::Relaxed),
+            cache: Arc::clone(&self.cache),
+            rng: self.rng.lock().fork(),
+            ..OpenParams::default()
+        };
+        let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
+        known.open(Arc::clone(&self.storage), &dir, change.topic_id, config, params, self.clock.now())
+    }
+}

@@ -1,0 +1,102 @@
+//! Chooses the log directory of a new log, and keeps what the controller must be told of directories (KIP-858, Kafka's
+//! `AssignmentsManager`). `boot/housekeeping.rs` sends it.
+
+use super::{Key, ReplicaManager};
+use ottla_base::ids::Uuid;
+use ottla_core::log::StorageError;
+use ottla_core::metadata::changes::LocalPartition;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
+
+impl ReplicaManager {
+    /// The directory for a new log: the one that AlterReplicaLogDirs asked for, else the one that the controller has
+    /// assigned, else the one with the fewest replicas.
+    pub(super) fn place(&self, change: &LocalPartition) -> usize {
+        let found = self.moves.take_preferred(&change.topic, change.index).or_else(|| self.assigned_dir(change));
+        found.filter(|index| !self.directories.is_offline(*index)).unwrap_or_else(|| self.emptiest_dir())
+    }
+
+    /// The directory where the controller believes a replica to be.
+    pub(super) fn assigned_dir(&self, change: &LocalPartition) -> Option<usize> {
+        let assigned = change.partition.directory(self.node_id)?;
+        self.directories.all().iter().position(|dir| dir.id == assigned)
+    }
+
+    /// The directory with the fewest replicas, as `LogManager.nextLogDirs`.
+    fn emptiest_dir(&self) -> usize {
+        let mut counts = vec![0usize; self.directories.all().len()];
+        for replica in self.replicas.read().values() {
+            counts[self.directories.index_of(replica.directory())] += 1;
+        }
+        self.directories.choose(&counts)
+    }
+
+    /// The offline directory that has, or may have, the log of a partition.
+    pub(super) fn out_of_reach(&self, change: &LocalPartition) -> Option<usize> {
+        let assigned = change.partition.directory(self.node_id);
+        self.directories.out_of_reach(assigned, !self.settled.load(Ordering::Relaxed))
+    }
+
+    /// Queues the assignment of a replica to `directory`, if the controller believes it to be elsewhere.
+    pub(super) fn assign(&self, change: &LocalPartition, directory: Uuid) {
+        if change.partition.directory(self.node_id) != Some(directory) {
+            self.tell_assignment((change.topic_id, change.index), directory);
+        }
+    }
+
+    /// Queues the assignment of a replica to `directory` for the controller.
+    pub(in crate::replica) fn tell_assignment(&self, key: Key, directory: Uuid) {
+        self.assignments.lock().insert(key, directory);
+        self.assigned.notify_one();
+    }
+
+    /// Takes the assignments that the controller is to be told of. Waits until there is one.
+    pub async fn take_assignments(&self) -> BTreeMap<Key, Uuid> {
+        loop {
+            let assigned = self.assigned.notified();
+            let taken = std::mem::take(&mut *self.assignments.lock());
+            if !taken.is_empty() {
+                return taken;
+            }
+            assigned.await;
+        }
+    }
+
+    /// Queues assignments again that could not be sent. Newer ones for the same replicas stay.
+    pub fn return_assignments(&self, untold: BTreeMap<Key, Uuid>) {
+        let mut assignments = self.assignments.lock();
+        for (key, directory) in untold {
+            assignments.entry(key).or_insert(directory);
+        }
+    }
+
+    /// Notes that the controller has accepted these assignments.
+    pub fn told_assignments(&self, told: &BTreeMap<Key, Uuid>) {
+        self.made_anew.lock().told_places(told.keys());
+    }
+
+    /// Replicas whose logs were missing at the start and have been recreated empty. Until the controller is told, it
+    /// believes that they still have their records.
+    pub fn made_anew(&self) -> BTreeSet<Key> {
+        self.made_anew.lock().untold().clone()
+    }
+
+    /// Whether the controller knows of every log that was recreated or could not be opened at this start.
+    pub fn are_losses_told(&self) -> bool {
+        self.made_anew.lock().is_all_told()
+    }
+
+    /// Records on disk that these logs are recreated. Must be called before they are created.
+    pub(super) fn note_made_anew(
+        &self,
+        partitions: impl IntoIterator<Item = (String, i32)>,
+    ) -> Result<(), StorageError> {
+        self.made_anew.lock().add(&*self.storage, partitions)
+    }
+
+    /// Notes that the controller knows that these logs were recreated.
+    pub fn told_made_anew(&self, told: &BTreeSet<Key>) -> Result<(), StorageError> {
+        let mut made_anew = self.made_anew.lock();
+        made_anew.told(&*self.storage, told, &*self.failed.read())
+    }
+}

@@ -1,0 +1,50 @@
+//! Periodic work on all logs: retention, expiry of producers, and the syncs of `flush.ms`.
+//!
+//! `boot/housekeeping.rs` keeps the time, and runs this work on the blocking pool.
+
+use super::ReplicaManager;
+use crate::replica::replica::Replica;
+use std::sync::Arc;
+
+impl ReplicaManager {
+    /// Deletes what retention no longer keeps, on every replica.
+    pub fn enforce_retention(self: &Arc<Self>) {
+        for replica in self.all() {
+            self.enforce_retention_of(&replica);
+        }
+    }
+
+    /// Deletes what retention no longer keeps of one replica.
+    pub(in crate::replica) fn enforce_retention_of(self: &Arc<Self>, replica: &Arc<Replica>) {
+        let deleted = replica.with_partition(|partition, now| partition.log_mut().delete_old_segments(now));
+        if let Err(error) = deleted {
+            tracing::error!(topic = %replica.topic, partition = replica.index, %error, "retention failed");
+            if let Some(error) = error.storage() {
+                self.report(replica, error);
+            }
+        }
+    }
+
+    /// Forgets idempotent producers that have been silent for `producer.id.expiration.ms`.
+    pub fn remove_expired_producers(&self) {
+        for replica in self.all() {
+            replica.with_partition(|partition, now| partition.log_mut().remove_expired_producers(now));
+        }
+    }
+
+    /// Waits until `flush.ms` of some log has passed.
+    pub async fn flush_is_due(&self) {
+        self.effects.flush_deadline.passed(|| self.clock.now().mono_ms).await;
+    }
+
+    /// Starts the syncs of the logs whose `flush.ms` has passed.
+    pub fn flush_due(self: &Arc<Self>) {
+        for replica in self.all() {
+            if replica.settings().flush_ms != i64::MAX
+                && let Err(error) = replica.with_partition(|partition, now| partition.log_mut().maybe_flush(now))
+            {
+                self.report(&replica, &error);
+            }
+        }
+    }
+}

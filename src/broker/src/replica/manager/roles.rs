@@ -1,0 +1,88 @@
+//! Makes replicas leaders and followers, as the metadata says (Kafka's `ReplicaManager.applyDelta`).
+//!
+//! Runs on the `metadata` thread, and on the threads that it starts to open many logs.
+
+use super::ReplicaManager;
+use ottla_core::log_manager;
+use ottla_core::metadata::changes::{LocalPartition, LocalReplicaChanges};
+use ottla_core::metadata::image::MetadataImage;
+use ottla_core::partition::Leadership;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// Threads that open logs at once: they wait for the disk more than they compute.
+const OPENERS: usize = 8;
+/// Partitions that are worth a thread of their own when many are opened.
+const SHARE_MIN: usize = 64;
+
+impl ReplicaManager {
+    /// Does what changed metadata asks of this node: deletes replicas, opens logs, leads and follows.
+    pub fn apply(self: &Arc<Self>, local: &LocalReplicaChanges, image: &MetadataImage) {
+        if !self.settled.load(Ordering::Relaxed) {
+            for error in self.logs.lock().enter(&*self.storage).values() {
+                tracing::warn!("{error}: no log is opened there yet");
+            }
+        }
+        self.delete(&local.deletes, local.fate_of_deletes());
+        // Existing logs are opened in parallel. New ones are created in turn, each in the emptiest directory.
+        let (known, new): (Vec<_>, Vec<_>) = local
+            .leaders
+            .iter()
+            .map(|change| (change, true))
+            .chain(local.followers.iter().map(|change| (change, false)))
+            .partition(|(change, _)| self.is_here(change));
+        if !self.settled.load(Ordering::Relaxed) {
+            // A log in an offline directory, or one that was being moved, is not lost: the next start may find it.
+            let on_their_way: BTreeSet<_> = self.moves.found_names().into_iter().collect();
+            let lost = new.iter().filter(|(change, _)| self.out_of_reach(change).is_none());
+            let lost = lost.map(|(change, _)| (change.topic.to_string(), change.index));
+            if let Err(error) = self.note_made_anew(lost.filter(|name| !on_their_way.contains(name))) {
+                tracing::warn!("{error}: logs are not made anew yet");
+            }
+        }
+        let share = known.len().div_ceil(OPENERS).max(SHARE_MIN);
+        std::thread::scope(|scope| {
+            let mut shares = known.chunks(share);
+            let first = shares.next().unwrap_or_default();
+            for share in shares {
+                scope.spawn(move || share.iter().for_each(|(change, leads)| self.take_role(change, *leads, image)));
+            }
+            first.iter().for_each(|(change, leads)| self.take_role(change, *leads, image));
+        });
+        new.iter().for_each(|(change, leads)| self.take_role(change, *leads, image));
+    }
+
+    /// Whether a log of the partition is open, or was found at start.
+    fn is_here(&self, change: &LocalPartition) -> bool {
+        self.get(change.topic_id, change.index).is_some()
+            || self.found.lock().contains_key(&(change.topic.to_string(), change.index))
+    }
+
+    fn take_role(self: &Arc<Self>, change: &LocalPartition, leads: bool, image: &MetadataImage) {
+        let ensured = self.ensure(change, image);
+        self.found.lock().remove(&(change.topic.to_string(), change.index));
+        let Some(replica) = ensured else { return };
+        if !leads {
+            return replica.follow(change.partition.leader, change.partition.leader_epoch);
+        }
+        let leadership = Leadership {
+            epoch: change.partition.leader_epoch,
+            partition_epoch: change.partition.partition_epoch,
+            isr: change.partition.isr.clone(),
+            replicas: change.partition.replicas.clone(),
+        };
+        let others = leadership.replicas.iter().filter(|id| **id != self.node_id);
+        if let Err(error) = replica.lead(&leadership, self.followers.enlist(others)) {
+            self.fail(&replica, &error);
+            if let Some(error) = error.storage() {
+                self.directory_failed(self.directories.index_of(replica.directory()), error);
+            }
+        }
+    }
+
+    /// Replicas that `image` places here and whose logs were never opened.
+    pub fn unopened(&self, image: &MetadataImage) -> LocalReplicaChanges {
+        log_manager::unopened(&*self.failed.read(), self.node_id, image)
+    }
+}

@@ -1,0 +1,75 @@
+//! The configuration in force for each topic, and its changes while the node runs.
+
+use super::ReplicaManager;
+use ottla_base::config::topic::{self, TopicOverrides};
+use ottla_base::config::{BrokerConfig, TopicSettings, keys};
+use ottla_core::metadata::image::MetadataImage;
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+impl ReplicaManager {
+    /// What is in force for a topic. An override that does not parse (it was written by something else) is ignored
+    /// with a warning rather than taking the topic out of service.
+    pub fn settings(&self, topic: &str, image: &MetadataImage) -> TopicSettings {
+        let overrides: TopicOverrides =
+            image.topic_configs(topic).into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect();
+        match TopicSettings::resolve(&overrides, &self.defaults.read()) {
+            Ok(settings) => settings,
+            Err(error) => {
+                tracing::warn!(topic, %error, "a value of the topic's configuration is not valid and left out");
+                TopicSettings::resolve(&valid_overrides(overrides), &self.defaults.read())
+                    .unwrap_or_else(|_| self.config.topic_settings.clone())
+            }
+        }
+    }
+
+    /// Takes over changed configurations of topics.
+    pub fn reconfigure<'a>(&self, topics: impl IntoIterator<Item = &'a str>, image: &MetadataImage) {
+        let names: BTreeSet<&str> = topics.into_iter().collect();
+        for name in names {
+            self.throttles.set_topic(name, image);
+            let Some(topic) = image.topic(name) else { continue };
+            let settings = self.settings(name, image);
+            for index in topic.partitions.keys() {
+                if let Some(replica) = self.get(topic.id, *index) {
+                    replica.configure(settings.clone());
+                }
+            }
+        }
+        // Something may have to be compacted now.
+        self.effects.changes.mark();
+    }
+
+    /// Takes over the broker's changed configuration: the defaults of topics, the cleaner, cordoned directories.
+    pub fn reconfigure_defaults(&self, config: &BrokerConfig) {
+        *self.defaults.write() = config.topic_defaults.clone();
+        self.cleaner.configure(config);
+        self.effects.changes.mark();
+        self.directories.cordon(config.values.of(keys::CORDONED_LOG_DIRS));
+        let expiration_ms = config.logs.producer_id_expiration_ms;
+        if self.producer_id_expiration_ms.swap(expiration_ms, Ordering::Relaxed) != expiration_ms {
+            for replica in self.all() {
+                replica.with_partition(|partition, _| partition.log_mut().set_producer_id_expiration_ms(expiration_ms));
+            }
+        }
+    }
+}
+
+/// `overrides` without the invalid values. If an invalid one decides what is deleted, the result keeps every record.
+pub(super) fn valid_overrides(mut overrides: TopicOverrides) -> TopicOverrides {
+    let is_valid = |name: &str, value: &str| topic::parse_one(name, value).is_ok();
+    let decides = |name: &str| {
+        [keys::topic::CLEANUP_POLICY, keys::topic::RETENTION_MS, keys::topic::RETENTION_BYTES].contains(&name)
+    };
+    let keeps_all = overrides.iter().any(|(name, value)| decides(name) && !is_valid(name, value));
+    overrides.retain(|name, value| is_valid(name, value));
+    if keeps_all {
+        let everything = [
+            (keys::topic::CLEANUP_POLICY, "delete"),
+            (keys::topic::RETENTION_MS, "-1"),
+            (keys::topic::RETENTION_BYTES, "-1"),
+        ];
+        overrides.extend(everything.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+    overrides
+}
