@@ -4,7 +4,7 @@
 //! A large one that finds the node's memory for responses used up is thrown away, and made again when its turn comes.
 //! None is refused. Peers that do not read are closed meanwhile (see `server::connection`), which makes room.
 
-use super::{ROOM_INTERVAL, ROOM_MIN, ROOM_WAIT};
+use super::support::response_budget::{ROOM_INTERVAL, ROOM_MIN, ROOM_WAIT};
 use crate::server::context::RequestContext;
 use crate::server::output::Part;
 use crate::server::registry::{HandlerFuture, Reply};

@@ -1,0 +1,55 @@
+//! What several handlers ask of the other brokers, the controller and the metadata.
+
+use crate::coordinator::Unserved;
+use crate::node::Node;
+use crate::server::context::RequestContext;
+use kafka_protocol::messages::BrokerId;
+use ottla_core::controller::wire::VoterRequest;
+use ottla_core::errors::{ApiError, KafkaError};
+use ottla_core::metadata::MetadataImage;
+use std::time::Duration;
+
+/// `retry.backoff.ms` of Kafka's clients, by default.
+const RETRY_BACKOFF_MS: u64 = 100;
+
+/// Refuses `what` while a broker of the cluster lacks an API.
+pub async fn check_releases(node: &Node, api_key: i16, what: &str) -> Result<(), ApiError> {
+    Box::pin(node.releases.check(api_key)).await.map_err(|why| match why {
+        Unserved::Lacking(broker) => ApiError::new(
+            KafkaError::UnsupportedVersion,
+            format!("{what} is refused until broker {broker} runs a release that has it."),
+        ),
+        Unserved::Unknown => ApiError::bare(KafkaError::CoordinatorNotAvailable),
+    })
+}
+
+/// The broker that a response names as the controller, or -1 (`KRaftMetadataCache.getRandomAliveBrokerId`). Every
+/// broker forwards to the controller, so any live one on the client's listener will do. It is chosen at random, so that
+/// clients get past one that hangs.
+pub fn any_controller(context: &RequestContext, image: &MetadataImage) -> BrokerId {
+    let reachable = || image.alive_brokers().filter(|b| b.listeners.contains_key(&*context.connection.listener));
+    let chosen = context.node().rng.lock().below(reachable().count() as u64);
+    BrokerId(reachable().nth(chosen as usize).map_or(-1, |broker| broker.id))
+}
+
+/// Changes the voters. A broker asks the active controller; a controller answers by itself.
+pub async fn change_voters(context: &RequestContext, request: VoterRequest) -> ApiError {
+    let node = context.node();
+    let result = match node.controller.own() {
+        Some(own) if node.config.is_controller_listener(&context.connection.listener) => {
+            own.inbox.change_voters(request).await.unwrap_or(Err(ApiError::new(KafkaError::NotLeaderOrFollower, "")))
+        }
+        _ => node.controller.change_voters(request).await,
+    };
+    // `Errors.NONE.message()`
+    result.err().unwrap_or_else(|| ApiError::new(KafkaError::None, "NONE"))
+}
+
+/// Waits for metadata that this node is just applying. All such waits of a request together take no longer than a
+/// client would wait before it tries again (`retry.backoff.ms`).
+pub async fn wait_for_latest_metadata(context: &RequestContext) {
+    let until_ms = context.received.mono_ms.saturating_add(RETRY_BACKOFF_MS);
+    let node = context.node();
+    let wait = Duration::from_millis(until_ms.saturating_sub(node.clock.now().mono_ms));
+    node.metadata.wait_for_latest(wait).await;
+}

@@ -1,0 +1,7 @@
+//! What the handlers of several APIs share. They name it through their parent module.
+
+pub mod authorization;
+pub mod cluster;
+pub mod fields;
+pub mod macros;
+pub mod response_budget;

@@ -1,0 +1,63 @@
+//! Bounds the memory of a response. A request can name many large things in a few bytes each, and its sender need not
+//! read the answer.
+
+use crate::limits::budget::Budget;
+use crate::server::context::RequestContext;
+use crate::time::{self, Instant};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The text, with INVALID_REQUEST, for the parts of a response that exceed its [`Room`].
+pub const NO_ROOM: &str =
+    "The response would be larger than the memory that this node has for it; ask for less at a time.";
+
+/// The bytes that a response may take, however much the other responses take.
+pub const ROOM_MIN: usize = 1 << 20;
+
+/// How long a response waits in all for other responses to be sent.
+pub const ROOM_WAIT: Duration = Duration::from_secs(3);
+
+/// The pause between two checks of what the other responses take.
+pub const ROOM_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The memory that one response may take: half of what other responses leave of the node's budget, but at least
+/// [`ROOM_MIN`].
+pub struct Room {
+    budget: Arc<Budget>,
+    /// The bytes of the response so far. They count against the budget already.
+    used: usize,
+    /// The end of the wait for other responses, set when the first wait begins.
+    deadline: Option<Instant>,
+}
+
+impl Room {
+    pub fn new(context: &RequestContext) -> Room {
+        Room { budget: Arc::clone(&context.node().budget), used: 0, deadline: None }
+    }
+
+    /// Counts `bytes` that were added to the response.
+    pub fn use_up(&mut self, bytes: usize) {
+        self.budget.add_outgoing(bytes);
+        self.used += bytes;
+    }
+
+    /// Whether the response may grow, perhaps after a wait. If not, the rest of the request is to be refused.
+    pub async fn is_left(&mut self) -> bool {
+        let half_without = |others: usize| (self.budget.limit().saturating_sub(others) / 2).max(ROOM_MIN);
+        while self.used >= half_without(self.budget.outgoing().saturating_sub(self.used)) {
+            let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + ROOM_WAIT);
+            // Others cannot help a response that is too large on its own.
+            if self.used >= half_without(0) || Instant::now() >= deadline {
+                return false;
+            }
+            time::sleep(ROOM_INTERVAL).await;
+        }
+        true
+    }
+}
+
+impl Drop for Room {
+    fn drop(&mut self) {
+        self.budget.sub_outgoing(self.used);
+    }
+}
