@@ -2,6 +2,8 @@
 
 pub use uuid::Uuid;
 
+use crate::java::string_hash;
+pub use crate::java::{hash_bucket as java_hash_bucket, hash_order, string_hash as java_string_hash};
 use crate::rng::Rng;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -65,43 +67,12 @@ pub fn random_uuid(rng: &mut Rng) -> Uuid {
     }
 }
 
-/// Java's `String.hashCode`, over UTF-16 code units. Decides which partition of an internal topic owns a group.
-pub fn java_string_hash(text: &str) -> i32 {
-    text.encode_utf16().fold(0i32, |h, unit| h.wrapping_mul(31).wrapping_add(i32::from(unit)))
-}
-
-/// In which of `capacity` buckets (a power of two) Java's hash maps keep `text`, and so in which order they are walked.
-pub fn java_hash_bucket(text: &str, capacity: u32) -> u32 {
-    let hash = java_string_hash(text).cast_unsigned();
-    (hash ^ (hash >> 16)) & capacity.wrapping_sub(1)
-}
-
-/// Orders `items` as a `new HashMap<>()` hands them out after they were put into it in their present order.
-pub fn hash_order<T>(items: &mut [T], hash: impl Fn(&T) -> i32) {
-    hash_order_sized(items, 16, hash);
-}
-
-/// As [`hash_order`], for a `new HashMap<>(initial_capacity)`. Buckets that become trees (at eight keys) are not imitated.
-pub fn hash_order_sized<T>(items: &mut [T], initial_capacity: usize, hash: impl Fn(&T) -> i32) {
-    let buckets = initial_capacity.max((items.len() * 4).div_ceil(3)).next_power_of_two();
-    // With cached keys the code that sorts is in the binary once, and not once for each caller.
-    items.sort_by_cached_key(|item| {
-        let hash = hash(item).cast_unsigned();
-        (hash ^ (hash >> 16)) as usize & (buckets - 1)
-    });
-}
-
-/// `TopicPartition.hashCode`.
-pub fn partition_hash(topic: &str, partition: i32) -> i32 {
-    partition.wrapping_add(31).wrapping_mul(31).wrapping_add(java_string_hash(topic))
-}
-
 /// `Utils.abs(key.hashCode()) % partitions`: where a group or transactional id lives.
 ///
 /// Precondition: `partitions > 0`.
 pub fn coordinator_partition(key: &str, partitions: i32) -> i32 {
     // Utils.abs maps MIN_VALUE to 0.
-    java_string_hash(key).checked_abs().unwrap_or(0) % partitions
+    string_hash(key).checked_abs().unwrap_or(0) % partitions
 }
 
 #[cfg(test)]
@@ -117,10 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn string_hash_is_javas() {
-        assert_eq!(java_string_hash(""), 0);
-        assert_eq!(java_string_hash("hello"), 99162322);
-        assert_eq!(java_string_hash("polygenelubricants"), i32::MIN);
+    fn a_key_with_the_least_hash_lives_in_partition_0() {
         assert_eq!(coordinator_partition("polygenelubricants", 50), 0);
     }
 

@@ -1,6 +1,7 @@
 //! What every other crate stands on: plain types and the seams to the outside world.
 //!
-//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`pattern`], [`config`].
+//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`java`], [`pattern`],
+//! [`config`].
 //! Runs on whatever thread calls it; holds no state of its own.
 //!
 //! Invariant: nothing here reads the system's clock or draws randomness except the two functions that
@@ -9,6 +10,7 @@
 pub mod clock;
 pub mod config;
 pub mod ids;
+pub mod java;
 pub mod pattern;
 pub mod rng;
 pub mod scram;

@@ -5,8 +5,9 @@
 use crate::{Error, Node, Result};
 use ottla_base::config::def::{Number, Validator};
 use ottla_base::config::providers::{self, Machine};
-use ottla_base::config::value::{java_trim, parse_host_port, parse_type, split_list, validate};
+use ottla_base::config::value::{parse_host_port, parse_type, split_list, validate};
 use ottla_base::config::{ConfigError, SecurityProtocol, Type, Value};
+use ottla_base::java;
 use ottla_security::{Credentials, JavaOptions};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -131,7 +132,7 @@ pub(crate) struct Keys<'a>(pub &'a Properties);
 
 impl<'a> Keys<'a> {
     pub fn text(self, key: &str) -> Option<&'a str> {
-        self.0.get(key).map(|value| java_trim(value))
+        self.0.get(key).map(|value| java::trim(value))
     }
 
     pub fn list(self, key: &str) -> Vec<String> {

@@ -2,8 +2,9 @@
 
 use crate::java::REVOCATION;
 use crate::{JavaOptions, Result};
-use ottla_base::config::value::{java_trim, split_list};
+use ottla_base::config::value::split_list;
 use ottla_base::config::{ConfigError, Scope, def};
+use ottla_base::java;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -59,18 +60,18 @@ impl Keys {
 
     /// Only what is set under [`Keys::own_name`].
     pub(crate) fn own(&self, key: &str) -> Option<&str> {
-        self.set.get(&self.own_name(key)).map(|value| java_trim(value)).filter(|value| !value.is_empty())
+        self.set.get(&self.own_name(key)).map(|value| java::trim(value)).filter(|value| !value.is_empty())
     }
 
     /// `None` for a value that is empty.
     pub fn get(&self, key: &str) -> Option<&str> {
-        let set = self.set.get(&self.name(key)).map(|value| java_trim(value));
+        let set = self.set.get(&self.name(key)).map(|value| java::trim(value));
         set.or_else(|| def::find(Scope::Broker, key)?.default_text()).filter(|value| !value.is_empty())
     }
 
     /// As [`Keys::get`], for a password: that may be empty.
     pub(crate) fn password(&self, key: &str) -> Option<&str> {
-        self.set.get(&self.name(key)).map(|value| java_trim(value))
+        self.set.get(&self.name(key)).map(|value| java::trim(value))
     }
 
     pub(crate) fn list(&self, key: &str) -> Vec<String> {

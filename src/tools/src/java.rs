@@ -1,12 +1,14 @@
-//! What Java's library does, where a tool's output shows it.
+//! What Java's library does, where a tool's output shows it. `ottla_base::java` has what a node needs too.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::str::FromStr;
 
-pub use ottla_base::config::value::java_double as double;
 use ottla_base::ids::{Uuid, uuid_from_text};
-pub use ottla_base::ids::{hash_order, hash_order_sized, java_string_hash as string_hash, partition_hash};
+use ottla_base::java::long_hash;
+pub use ottla_base::java::{
+    double_text as double, hash_order, hash_order_sized, list_text as list, partition_hash, split, string_hash,
+};
 use ottla_base::pattern::{Pattern, PatternError, TooManySteps};
 use ottla_client::TopicPartition;
 
@@ -25,7 +27,7 @@ impl Hashed for i32 {
 
 impl Hashed for i64 {
     fn hash_code(&self) -> i32 {
-        (self ^ (self >> 32)) as i32
+        long_hash(*self)
     }
 }
 
@@ -53,14 +55,6 @@ pub fn hash_set<T: Hashed>(mut items: Vec<T>) -> Vec<T> {
 pub fn duplicates<T: Ord>(items: &[T]) -> Vec<&T> {
     let (mut seen, mut repeated) = (BTreeSet::new(), BTreeSet::new());
     items.iter().filter(|item| !seen.insert(*item) && repeated.insert(*item)).collect()
-}
-
-/// `String.split`: empty parts at the end are dropped, but the empty text has one part.
-pub fn split(text: &str, separator: char) -> Vec<&str> {
-    match text.trim_end_matches(separator) {
-        "" if !text.is_empty() => Vec::new(),
-        rest => rest.split(separator).collect(),
-    }
 }
 
 /// `Integer.parseInt` and its kin.
@@ -95,11 +89,6 @@ pub fn join(items: impl IntoIterator<Item: Display>, separator: &str) -> String 
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
 
-/// `Collection.toString`.
-pub fn list(items: impl IntoIterator<Item: Display>) -> String {
-    format!("[{}]", join(items, ", "))
-}
-
 /// `Pattern.compile`.
 pub fn pattern(text: &str) -> Result<Pattern, Exception> {
     Pattern::new(text).map_err(|error| no_pattern(text, &error))
@@ -126,26 +115,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn map_grows_when_it_is_more_than_three_quarters_full() {
-        for (others, first) in [(11, 16), (12, 1)] {
-            let mut keys: Vec<i32> = (1..=others).chain([16]).collect();
-            hash_order(&mut keys, |key| *key);
-            assert_eq!(keys[0], first);
-        }
-    }
-
-    #[test]
     fn nothing_is_selected_if_a_pattern_gives_up() {
         let topics = || vec!["__internal".to_owned(), "orders".to_owned(), "a".repeat(60) + "cb"];
         let selected = |text| select(topics(), |topic| pattern(text).unwrap().matches(topic));
         assert_eq!(selected("^(?!__|a).*").unwrap(), ["orders"]);
         assert!(selected(r"orders|(a|aa)+\1(?!a)b").unwrap_err().message.contains("steps"));
-    }
-
-    #[test]
-    fn split_drops_empty_parts_at_the_end_only() {
-        assert_eq!(split(",a,,b,,", ','), ["", "a", "", "b"]);
-        assert_eq!(split("", ','), [""]);
-        assert!(split(",", ',').is_empty());
     }
 }

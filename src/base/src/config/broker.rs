@@ -14,6 +14,7 @@ use super::topic::{TopicDefaults, TopicSettings};
 use super::value::{ConfigError, Voter, parse_bootstrap_servers, parse_voters, split_list};
 use super::values::{Key, Values};
 use super::{effect::Effect, validate};
+use crate::java;
 use std::collections::BTreeMap;
 
 /// Bytes of requests and responses that a node holds at once unless `queued.max.request.bytes` says otherwise.
@@ -590,5 +591,5 @@ fn socket_config(values: &Values) -> Result<SocketConfig, ConfigError> {
 
 /// The trimmed entries of a list's text, for callers that hold a raw value.
 pub fn list_entries(text: &str) -> Vec<String> {
-    split_list(super::value::java_trim(text))
+    split_list(java::trim(text))
 }

@@ -12,6 +12,7 @@ use super::dynamic::{
 use super::value::ConfigError;
 use super::values::Values;
 use super::{generated, group};
+use crate::java;
 use std::collections::BTreeMap;
 
 /// `DescribeConfigsResponse.ConfigSource`.
@@ -290,27 +291,14 @@ fn entries<'a>(
         .collect();
     // A copy of a whole map: Java sizes it at once.
     let buckets = (originals.len() * 4 / 3 + 1).next_power_of_two();
-    beyond.sort_by_key(|(name, _)| java_bucket(name, buckets));
-    let table = java_order(def::table(scope).iter().filter(|def| !def.internal).collect());
+    beyond.sort_by_key(|(name, _)| java::hash_bucket(name, buckets as u32));
+    // Kafka fills a `HashMap` in the order of its definitions.
+    let mut table: Vec<&ConfigDef> = def::table(scope).iter().filter(|def| !def.internal).collect();
+    table.sort_by_key(|def| def.position);
+    java::hash_order(&mut table, |def| java::string_hash(def.name));
     beyond
         .into_iter()
         .chain(table.into_iter().map(|def| (def.name.to_owned(), values.get(def.name).map(super::Value::to_text))))
-}
-
-/// The order in which a Java `HashMap` that was filled in the order of the definitions walks its keys.
-fn java_order(mut defs: Vec<&'static ConfigDef>) -> Vec<&'static ConfigDef> {
-    let mut buckets = 16;
-    while defs.len() * 4 > buckets * 3 {
-        buckets *= 2;
-    }
-    defs.sort_by_key(|def| (java_bucket(def.name, buckets), def.position));
-    defs
-}
-
-/// The bucket of a string in a `HashMap` of `buckets` (a power of two).
-pub(super) fn java_bucket(text: &str, buckets: usize) -> usize {
-    let hash = text.encode_utf16().fold(0u32, |h, unit| h.wrapping_mul(31).wrapping_add(unit.into()));
-    (hash ^ (hash >> 16)) as usize & (buckets - 1)
 }
 
 /// The configurations of a topic that was just created, sorted by name, as CreateTopics answers them from version 5 on.

@@ -3,12 +3,12 @@
 
 use super::broker::BrokerConfig;
 use super::def::{self, ConfigDef, DynamicMode, Scope, Type};
-use super::describe::java_bucket;
 use super::generated;
 use super::reconfiguration;
 use super::topic::TopicDefaults;
 use super::value::{ConfigError, Value, parse_value};
 use super::values::Values;
+use crate::java;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The dynamic configuration of one broker and of all brokers, as the metadata image holds it.
@@ -93,8 +93,8 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
         if names.is_empty() {
             return Ok(());
         }
-        let buckets = (names.len() * 4 / 3 + 1).next_power_of_two().max(16);
-        names.sort_by_key(|name| java_bucket(name, buckets));
+        let capacity = java::copy_capacity(names.len());
+        java::hash_order_sized(&mut names, capacity, |name| java::string_hash(name));
         Err(ConfigError(format!("{text}: [{}]", names.join(", "))))
     };
     refuse(
@@ -297,7 +297,7 @@ pub fn prepare_incremental<'a>(
         Some(def) if def.ty == Type::List => Ok(def),
         Some(_) => Err(ConfigError(format!("Config value {what} is not allowed for config key: {name}"))),
     };
-    let split = |text: &str| -> Vec<String> { super::value::java_split(text).into_iter().map(str::to_owned).collect() };
+    let split = |text: &str| -> Vec<String> { java::split(text, ',').into_iter().map(str::to_owned).collect() };
     for (name, change) in changes {
         match change {
             Change::Set(value) => {

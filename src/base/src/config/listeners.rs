@@ -2,6 +2,7 @@
 //! (`SocketServerConfigs.listenerListToEndPoints`, `AbstractKafkaConfig.validate`).
 
 use super::value::ConfigError;
+use crate::java;
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -74,11 +75,6 @@ pub struct Endpoint {
 /// Names of listeners to their protocols.
 pub type ProtocolMap = BTreeMap<String, SecurityProtocol>;
 
-/// Java's way to print a list.
-pub(crate) fn java_list(items: &[String]) -> String {
-    format!("[{}]", items.join(", "))
-}
-
 /// Whether two listeners may share a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ports {
@@ -91,9 +87,9 @@ pub enum Ports {
 /// Parses a list of listener URIs.
 pub fn parse_listeners(uris: &[String], protocols: &ProtocolMap, ports: Ports) -> Result<Vec<Endpoint>, ConfigError> {
     let parsed: Result<Vec<Endpoint>, String> = uris.iter().map(|uri| parse_listener(uri, protocols)).collect();
-    parsed
-        .and_then(|endpoints| check(&endpoints, uris, ports).map(|()| endpoints))
-        .map_err(|reason| ConfigError(format!("Error creating broker listeners from '{}': {reason}", java_list(uris))))
+    parsed.and_then(|endpoints| check(&endpoints, uris, ports).map(|()| endpoints)).map_err(|reason| {
+        ConfigError(format!("Error creating broker listeners from '{}': {reason}", java::list_text(uris)))
+    })
 }
 
 fn parse_listener(uri: &str, protocols: &ProtocolMap) -> Result<Endpoint, String> {
@@ -113,7 +109,7 @@ fn parse_listener(uri: &str, protocols: &ProtocolMap) -> Result<Endpoint, String
 }
 
 fn check(endpoints: &[Endpoint], uris: &[String], ports: Ports) -> Result<(), String> {
-    let uris = java_list(uris);
+    let uris = java::list_text(uris);
     for (i, endpoint) in endpoints.iter().enumerate() {
         if endpoints[..i].iter().any(|other| other.listener == endpoint.listener) {
             return Err(format!("Each listener must have a different name, listeners: {uris}"));

@@ -6,8 +6,9 @@ use super::def::{self, ConfigDef, Scope};
 use super::effect::Effect;
 use super::explain::without_value;
 use super::layers::{self, Origin, SAMPLE, Setting, Settings};
-use super::listeners::{Endpoint, java_list};
+use super::listeners::Endpoint;
 use super::validate;
+use crate::java;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -66,7 +67,7 @@ fn unknown_keys(settings: &Settings) -> Vec<Notice> {
         }
     }
     if !others.is_empty() {
-        let others = java_list(&others);
+        let others = java::list_text(&others);
         notices.push(Notice::Warning(format!("These configurations '{others}' were supplied but are not used yet.")));
     }
     notices

@@ -5,6 +5,7 @@
 //! Deliberately different: a class name is checked for its form only, since no Java class can be loaded.
 
 use super::def::{ConfigDef, Default, Number, Type, Validator};
+use crate::java;
 use regex::Regex;
 use std::fmt;
 use std::sync::LazyLock;
@@ -53,7 +54,7 @@ impl Value {
             Value::Int(v) => v.to_string(),
             Value::Short(v) => v.to_string(),
             Value::Long(v) => v.to_string(),
-            Value::Double(v) => java_double(*v),
+            Value::Double(v) => java::double_text(*v),
             Value::List(v) => v.join(","),
         }
     }
@@ -111,7 +112,7 @@ pub fn parse_value(def: &ConfigDef, set: Option<Option<&str>>) -> Result<Option<
 /// `ConfigDef.parseType` of a string.
 pub fn parse_type(name: &str, text: Option<&str>, ty: Type) -> Result<Option<Value>, ConfigError> {
     let Some(text) = text else { return Ok(None) };
-    let trimmed = java_trim(text);
+    let trimmed = java::trim(text);
     let not_a_number = || ConfigError::invalid(name, text, format_args!("Not a number of type {}", ty.kafka_name()));
     let value = match ty {
         Type::Boolean if trimmed.eq_ignore_ascii_case("true") => Value::Boolean(true),
@@ -124,7 +125,7 @@ pub fn parse_type(name: &str, text: Option<&str>, ty: Type) -> Result<Option<Val
         Type::Int => Value::Int(trimmed.parse().map_err(|_| not_a_number())?),
         Type::Short => Value::Short(trimmed.parse().map_err(|_| not_a_number())?),
         Type::Long => Value::Long(trimmed.parse().map_err(|_| not_a_number())?),
-        Type::Double => Value::Double(parse_java_double(trimmed).ok_or_else(not_a_number)?),
+        Type::Double => Value::Double(java::parse_double(trimmed).ok_or_else(not_a_number)?),
         Type::List => Value::List(split_list(trimmed)),
         Type::Class if is_class_name(trimmed) => Value::Class(trimmed.to_owned()),
         Type::Class => {
@@ -213,7 +214,7 @@ fn validate_range(
     };
     let shown = |bound: Number| match bound {
         Number::Int(v) => v.to_string(),
-        Number::Double(v) => java_double(v),
+        Number::Double(v) => java::double_text(v),
     };
     if let Some(min) = min
         && number < as_double(min)
@@ -270,8 +271,8 @@ fn validate_throttled_replicas(name: &str, value: Option<&Value>) -> Result<(), 
             })
     };
     let proposed = list_or_null(name, value)?;
-    let all_pairs = proposed.iter().all(|s| replica(java_trim(s)));
-    let joined: String = proposed.iter().map(|s| java_trim(s)).collect();
+    let all_pairs = proposed.iter().all(|s| replica(java::trim(s)));
+    let joined: String = proposed.iter().map(|s| java::trim(s)).collect();
     if all_pairs || joined == "*" {
         return Ok(());
     }
@@ -392,11 +393,6 @@ pub fn parse_host_port(address: &str) -> Option<(String, Result<u16, ConfigError
     Some((captures[1].to_owned(), port))
 }
 
-/// `String.trim`: everything up to U+0020 at both ends.
-pub fn java_trim(text: &str) -> &str {
-    text.trim_matches(|c| c <= ' ')
-}
-
 /// A list's text, split as Kafka does: at commas, with the white space around them dropped. An empty text is an empty list.
 pub fn split_list(trimmed: &str) -> Vec<String> {
     if trimmed.is_empty() {
@@ -406,18 +402,6 @@ pub fn split_list(trimmed: &str) -> Vec<String> {
     trimmed.split(',').map(|part| part.trim_matches(space).to_owned()).collect()
 }
 
-/// Java's `split(",")`: empty strings at the end are dropped, an empty text is one empty string.
-pub fn java_split(text: &str) -> Vec<&str> {
-    let mut parts: Vec<&str> = text.split(',').collect();
-    if parts.len() == 1 {
-        return parts;
-    }
-    while parts.last() == Some(&"") {
-        parts.pop();
-    }
-    parts
-}
-
 /// The form of a binary class name.
 fn is_class_name(text: &str) -> bool {
     text.split('.').all(|part| {
@@ -425,42 +409,4 @@ fn is_class_name(text: &str) -> bool {
         chars.next().is_some_and(|c| c.is_alphabetic() || c == '_' || c == '$')
             && chars.all(|c| c.is_alphanumeric() || c == '_' || c == '$')
     })
-}
-
-/// `Double.parseDouble` of trimmed text, without hexadecimal forms.
-pub fn parse_java_double(text: &str) -> Option<f64> {
-    let digits = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-    match unsigned {
-        "NaN" => return Some(f64::NAN),
-        "Infinity" => {
-            return Some(if text.starts_with('-') { f64::NEG_INFINITY } else { f64::INFINITY });
-        }
-        _ => {}
-    }
-    // Rust also reads "inf", "nan" and "infinity" in any case; Java does not.
-    if !digits.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'+' | b'-')) {
-        return None;
-    }
-    digits.parse().ok()
-}
-
-/// `Double.toString`.
-pub fn java_double(value: f64) -> String {
-    if value.is_nan() {
-        return "NaN".to_owned();
-    }
-    if value.is_infinite() {
-        return if value > 0.0 { "Infinity" } else { "-Infinity" }.to_owned();
-    }
-    let magnitude = value.abs();
-    if magnitude == 0.0 || (1e-3..1e7).contains(&magnitude) {
-        let text = value.to_string();
-        return if text.contains('.') { text } else { format!("{text}.0") };
-    }
-    let text = format!("{value:E}");
-    match text.split_once('E') {
-        Some((mantissa, exponent)) if !mantissa.contains('.') => format!("{mantissa}.0E{exponent}"),
-        _ => text,
-    }
 }

@@ -8,7 +8,8 @@ use crate::controller::ControllerHandle;
 use crate::controller::producer_ids::ProducerIds;
 use crate::replica::ReplicaManager;
 use ottla_base::config::{BrokerConfig, keys};
-use ottla_base::ids::{TRANSACTION_STATE_TOPIC, hash_order, java_string_hash};
+use ottla_base::ids::TRANSACTION_STATE_TOPIC;
+use ottla_base::java;
 use ottla_base::rng::Rng;
 use ottla_client::{Request, StrBytes, text};
 use ottla_core::coordinator::runtime::STEPS_LARGE;
@@ -181,7 +182,7 @@ impl Transactions {
             |coordinator, is_wanted| {
                 let wanted = coordinator.transactions().filter(|(_, it)| is_wanted(it));
                 let mut listed: Vec<_> = wanted.map(|(id, it)| (Arc::clone(id), it.producer.id, it.state)).collect();
-                hash_order(&mut listed, |(id, ..)| java_string_hash(id));
+                java::hash_order(&mut listed, |(id, ..)| java::string_hash(id));
                 listed
             },
         );

@@ -5,10 +5,10 @@
 //! Deliberately not here: enforcement (`crate::quota`).
 
 use crate::controller::decide::{Context, Decision};
-use crate::controller::java::in_order_of_exact_map;
 use crate::controller::requests::{AlterClientQuotas, ClientQuotaAlteration, Response};
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{MetadataImage, VersionedRecord};
+use ottla_base::java;
 use ottla_record::generated::metadata::{ClientQuotaRecord, EntityData, MetadataRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -250,4 +250,11 @@ pub fn describe<'a>(
             && exact.iter().all(|(kind, name)| find(kind) == Some(name))
             && any.iter().all(|kind| find(kind).is_some())
     }))
+}
+
+/// `entries` in the order of a `HashMap` that was made for exactly that many.
+fn in_order_of_exact_map<T>(mut entries: Vec<(&str, T)>) -> Vec<(&str, T)> {
+    let capacity = entries.len();
+    java::hash_order_sized(&mut entries, capacity, |(name, _)| java::string_hash(name));
+    entries
 }

@@ -10,6 +10,7 @@ use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{ConfigResource, Configs, MetadataImage, TopicImage, VersionedRecord};
 use ottla_base::config::group::{self, ClientMetricsError};
 use ottla_base::config::{BrokerConfig, Scope, TopicDefaults, Type, Values, def, keys, topic};
+use ottla_base::java;
 use ottla_record::generated::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -278,7 +279,7 @@ fn alter_list(resource: &ConfigResource, op: &AlterConfigOp, current: Option<&St
     }
     let start = current.map(String::as_str).or_else(|| definition.and_then(|d| d.default_text())).unwrap_or("");
     let mut parts: Vec<&str> = start.split(',').filter(|p| !p.is_empty()).collect();
-    let given = ottla_base::config::value::java_split(op.value.as_deref().unwrap_or(""));
+    let given = java::split(op.value.as_deref().unwrap_or(""), ',');
     for part in given {
         match op.op {
             OpType::Append if !parts.contains(&part) => parts.push(part),

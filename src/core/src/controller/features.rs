@@ -5,7 +5,6 @@
 
 use crate::controller::configs::{MIN_INSYNC_REPLICAS, config_record};
 use crate::controller::decide::{Context, Decision};
-use crate::controller::java::in_order_of_map;
 use crate::controller::requests::{Response, UpdateFeatures, UpgradeType};
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::features::{
@@ -14,6 +13,7 @@ use crate::metadata::features::{
 use crate::metadata::snapshot::feature_level;
 use crate::metadata::{ConfigResource, VersionRange, VersionedRecord};
 use crate::raft::voters::Voter;
+use ottla_base::java;
 use ottla_record::generated::metadata::{MetadataRecord, NoOpRecord, PartitionChangeRecord};
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ pub(crate) fn update_features(ctx: &Context<'_>, request: &UpdateFeatures) -> Re
 
     let mut records = Vec::new();
     let mut kraft_version = None;
-    for (feature, (level, upgrade_type)) in in_order_of_map(updates) {
+    for (feature, (level, upgrade_type)) in java::hash_order_by_name(updates) {
         update_feature(ctx, feature, level, upgrade_type, &proposed, &mut records, &mut kraft_version)?;
     }
     if request.validate_only {

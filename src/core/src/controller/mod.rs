@@ -24,7 +24,6 @@ pub mod decide;
 pub mod elections;
 pub mod features;
 pub mod heartbeats;
-mod java;
 pub mod partition_change;
 pub mod placement;
 pub mod reassignment;

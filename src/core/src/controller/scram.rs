@@ -6,10 +6,10 @@
 //! Deliberately not here: authentication.
 
 use crate::controller::decide::{Context, Decision};
-use crate::controller::java::in_order_of_map;
 use crate::controller::requests::{AlterUserScramCredentials, Response, ScramUpsertion};
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{MetadataImage, VersionedRecord};
+use ottla_base::java;
 use ottla_base::scram::ScramMechanism as Mechanism;
 use ottla_record::generated::metadata::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,7 +108,7 @@ impl<'a, T> Chosen<'a, T> {
     fn in_order(self) -> Vec<(&'a str, T)> {
         let mut put: Vec<_> = self.of.into_iter().collect();
         put.sort_by_key(|(_, (at, _))| *at);
-        in_order_of_map(put.into_iter().map(|(user, (_, what))| (user, what)).collect())
+        java::hash_order_by_name(put.into_iter().map(|(user, (_, what))| (user, what)).collect())
     }
 }
 
@@ -186,7 +186,10 @@ pub fn describe(image: &MetadataImage, users: &[&str]) -> Vec<(String, Described
         }
         Ok(known)
     };
-    in_order_of_map(named).into_iter().map(|(user, repeated)| (user.to_owned(), described(user, repeated))).collect()
+    java::hash_order_by_name(named)
+        .into_iter()
+        .map(|(user, repeated)| (user.to_owned(), described(user, repeated)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 
 use crate::controller::configs::{NewResource, alter_resource, clear_elr_records_as_needed};
 use crate::controller::decide::{Context, Decision};
-use crate::controller::java::in_order_of_map;
 use crate::controller::placement::{self, default_dir};
 use crate::controller::requests::*;
 use crate::errors::{ApiError, KafkaError};
@@ -11,6 +10,7 @@ use crate::metadata::partition::PartitionRegistration;
 use crate::metadata::{ConfigResource, LeaderRecoveryState, TopicImage, VersionedRecord};
 use ottla_base::config::keys;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, Uuid, ZERO_UUID, random_uuid};
+use ottla_base::java;
 use ottla_base::rng::Rng;
 use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -394,7 +394,7 @@ pub(crate) fn create_partitions(
         return Err(ApiError::new(KafkaError::PolicyViolation, text));
     }
     let mut records = Vec::new();
-    for (_, topic) in in_order_of_map(topics.map(|topic| (topic.name.as_str(), topic)).collect::<Vec<_>>()) {
+    for (_, topic) in java::hash_order_by_name(topics.map(|topic| (topic.name.as_str(), topic)).collect::<Vec<_>>()) {
         let error = match add_partitions(ctx, topic, rng) {
             Ok(new) => {
                 records.extend(new);

@@ -2,7 +2,8 @@
 //! Kafka's (`MetaPropertiesEnsemble`, `KafkaRaftServer.initializeLogDirs`).
 
 use ottla_base::clock::Now;
-use ottla_base::ids::{CLUSTER_METADATA_TOPIC, Uuid, java_hash_bucket, random_uuid, uuid_from_text, uuid_to_text};
+use ottla_base::ids::{CLUSTER_METADATA_TOPIC, Uuid, random_uuid, uuid_from_text, uuid_to_text};
+use ottla_base::java;
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use ottla_base::storage::lock::LOCK_FILE;
@@ -89,8 +90,8 @@ impl MetaProperties {
     /// The file's content, as `Properties.store` writes it at `now`.
     pub fn encode(&self, now: Now) -> String {
         let mut lines: Vec<_> = self.to_properties().into_iter().collect();
-        lines.sort_by_key(|(key, _)| java_hash_bucket(key, 16));
-        let mut out = format!("#\n#{}\n", java_date(now.wall_ms));
+        lines.sort_by_key(|(key, _)| java::hash_bucket(key, 16));
+        let mut out = format!("#\n#{}\n", java::date_text(now.wall_ms));
         for (key, value) in lines {
             out.push_str(&format!("{key}={}\n", escaped(&value)));
         }
@@ -101,33 +102,6 @@ impl MetaProperties {
     pub fn write(&self, storage: &dyn Storage, dir: &Path, now: Now) -> io::Result<()> {
         storage.write_atomically(&dir.join(META_PROPERTIES), self.encode(now).as_bytes())
     }
-}
-
-/// `Date.toString`, in UTC.
-fn java_date(wall_ms: i64) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let seconds = wall_ms.div_euclid(1_000);
-    let (days, of_day) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // Years that begin in March: the day that some of them have more is then their last.
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let march_month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * march_month + 2) / 5 + 1;
-    let month = (march_month + 2) % 12;
-    let year = year_of_era + era * 400 + i64::from(month < 2);
-    let name = |names: &[&'static str], at: i64| usize::try_from(at).ok().and_then(|at| names.get(at).copied());
-    format!(
-        "{} {} {day:02} {:02}:{:02}:{:02} UTC {year}",
-        name(&DAYS, days.rem_euclid(7)).unwrap_or_default(),
-        name(&MONTHS, month).unwrap_or_default(),
-        of_day / 3_600,
-        of_day / 60 % 60,
-        of_day % 60,
-    )
 }
 
 /// A value as `Properties.store` escapes it.
@@ -516,8 +490,6 @@ mod tests {
             MetaProperties::new("a=b", 1, id).encode(now),
             "#\n#Sat Nov 21 09:37:05 UTC 2026\nnode.id=1\ndirectory.id=Y8UFCRPw3RaOlJeEwxPKsA\nversion=1\ncluster.id=a\\=b\n"
         );
-        assert_eq!(java_date(951_782_400_000), "Tue Feb 29 00:00:00 UTC 2000");
-        assert_eq!(java_date(-1), "Wed Dec 31 23:59:59 UTC 1969");
         assert_eq!(parse_properties(&format!("k={}", escaped(" a\t:\\"))).get("k").unwrap(), " a\t:\\");
     }
 

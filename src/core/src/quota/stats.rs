@@ -3,6 +3,8 @@
 //!
 //! The same numbers as Kafka's classes, to the last bit: see the recording beside the tests.
 
+use ottla_base::java;
+
 /// How many windows there are, and how long each is (`quota.window.num`, `quota.window.size.seconds`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
@@ -89,7 +91,7 @@ impl Rate {
         if rate <= limit {
             return 0;
         }
-        java_round((rate - limit) / limit * self.window_size_ms(now_ms, windows) as f64)
+        java::round((rate - limit) / limit * self.window_size_ms(now_ms, windows) as f64)
     }
 
     fn purge(&mut self, now_ms: u64, windows: Windows) {
@@ -138,15 +140,10 @@ impl TokenBucket {
     /// Milliseconds until nothing is owed any more; `None` while nothing is.
     pub fn throttle_ms(&mut self, limit: f64, now_ms: u64, windows: Windows) -> Option<i64> {
         let tokens = self.measure(limit, now_ms, windows);
-        (tokens < 0.0).then(|| java_round(-tokens / limit * 1_000.0))
+        (tokens < 0.0).then(|| java::round(-tokens / limit * 1_000.0))
     }
 }
 
 fn burst(limit: f64, windows: Windows) -> f64 {
     windows.samples as f64 * (windows.window_ms as f64 / 1_000.0) * limit
-}
-
-/// `Math.round`: halves go up, and what does not fit goes to the nearest end.
-fn java_round(value: f64) -> i64 {
-    (value + 0.5).floor() as i64
 }

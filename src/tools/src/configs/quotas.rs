@@ -1,6 +1,6 @@
 //! The quotas of users, clients and addresses.
 
-use ottla_base::config::value::parse_java_double;
+use ottla_base::java::parse_double;
 use ottla_client::admin::quotas::{Entity, Match, Quotas};
 use ottla_client::{Client, Error, codes};
 
@@ -72,7 +72,7 @@ pub(super) async fn alter(client: &Client, entities: &Entities<'_>, changes: &Ch
     }
     let mut operations = Vec::new();
     for (key, text) in &changes.added {
-        let Some(value) = parse_java_double(text.trim()) else {
+        let Some(value) = parse_double(text.trim()) else {
             return refuse(format!("Cannot parse quota configuration value for {key}: {text}"));
         };
         operations.push((key.as_str(), Some(value)));

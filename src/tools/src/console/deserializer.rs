@@ -3,8 +3,8 @@
 //! Absent: lists, windowed keys, and texts in other encodings than UTF-8. As with a class that Kafka's tool cannot load, an error is logged
 //! and the bytes are printed as they are.
 
-use ottla_base::config::value::java_double;
 use ottla_base::ids::Uuid;
+use ottla_base::java::double_text;
 use ottla_client::Properties;
 
 use super::log_error;
@@ -53,9 +53,9 @@ fn of_class(class: &str) -> Option<Deserializer> {
             "Long" => |bytes| Ok(i64::from_be_bytes(exactly(bytes, "Long")?).to_string()),
             // By way of its shortest digits: widening it would add more.
             "Float" => {
-                |bytes| Ok(java_double(f32::from_be_bytes(exactly(bytes, "")?).to_string().parse().unwrap_or(f64::NAN)))
+                |bytes| Ok(double_text(f32::from_be_bytes(exactly(bytes, "")?).to_string().parse().unwrap_or(f64::NAN)))
             }
-            "Double" => |bytes| Ok(java_double(f64::from_be_bytes(exactly(bytes, "")?))),
+            "Double" => |bytes| Ok(double_text(f64::from_be_bytes(exactly(bytes, "")?))),
             "Boolean" => boolean,
             "UUID" => |bytes| {
                 Ok(Uuid::try_parse_ascii(bytes).map_err(|_| wrong("Error parsing data into UUID".into()))?.to_string())

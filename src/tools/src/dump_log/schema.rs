@@ -6,8 +6,8 @@
 use crate::java;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_base::config::value::java_double;
 use ottla_base::ids::uuid_to_text;
+use ottla_base::java::double_text;
 use ottla_base::wire::{Reader, Source, WireError};
 
 /// By their ids.
@@ -185,5 +185,5 @@ fn binary(bytes: &[u8]) -> String {
 }
 
 fn double(value: f64) -> String {
-    if value.is_finite() { java_double(value) } else { quoted(&java_double(value)) }
+    if value.is_finite() { double_text(value) } else { quoted(&double_text(value)) }
 }

@@ -9,7 +9,7 @@ use super::{NO_ROOM, Room, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
-use ottla_base::ids::hash_order;
+use ottla_base::java;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::KafkaError;
@@ -82,6 +82,6 @@ fn describe(context: &RequestContext, topic: &str, index: i32) -> PartitionRespo
         producers.collect()
     });
     // `kafka-transactions` prints them in this order.
-    hash_order(&mut out.active_producers, |producer| (producer.producer_id.0 ^ (producer.producer_id.0 >> 32)) as i32);
+    java::hash_order(&mut out.active_producers, |producer| java::long_hash(producer.producer_id.0));
     out
 }

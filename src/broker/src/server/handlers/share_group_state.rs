@@ -10,7 +10,8 @@
 
 use super::{text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
-use ottla_base::ids::{Uuid, hash_order};
+use ottla_base::ids::Uuid;
+use ottla_base::java;
 use ottla_core::acl::{self, Resource};
 use ottla_core::coordinator::share_state::{
     Answer, Operation, SharePartitionKey, ShareStateResponse, StateBatch, StateUpdate,
@@ -147,8 +148,8 @@ async fn carry_out(
     }
     // Kafka's order is that of its hash maps.
     let mut answers: ByTopic<_> = answers.into_iter().map(|(id, of)| (id, of.into_iter().collect())).collect();
-    answers.iter_mut().for_each(|(_, partitions)| hash_order(partitions, |(index, _)| *index));
-    hash_order(&mut answers, |(id, _)| (0..4).fold(0, |hash, word| hash ^ (id.as_u128() >> (32 * word)) as i32));
+    answers.iter_mut().for_each(|(_, partitions)| java::hash_order(partitions, |(index, _)| *index));
+    java::hash_order(&mut answers, |(id, _)| java::uuid_hash(*id));
     answers
 }
 

@@ -10,7 +10,7 @@ use super::described_groups::DescribedGroups;
 use super::{NO_ROOM, Room, text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
-use ottla_base::ids::{hash_order, java_string_hash};
+use ottla_base::java;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::streams::api::TaskOffset;
 use ottla_core::coordinator::group::streams::tasks::Tasks;
@@ -117,7 +117,7 @@ fn subtopology(part: &Subtopology, configured: Option<&Configured>) -> told::Sub
     let topic = |topic: &InternalTopic| {
         let mut topic_configs: Vec<_> = topic.topic_configs.iter().map(|it| pair(&it.key, &it.value)).collect();
         if configured.is_some() {
-            hash_order(&mut topic_configs, key_hash);
+            java::hash_order(&mut topic_configs, key_hash);
         }
         let partitions = configured.map_or(topic.partitions, |configured| configured.partitions_of(topic));
         told::TopicInfo {
@@ -141,7 +141,7 @@ fn subtopology(part: &Subtopology, configured: Option<&Configured>) -> told::Sub
 fn member(group: &StreamsGroup, member: &Member) -> told::Member {
     let (profile, reported) = (&member.profile, group.reported(&member.id));
     let mut client_tags: Vec<_> = profile.client_tags.iter().map(|tag| pair(&tag.key, &tag.value)).collect();
-    hash_order(&mut client_tags, key_hash);
+    java::hash_order(&mut client_tags, key_hash);
     told::Member {
         member_id: text(&*member.id),
         member_epoch: member.current.epoch,
@@ -181,5 +181,5 @@ fn pair(key: &str, value: &str) -> told::KeyValue {
 }
 
 fn key_hash(pair: &told::KeyValue) -> i32 {
-    java_string_hash(&pair.key)
+    java::string_hash(&pair.key)
 }

@@ -5,7 +5,7 @@ use crate::coordinator::entries::Record;
 use crate::coordinator::runtime::TransactionResult;
 use crate::log::Producer;
 use bytes::Bytes;
-use ottla_base::ids::{hash_order, hash_order_sized, java_string_hash, partition_hash};
+use ottla_base::java;
 use ottla_base::wire::WireError;
 use ottla_record::batch::NO_PRODUCER_EPOCH;
 use ottla_record::codec::CoordinatorRecordError;
@@ -81,11 +81,11 @@ impl Transaction {
         let of_topic = |partitions: &[TopicPartition]| {
             let topic = partitions.first()?.0.to_string();
             let mut partition_ids: Vec<i32> = partitions.iter().map(|(_, index)| *index).collect();
-            hash_order_sized(&mut partition_ids, capacity, |index| partition_hash(&topic, *index));
+            java::hash_order_sized(&mut partition_ids, capacity, |index| java::partition_hash(&topic, *index));
             Some(PartitionsSchema { topic, partition_ids })
         };
         let mut topics: Vec<_> = self.partitions.chunk_by(|a, b| a.0 == b.0).filter_map(of_topic).collect();
-        hash_order(&mut topics, |topic| java_string_hash(&topic.topic));
+        java::hash_order(&mut topics, |topic| java::string_hash(&topic.topic));
         topics
     }
 

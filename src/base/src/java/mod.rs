@@ -1,0 +1,13 @@
+//! Java's habits, where Kafka's answers and files show them: hash codes, the order of hash maps, and texts of numbers
+//! and dates.
+//!
+//! Pure. Java's regular expressions are in [`crate::pattern`], its properties files in [`crate::config::properties`].
+
+mod hash;
+mod text;
+
+pub use hash::{
+    copy_capacity, hash_bucket, hash_order, hash_order_by_name, hash_order_of_indexes, hash_order_sized, long_hash,
+    partition_hash, string_hash, uuid_hash,
+};
+pub use text::{date_text, double_text, list_text, parse_double, round, split, trim};
