@@ -1,4 +1,4 @@
-//! Controllers: their quorum, and how brokers ask the active one (`controller::thread`, `controller::handle`).
+//! Controllers: their quorum, and how brokers ask the active one (`controller::event_loop`, `controller::handle`).
 
 use super::bugs::Bug;
 use super::machine::LOG_DIR;

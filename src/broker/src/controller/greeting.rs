@@ -3,8 +3,8 @@
 //! Owner: a task of the control runtime, for as long as the controller runs. In a static quorum all know each other, and only
 //! one that has lost its disk greets.
 
+use super::inbox::ControllerInbox;
 use super::peers::Questions;
-use super::thread::ControllerInbox;
 use crate::time::{self, Instant};
 use ottla_core::controller::wire::{Answer, Greeting, Question, QuorumLeader};
 use std::time::Duration;

@@ -4,14 +4,13 @@
 //! answer, or has lost its place to another. What it asks for may then have been done already, as with Kafka's brokers.
 
 use super::cache::MetadataCache;
+use super::inbox::ControllerInbox;
 use super::metadata_log::MetadataLogReader;
 use super::observers::Observers;
 use super::peers::Questions;
-use super::thread::ControllerInbox;
 use crate::client::{Dialer, is_hang_up};
 use crate::time::{self, Instant};
 use ottla_core::controller::requests::{Request, Response};
-use ottla_core::controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, VoterVersions};
 use ottla_core::controller::wire::{Answer, Decided, Question, QuorumDescription, QuorumLeader, VoterRequest};
 use ottla_core::errors::{ApiError, KafkaError};
 use std::io;
@@ -41,30 +40,6 @@ async fn replaced(mut leader: watch::Receiver<QuorumLeader>, asked: i32) {
         return std::future::pending().await;
     }
     time::sleep(GRACE).await;
-}
-
-/// What can be asked of the quorum about its voters.
-#[derive(Debug)]
-pub enum VoterChange {
-    /// AddRaftVoter, up to the moment where the voter has to be asked.
-    Add(AddVoter),
-    /// AddRaftVoter, from there on.
-    Answered(u64, VoterVersions),
-    /// RemoveRaftVoter.
-    Remove(RemoveVoter),
-    /// UpdateRaftVoter.
-    Update(UpdateVoter),
-}
-
-/// The answer.
-#[derive(Debug)]
-pub enum VoterChanged {
-    /// The voter is to be asked.
-    Ask(AskVoter),
-    /// What has come of it.
-    Done(Result<(), ApiError>),
-    /// What has come of an update, and who leads.
-    Updated(Result<(), KafkaError>, QuorumLeader),
 }
 
 /// The controller of this very node.

@@ -10,8 +10,11 @@
 //! Invariant: an image is published after this node does what it asks, so a client that learns of a leader finds it.
 
 pub mod cache;
+mod config;
+mod event_loop;
 pub mod greeting;
 pub mod handle;
+pub mod inbox;
 pub mod metadata_log;
 pub mod notice;
 pub mod observer;

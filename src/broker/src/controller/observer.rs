@@ -3,9 +3,9 @@
 //! Owner: one thread, which carries out what [`Following`] decides and hands images to the publisher. The thread has a runtime of its own:
 //! it goes on when the node's are stopped.
 
+use super::config::{bootstrap_servers, deposed_ms, metadata_log_config};
 use super::notice::{Notice, Published};
 use super::patience::{Patience, PatientStorage};
-use super::thread::{deposed_ms, metadata_log_config};
 use crate::client::Connection;
 use crate::client::{diagnosis, metadata};
 use crate::time;
@@ -57,8 +57,7 @@ impl ObserverThread {
         let observer = Observer::open(storage, log_dir, metadata_log_config(config), clock.now())?;
         let (leader, leader_of_others) = watch::channel(QuorumLeader { id: -1, epoch: 0, endpoints: Vec::new() });
         let (stop, stopped) = watch::channel(false);
-        let voters = config.quorum.voters.iter().map(|voter| (voter.host.clone(), voter.port));
-        let controllers: Vec<Address> = voters.chain(config.quorum.bootstrap_servers.iter().cloned()).collect();
+        let controllers = bootstrap_servers(config);
         if controllers.is_empty() {
             tracing::error!("controller.quorum.voters and controller.quorum.bootstrap.servers name no controller");
         }

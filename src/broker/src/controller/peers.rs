@@ -6,7 +6,7 @@
 //! Invariant: nothing here waits for a peer on the controller's thread. What a peer does not take in time is dropped, and
 //! raft is told.
 
-use super::thread::ControllerInbox;
+use super::inbox::ControllerInbox;
 use crate::client::connection::left_until;
 use crate::client::{Connection, Dialer, is_hang_up};
 use crate::time::Instant;

@@ -1,7 +1,7 @@
 //! The thread that syncs raft's file for the controller. Only where there are other voters: a controller that waited for its disk
 //! would be silent, and they would elect another one.
 
-use super::thread::ControllerInbox;
+use super::inbox::ControllerInbox;
 use ottla_core::raft::node::NodeSync;
 use std::io;
 use std::sync::mpsc::{Sender, channel};

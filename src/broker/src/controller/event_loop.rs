@@ -1,0 +1,270 @@
+//! The loop of the controller's thread, around [`ControllerCore`].
+//!
+//! The loop takes the messages that wait, lets the core decide, writes once for all of them, hands the image to the
+//! publisher, and answers. Then it sleeps until the core's next deadline; in a quorum of one, only broker sessions have
+//! deadlines. If there are other voters, another thread syncs (`syncer`), so that heartbeats go on.
+//!
+//! Invariant: an answer leaves after its records are on disk. An error of the core ends the process: a controller that
+//! cannot write its log must not decide.
+
+use self::voters::is_static;
+use super::greeting::Whereabouts;
+use super::inbox::{Message, VoterChanged};
+use super::metadata_log::MetadataLogView;
+use super::notice::{Notice, Published};
+use super::observers::Observers;
+use super::patience::Patience;
+use super::peers::RaftTransport;
+use super::performance::{Performance, event_name};
+use super::syncer::Syncer;
+use crate::time::Instant;
+use ottla_base::clock::{Clock, Now};
+use ottla_base::ids::Uuid;
+use ottla_core::controller::core::{ControllerCore, ControllerError};
+use ottla_core::controller::voters::VoterChanges;
+use ottla_core::controller::wire::{Decided, QuorumDescription, QuorumLeader};
+use ottla_core::raft::recovery::Identity;
+use ottla_core::raft::served_log::{LastPoll, ServedLog};
+use ottla_core::raft::wire::Standing;
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+
+mod voters;
+
+/// Messages that are handled before their records are written and synced together.
+const GROUP_MAX: usize = 256;
+/// A thread that wakes up this late was held up by more than a busy machine's scheduler.
+const LATE_MS: u64 = 50;
+/// The logger of how long decisions take.
+const EVENT_LOGGER: &str = "org.apache.kafka.controller.EventPerformanceMonitor";
+
+/// The state of the controller's thread.
+pub(super) struct EventLoop {
+    pub core: ControllerCore,
+    pub syncer: Syncer,
+    pub transport: RaftTransport,
+    pub leader: watch::Sender<QuorumLeader>,
+    pub log: watch::Sender<Option<Arc<MetadataLogView>>>,
+    /// Told to those who read the log: this thread runs.
+    pub last_poll: LastPoll,
+    /// When others may have elected another leader without it.
+    pub silence_ms_max: u64,
+    /// The directory of the metadata log.
+    pub log_dir: PathBuf,
+    pub patience: Patience,
+    pub node_id: i32,
+    pub clock: Arc<dyn Clock>,
+    pub images: Sender<Notice>,
+    pub waiting: HashMap<u64, oneshot::Sender<Decided>>,
+    pub next_token: u64,
+    pub performance: Performance,
+    pub quorum: QuorumParams,
+    pub voter_changes: VoterChanges,
+    /// Whoever asked for the change that is under way.
+    pub voter_change_waits: Option<oneshot::Sender<VoterChanged>>,
+    pub whereabouts: watch::Sender<Whereabouts>,
+    pub identity: Identity,
+    pub observers: Arc<Observers>,
+}
+
+/// What does not change about the quorum.
+pub(super) struct QuorumParams {
+    pub cluster_id: String,
+    /// The first of `controller.listener.names`.
+    pub default_listener: String,
+    /// This node's controller listeners.
+    pub endpoints: Vec<(String, String, u16)>,
+    /// `controller.quorum.request.timeout.ms`.
+    pub request_timeout_ms: u64,
+}
+
+impl EventLoop {
+    /// Publishes what is known at the start. A sole voter has won its election already, and sleeps until it is asked.
+    pub fn publish_initial_state(&mut self) {
+        self.tell_leader();
+        self.tell_log();
+        self.tell_standing();
+    }
+
+    /// The body of the thread.
+    pub fn run(mut self, incoming: &Receiver<Box<Message>>) {
+        if let Err(error) = self.serve(incoming) {
+            tracing::error!(target: "kafka.server.ControllerServer", "The controller cannot go on: {error}");
+            if !self.patience.is_set() {
+                // The node stops already.
+                return;
+            }
+            // What is in memory may be ahead of what is on the medium: nothing may be answered from here on.
+            crate::telemetry::lines::exit(1);
+        }
+    }
+
+    /// Runs until the controller is stopped, or fails.
+    fn serve(&mut self, incoming: &Receiver<Box<Message>>) -> Result<(), ControllerError> {
+        self.last_poll.record(self.clock.now().mono_ms);
+        loop {
+            let deadline = self.core.next_deadline_ms();
+            let first = match deadline {
+                None => incoming.recv().map_err(RecvTimeoutError::from),
+                Some(deadline) => {
+                    let wait = deadline.saturating_sub(self.clock.now().mono_ms);
+                    incoming.recv_timeout(Duration::from_millis(wait))
+                }
+            };
+            let now = self.clock.now();
+            if deadline.is_some_and(|deadline| deadline.saturating_add(LATE_MS) <= now.mono_ms) {
+                self.core.was_late(now);
+            }
+            let first = match first {
+                Ok(message) => Some(message),
+                Err(RecvTimeoutError::Timeout) => {
+                    self.core.tick(now)?;
+                    self.drive(now)?;
+                    self.last_poll.record(now.mono_ms);
+                    continue;
+                }
+                Err(RecvTimeoutError::Disconnected) => None,
+            };
+            let mut stop = first.is_none();
+            let mut describe = Vec::new();
+            for message in first.into_iter().chain(incoming.try_iter()).take(GROUP_MAX) {
+                stop |= matches!(*message, Message::Stop);
+                self.handle(*message, &mut describe, now)?;
+            }
+            self.core.tick(now)?;
+            self.drive(now)?;
+            self.last_poll.record(now.mono_ms);
+            if let Some(summary) = self.performance.summary(now.mono_ms) {
+                tracing::info!(target: EVENT_LOGGER, "{summary}");
+            }
+            for sender in describe {
+                let _ = sender.send(self.describe(now));
+            }
+            if stop {
+                return self.core.close(now);
+            }
+        }
+    }
+
+    /// Hands one message to the core. A DescribeQuorum is put into `describe`, to be answered after the next write.
+    fn handle(
+        &mut self,
+        message: Message,
+        describe: &mut Vec<oneshot::Sender<QuorumDescription>>,
+        now: Now,
+    ) -> Result<(), ControllerError> {
+        match message {
+            Message::Request(request, sender) => {
+                self.next_token += 1;
+                self.waiting.insert(self.next_token, sender);
+                let begun = Instant::now();
+                self.core.request(self.next_token, &request, now)?;
+                if let Some(slow) = self.performance.observe(event_name(&request), begun.elapsed()) {
+                    tracing::error!(target: EVENT_LOGGER, "{slow}");
+                }
+            }
+            Message::DescribeQuorum(sender) => describe.push(sender),
+            Message::ChangeVoters(change, sender) => self.change_voters(change, sender, now)?,
+            Message::Greet(greeting, sender) => {
+                self.take_greeting(greeting, now)?;
+                let _ = sender.send(self.leader_known());
+            }
+            // The configuration says where everybody listens.
+            Message::KnowLeader(_) if is_static(self.core.node()) => {}
+            Message::KnowLeader(leader) => self.know(leader.id, Uuid::nil(), &leader.endpoints),
+            Message::Peer(message) => self.core.step(message, now)?,
+            Message::Unreachable(id) => self.core.unreachable(id),
+            Message::Gone(id) => self.core.gone(id),
+            Message::SnapshotSent(id) => self.core.snapshot_sent(id, true),
+            Message::Synced(result) => self.core.synced(&result?, now)?,
+            // The loop ends after this group of messages.
+            Message::Stop => {}
+        }
+        Ok(())
+    }
+
+    /// Writes what the core has decided, and passes on what follows: messages for other voters, the image, answers.
+    fn drive(&mut self, now: Now) -> Result<(), ControllerError> {
+        let outputs = self.core.drive(now)?;
+        if let Some(sync) = outputs.sync {
+            self.syncer.run(sync)?;
+        }
+        let is_changed = self.tell_leader();
+        if is_changed || !outputs.committed.is_empty() {
+            self.transport.set_voters(self.core.node().voters());
+            self.tell_log();
+            self.tell_standing();
+        } else if self.core.node().standing() == Standing::Joining {
+            self.tell_standing();
+        }
+        for message in outputs.messages {
+            let to = message.to;
+            if !self.transport.send(message) {
+                self.core.unreachable(to);
+            }
+        }
+        self.finish_voter_change(now);
+        if let Some((image, changes)) = outputs.image {
+            let kraft_version = self.core.node().kraft_version();
+            // The publisher is gone only when the node stops.
+            let _ = self.images.send(Notice::Committed(Published { image, changes, kraft_version }));
+        }
+        let offset = self.core.image().last_offset();
+        for completed in outputs.completed {
+            if let Some(sender) = self.waiting.remove(&completed.token) {
+                // Whoever gave up does not care.
+                let _ = sender.send((completed.result, offset));
+            }
+        }
+        Ok(())
+    }
+
+    /// Who leads, as this controller knows.
+    fn leader_known(&mut self) -> QuorumLeader {
+        let own = self.node_id;
+        let node = self.core.node();
+        let (id, epoch) = (node.leader_id().unwrap_or(-1), node.epoch());
+        let endpoints = match node.voters().get(id) {
+            Some(voter) => voter.endpoints.clone(),
+            // Removed, and not yet followed by another.
+            None if id == own => self.quorum.endpoints.clone(),
+            None => Vec::new(),
+        };
+        QuorumLeader { id, epoch, endpoints }
+    }
+
+    /// Tells who leads, if that has changed.
+    fn tell_leader(&mut self) -> bool {
+        let leader = self.leader_known();
+        let is_new = *self.leader.borrow() != leader;
+        if is_new {
+            self.leader.send_replace(leader);
+        }
+        is_new
+    }
+
+    /// Shows the metadata log to those who read it.
+    fn tell_log(&mut self) {
+        let snapshot = self.core.snapshot_id();
+        let is_active = self.core.is_active();
+        let node = self.core.node();
+        let silence_ms_max = (node.voters().len() > 1).then_some(self.silence_ms_max);
+        let (epoch, log) = (node.epoch(), node.log());
+        let leader = self.leader.borrow().clone();
+        let shown = ServedLog {
+            is_served: is_active && log.last_epoch() == epoch,
+            log: log.snapshot(),
+            snapshot,
+            leader_id: leader.id,
+            epoch: leader.epoch,
+            last_poll: self.last_poll.clone(),
+            silence_ms_max,
+        };
+        let view = MetadataLogView { shown, dir: self.log_dir.clone(), leader };
+        self.log.send_replace(Some(Arc::new(view)));
+    }
+}

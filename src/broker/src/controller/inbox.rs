@@ -1,0 +1,190 @@
+//! The messages for the controller's thread, and the bounded queue that takes them there.
+//!
+//! Any thread sends. Only `event_loop` receives.
+
+use crate::client::{Dialer, kraft_versions_of};
+use ottla_core::controller::requests::Request;
+use ottla_core::controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, VoterVersions};
+use ottla_core::controller::wire::{
+    Answer, Decided, Greeting, Question, QuorumDescription, QuorumLeader, VoterRequest,
+};
+use ottla_core::errors::{ApiError, KafkaError};
+use ottla_core::raft::node::NodeSync;
+use ottla_core::raft::wire::PeerMessage;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// Messages that may wait for the controller. Every slot is allocated at the start, so messages are boxed.
+const INBOX_CAPACITY: usize = 4096;
+
+/// What the controller's thread is asked or told.
+pub(super) enum Message {
+    Request(Request, oneshot::Sender<Decided>),
+    DescribeQuorum(oneshot::Sender<QuorumDescription>),
+    ChangeVoters(VoterChange, oneshot::Sender<VoterChanged>),
+    /// Another controller says who it is, and asks who leads.
+    Greet(Greeting, oneshot::Sender<QuorumLeader>),
+    /// Another controller has said who leads.
+    KnowLeader(QuorumLeader),
+    /// Another voter says something.
+    Peer(PeerMessage),
+    /// Another voter did not take what was sent.
+    Unreachable(i32),
+    /// The process of another controller has ended.
+    Gone(i32),
+    /// Another voter has taken a snapshot.
+    SnapshotSent(i32),
+    /// A sync has run.
+    Synced(io::Result<NodeSync>),
+    Stop,
+}
+
+impl std::fmt::Debug for Message {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Message::Request(request, _) => write!(f, "Request({request:?})"),
+            Message::DescribeQuorum(_) => f.write_str("DescribeQuorum"),
+            Message::ChangeVoters(change, _) => write!(f, "ChangeVoters({change:?})"),
+            Message::Greet(greeting, _) => write!(f, "Greet({greeting:?})"),
+            Message::KnowLeader(leader) => write!(f, "KnowLeader({leader:?})"),
+            Message::Peer(message) => write!(f, "Peer({message:?})"),
+            Message::Unreachable(id) => write!(f, "Unreachable({id})"),
+            Message::Gone(id) => write!(f, "Gone({id})"),
+            Message::SnapshotSent(id) => write!(f, "SnapshotSent({id})"),
+            Message::Synced(result) => write!(f, "Synced({result:?})"),
+            Message::Stop => f.write_str("Stop"),
+        }
+    }
+}
+
+/// What can be asked of the quorum about its voters.
+#[derive(Debug)]
+pub enum VoterChange {
+    /// AddRaftVoter, up to the moment where the voter has to be asked.
+    Add(AddVoter),
+    /// AddRaftVoter, from there on.
+    Answered(u64, VoterVersions),
+    /// RemoveRaftVoter.
+    Remove(RemoveVoter),
+    /// UpdateRaftVoter.
+    Update(UpdateVoter),
+}
+
+/// The answer.
+#[derive(Debug)]
+pub enum VoterChanged {
+    /// The voter is to be asked.
+    Ask(AskVoter),
+    /// What has come of it.
+    Done(Result<(), ApiError>),
+    /// What has come of an update, and who leads.
+    Updated(Result<(), KafkaError>, QuorumLeader),
+}
+
+/// The way into a controller's thread. A message that finds the queue full is dropped, and its sender sees a controller
+/// that is not available.
+#[derive(Clone, Debug)]
+pub struct ControllerInbox {
+    sender: SyncSender<Box<Message>>,
+    dialer: Arc<Dialer>,
+}
+
+impl ControllerInbox {
+    /// An inbox, and the end from which the controller's thread takes the messages.
+    pub(super) fn new(dialer: Arc<Dialer>) -> (ControllerInbox, Receiver<Box<Message>>) {
+        let (sender, receiver) = sync_channel(INBOX_CAPACITY);
+        (ControllerInbox { sender, dialer }, receiver)
+    }
+
+    /// The way to other controllers.
+    pub fn dialer(&self) -> &Arc<Dialer> {
+        &self.dialer
+    }
+
+    /// Asks; `None` when the controller does not take it, or stops.
+    pub async fn answer(&self, question: Question) -> Option<Answer> {
+        match question {
+            Question::Decide(request) => {
+                self.ask(|sender| Message::Request(request, sender)).await.map(Answer::Decided)
+            }
+            Question::DescribeQuorum => self.ask(Message::DescribeQuorum).await.map(Answer::Quorum),
+            Question::ChangeVoters(request) => self.change_voters(request).await.map(Answer::VotersChanged),
+            Question::Greet(greeting) => self.ask(|sender| Message::Greet(greeting, sender)).await.map(Answer::Leader),
+        }
+    }
+
+    /// Has this very controller change the voters. A new one is asked for its versions in between.
+    pub async fn change_voters(&self, request: VoterRequest) -> Option<Result<(), ApiError>> {
+        let mut change = match request {
+            VoterRequest::Add(asked) => VoterChange::Add(asked),
+            VoterRequest::Remove(asked) => VoterChange::Remove(asked),
+        };
+        loop {
+            change = match self.ask(|sender| Message::ChangeVoters(change, sender)).await? {
+                VoterChanged::Ask(ask) => {
+                    let timeout = Duration::from_millis(ask.timeout_ms);
+                    VoterChange::Answered(
+                        ask.ticket,
+                        kraft_versions_of(self.dialer(), &ask.host, ask.port, timeout).await,
+                    )
+                }
+                VoterChanged::Done(result) => return Some(result),
+                VoterChanged::Updated(..) => return None,
+            };
+        }
+    }
+
+    /// Has this very controller take over what a voter says of itself; and who leads.
+    pub async fn update_voter(&self, asked: UpdateVoter) -> Option<(Result<(), KafkaError>, QuorumLeader)> {
+        match self.ask(|sender| Message::ChangeVoters(VoterChange::Update(asked), sender)).await? {
+            VoterChanged::Updated(result, leader) => Some((result, leader)),
+            VoterChanged::Ask(_) | VoterChanged::Done(_) => None,
+        }
+    }
+
+    /// Tells who leads, to a controller that may not know of it.
+    pub fn know_leader(&self, leader: QuorumLeader) {
+        // It is told again.
+        let _ = self.sender.try_send(Box::new(Message::KnowLeader(leader)));
+    }
+
+    /// Hands over what another voter says.
+    pub fn deliver(&self, message: PeerMessage) {
+        // raft repeats what is lost.
+        let _ = self.sender.try_send(Box::new(Message::Peer(message)));
+    }
+
+    /// Another voter did not take what was sent.
+    pub fn unreachable(&self, peer: i32) {
+        let _ = self.sender.try_send(Box::new(Message::Unreachable(peer)));
+    }
+
+    /// The process of another controller has ended.
+    pub fn gone(&self, peer: i32) {
+        let _ = self.sender.try_send(Box::new(Message::Gone(peer)));
+    }
+
+    /// A sync has run. Waits for room: the controller cannot do without it. False when there is no controller any more.
+    pub fn synced(&self, result: io::Result<NodeSync>) -> bool {
+        self.sender.send(Box::new(Message::Synced(result))).is_ok()
+    }
+
+    /// Another voter has taken a snapshot.
+    pub fn snapshot_sent(&self, peer: i32) {
+        let _ = self.sender.try_send(Box::new(Message::SnapshotSent(peer)));
+    }
+
+    /// Asks the controller's thread to stop, unless it has ended already.
+    pub(super) fn stop(&self) {
+        let _ = self.sender.send(Box::new(Message::Stop));
+    }
+
+    async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Option<T> {
+        let (sender, receiver) = oneshot::channel();
+        self.sender.try_send(Box::new(message(sender))).ok()?;
+        receiver.await.ok()
+    }
+}
