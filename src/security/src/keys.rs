@@ -3,7 +3,7 @@
 use crate::java::REVOCATION;
 use crate::{JavaOptions, Result};
 use ottla_base::config::value::split_list;
-use ottla_base::config::{ConfigError, Scope, def};
+use ottla_base::config::{ConfigError, Scope, table};
 use ottla_base::java;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -66,7 +66,7 @@ impl Keys {
     /// `None` for a value that is empty.
     pub fn get(&self, key: &str) -> Option<&str> {
         let set = self.set.get(&self.name(key)).map(|value| java::trim(value));
-        set.or_else(|| def::find(Scope::Broker, key)?.default_text()).filter(|value| !value.is_empty())
+        set.or_else(|| table::find(Scope::Broker, key)?.default_text()).filter(|value| !value.is_empty())
     }
 
     /// As [`Keys::get`], for a password: that may be empty.
@@ -136,7 +136,7 @@ impl Keys {
     /// A hash of the `ssl.` keys and of their files: it tells whether stores have to be read again.
     pub fn tls_fingerprint(&self) -> Vec<u8> {
         let mut hash = aws_lc_rs::digest::Context::new(&aws_lc_rs::digest::SHA256);
-        for key in def::table(Scope::Broker).iter().map(|def| def.name).filter(|key| key.starts_with("ssl.")) {
+        for key in table::all(Scope::Broker).iter().map(|def| def.name).filter(|key| key.starts_with("ssl.")) {
             let value = self.get(key).unwrap_or_default();
             hash.update(format!("{}={value:?}", self.name(key)).as_bytes());
             if key.ends_with(".location") {

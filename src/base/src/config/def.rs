@@ -1,10 +1,6 @@
 //! The shape of the table: what a configuration key is. Plain data, made by `scripts/extract-config`.
 //!
-//! Invariant: each table of [`super::generated`] is sorted by name, so look-ups are binary searches.
 //! Deliberately absent: Kafka's documentation texts.
-
-use super::effect::{self, Effect};
-use super::generated;
 
 /// What a key belongs to. A name may exist in several scopes with different meanings (`compression.type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -174,11 +170,6 @@ impl ConfigDef {
         self.ty == Type::Password
     }
 
-    /// What setting it does in this build.
-    pub fn effect(&self) -> Effect {
-        effect::of(self)
-    }
-
     /// The default's text; `None` when it is null or there is none.
     pub fn default_text(&self) -> Option<&'static str> {
         match self.default {
@@ -186,25 +177,4 @@ impl ConfigDef {
             Default::Null | Default::Required => None,
         }
     }
-}
-
-/// The keys of a scope, sorted by name. For brokers: those of a file (see [`generated::BROKER_DYNAMIC_ONLY`] for the rest).
-pub fn table(scope: Scope) -> &'static [ConfigDef] {
-    match scope {
-        Scope::Broker => generated::BROKER,
-        Scope::Topic => generated::TOPIC,
-        Scope::Group => generated::GROUP,
-        Scope::ClientMetrics => generated::CLIENT_METRICS,
-    }
-}
-
-/// The key called `name` in `scope`.
-pub fn find(scope: Scope, name: &str) -> Option<&'static ConfigDef> {
-    let table = table(scope);
-    table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i])
-}
-
-/// The key called `name` among those that a broker only has dynamically.
-pub fn find_dynamic_only(name: &str) -> Option<&'static ConfigDef> {
-    generated::BROKER_DYNAMIC_ONLY.iter().find(|def| def.name == name)
 }

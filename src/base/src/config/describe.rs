@@ -4,11 +4,11 @@
 //! Pure: overrides and dynamic configuration are handed in from the metadata image. The order of entries is Kafka's, which is
 //! that of a Java hash map. Documentation texts are null: they are Kafka's, not ours.
 
-use super::broker::BrokerConfig;
-use super::def::{self, ConfigDef, DynamicMode, Scope, Unit};
-use super::dynamic::{
-    BrokerResource, DynamicConfigs, EffectiveBroker, effective, listener_suffix, static_originals, usable,
-};
+use super::broker::{BrokerConfig, EffectiveBroker};
+use super::def::{ConfigDef, DynamicMode, Scope, Unit};
+use super::dynamic::{BrokerResource, DynamicConfigs, effective, static_originals, usable};
+use super::listeners::listener_suffix;
+use super::table;
 use super::value::ConfigError;
 use super::values::Values;
 use super::{generated, group};
@@ -74,7 +74,7 @@ pub fn topic(
     })?;
     let sources = Sources::new(config, dynamic);
     let entry = |name: &str, value: Option<String>| {
-        let def = def::find(Scope::Topic, name);
+        let def = table::find(Scope::Topic, name);
         let sensitive = def.is_none_or(ConfigDef::sensitive);
         let value = value.filter(|_| !sensitive);
         let mut synonyms = match def.and_then(|d| d.synonyms.first()) {
@@ -102,7 +102,7 @@ pub fn group(
         Values::parse(Scope::Group, |name| overrides.get(name).or_else(|| defaults.get(name)).map(String::as_str))?;
     let sources = Sources::new(config, dynamic);
     let entry = |name: &str, value: Option<String>| {
-        let def = def::find(Scope::Group, name);
+        let def = table::find(Scope::Group, name);
         let sensitive = def.is_none_or(ConfigDef::sensitive);
         let value = value.filter(|_| !sensitive);
         let mut synonyms = match def.and_then(|d| d.synonyms.first()) {
@@ -125,7 +125,7 @@ pub fn group(
     };
     // An internal key is shown where the group or the broker has a value for it.
     let mut set = overrides.clone();
-    for def in def::table(Scope::Group).iter().filter(|def| def.internal) {
+    for def in table::all(Scope::Group).iter().filter(|def| def.internal) {
         if let Some(value) = def.synonyms.first().and_then(|synonym| broker.originals.get(synonym.name)) {
             set.entry(def.name.to_owned()).or_insert_with(|| value.clone());
         }
@@ -137,7 +137,7 @@ pub fn group(
 pub fn client_metrics(overrides: &Map) -> Result<Vec<DescribedConfig>, ConfigError> {
     let values = Values::parse(Scope::ClientMetrics, |name| overrides.get(name).map(String::as_str))?;
     let entry = |name: &str, value: Option<String>| {
-        let def = def::find(Scope::ClientMetrics, name);
+        let def = table::find(Scope::ClientMetrics, name);
         let synonyms = overrides
             .get(name)
             .map(|_| DescribedSynonym {
@@ -184,7 +184,7 @@ fn broker_entry(
     let mut synonyms = sources.synonyms(name, sensitive);
     synonyms.retain(keep);
     // By the name itself: a listener's key counts as read-only though its base key may be dynamic.
-    let own = def::find(Scope::Broker, name).or_else(|| def::find_dynamic_only(name));
+    let own = table::find(Scope::Broker, name).or_else(|| table::find_dynamic_only(name));
     let read_only = own.is_none_or(|def| def.dynamic == DynamicMode::ReadOnly);
     described(name, value.filter(|_| !sensitive), def, sensitive, read_only, synonyms)
 }
@@ -210,9 +210,9 @@ fn described(
 
 /// `KafkaConfig.configType`: the key itself, or the key that a listener's own key overrides.
 fn broker_def(name: &str) -> Option<&'static ConfigDef> {
-    def::find(Scope::Broker, name)
-        .or_else(|| def::find_dynamic_only(name))
-        .or_else(|| def::find(Scope::Broker, base_name(listener_suffix(name)?)))
+    table::find(Scope::Broker, name)
+        .or_else(|| table::find_dynamic_only(name))
+        .or_else(|| table::find(Scope::Broker, base_name(listener_suffix(name)?)))
 }
 
 /// The keys that are set per listener and mechanism lose both prefixes.
@@ -245,7 +245,7 @@ impl Sources {
 
     /// `ConfigHelper.configSynonyms` of a broker key.
     fn synonyms(&self, name: &str, sensitive: bool) -> Vec<DescribedSynonym> {
-        let names: Vec<&str> = match def::find(Scope::Broker, name).map(|def| def.synonyms) {
+        let names: Vec<&str> = match table::find(Scope::Broker, name).map(|def| def.synonyms) {
             Some(synonyms) if !synonyms.is_empty() => synonyms.iter().map(|s| s.name).collect(),
             _ => match listener_suffix(name) {
                 Some(suffix) => vec![name, base_name(suffix)],
@@ -269,7 +269,7 @@ impl Sources {
             }
         }
         for name in &names {
-            add(name, def::find(Scope::Broker, name).and_then(ConfigDef::default_text), ConfigSource::Default);
+            add(name, table::find(Scope::Broker, name).and_then(ConfigDef::default_text), ConfigSource::Default);
         }
         // Kafka drops what precedes the key itself: listener overrides of a base key, but also, oddly, the hours that were
         // set for a key in milliseconds.
@@ -286,14 +286,14 @@ fn entries<'a>(
 ) -> impl Iterator<Item = (String, Option<String>)> + 'a {
     let mut beyond: Vec<(String, Option<String>)> = originals
         .iter()
-        .filter(move |(name, _)| def::find(scope, name).is_none_or(|def| def.internal))
+        .filter(move |(name, _)| table::find(scope, name).is_none_or(|def| def.internal))
         .map(|(name, value)| (name.clone(), Some(value.clone())))
         .collect();
     // A copy of a whole map: Java sizes it at once.
     let buckets = (originals.len() * 4 / 3 + 1).next_power_of_two();
     beyond.sort_by_key(|(name, _)| java::hash_bucket(name, buckets as u32));
     // Kafka fills a `HashMap` in the order of its definitions.
-    let mut table: Vec<&ConfigDef> = def::table(scope).iter().filter(|def| !def.internal).collect();
+    let mut table: Vec<&ConfigDef> = table::all(scope).iter().filter(|def| !def.internal).collect();
     table.sort_by_key(|def| def.position);
     java::hash_order(&mut table, |def| java::string_hash(def.name));
     beyond

@@ -2,7 +2,7 @@
 //!
 //! `OTTLA_UPDATE=1 cargo test -p ottla-base configuration_page` (scripts/configuration-page) writes it.
 
-use super::def::{Default, table};
+use super::def::Default;
 use super::layers::SAMPLE;
 use super::*;
 use std::collections::BTreeMap;
@@ -73,11 +73,11 @@ fn render() -> String {
     }
     page.push_str("log.dirs=<temporary directory>/ottla-logs\n```\n");
     for (title, scope, keys) in [
-        ("Broker keys", Scope::Broker, table(Scope::Broker)),
+        ("Broker keys", Scope::Broker, table::all(Scope::Broker)),
         ("Broker keys that exist dynamically only", Scope::Broker, generated::BROKER_DYNAMIC_ONLY),
-        ("Topic keys", Scope::Topic, table(Scope::Topic)),
-        ("Group keys", Scope::Group, table(Scope::Group)),
-        ("Client metrics keys", Scope::ClientMetrics, table(Scope::ClientMetrics)),
+        ("Topic keys", Scope::Topic, table::all(Scope::Topic)),
+        ("Group keys", Scope::Group, table::all(Scope::Group)),
+        ("Client metrics keys", Scope::ClientMetrics, table::all(Scope::ClientMetrics)),
     ] {
         section(&mut page, title, scope, keys);
     }

@@ -1,10 +1,12 @@
 //! Broker configuration that changes while the node runs: which keys may, and what is in force with them
 //! (`DynamicBrokerConfig`). Pure; the maps come from the metadata image.
 
-use super::broker::BrokerConfig;
-use super::def::{self, ConfigDef, DynamicMode, Scope, Type};
+use super::broker::{BrokerConfig, EffectiveBroker};
+use super::def::{ConfigDef, DynamicMode, Scope, Type};
 use super::generated;
+use super::listeners::{PER_LISTENER_ONLY, listener_suffix};
 use super::reconfiguration;
+use super::table;
 use super::topic::TopicDefaults;
 use super::value::{ConfigError, Value, parse_value};
 use super::values::Values;
@@ -20,15 +22,6 @@ pub struct DynamicConfigs<'a> {
     pub cluster: &'a BTreeMap<String, String>,
 }
 
-/// What is in force on a broker.
-#[derive(Clone, Debug)]
-pub struct EffectiveBroker {
-    /// Everything that was set anywhere (`originals`).
-    pub originals: BTreeMap<String, String>,
-    pub values: Values,
-    pub topic_defaults: TopicDefaults,
-}
-
 /// What an alteration of a BROKER resource changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerResource {
@@ -40,7 +33,7 @@ pub enum BrokerResource {
 
 /// `DynamicBrokerConfig.brokerConfigSynonyms(name, false)`, the names that compete with `name`.
 fn competing(name: &str) -> Vec<&'static str> {
-    match def::find(Scope::Broker, name) {
+    match table::find(Scope::Broker, name) {
         Some(def) => def.synonyms.iter().map(|s| s.name).collect(),
         None => Vec::new(),
     }
@@ -65,7 +58,7 @@ pub fn usable(props: &BTreeMap<String, String>, resource: BrokerResource) -> BTr
 pub fn is_settable(name: &str, resource: BrokerResource) -> bool {
     resource == BrokerResource::Own
         && !PER_LISTENER_ONLY.contains(&name)
-        && def::find(Scope::Broker, name).is_none_or(|def| def.dynamic != DynamicMode::ReadOnly)
+        && table::find(Scope::Broker, name).is_none_or(|def| def.dynamic != DynamicMode::ReadOnly)
 }
 
 fn check_one(name: &str, value: &str, resource: BrokerResource) -> Result<(), ConfigError> {
@@ -98,7 +91,7 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
         Err(ConfigError(format!("{text}: [{}]", names.join(", "))))
     };
     refuse(
-        names(&|n| def::find(Scope::Broker, n).is_some_and(|d| d.dynamic == DynamicMode::ReadOnly)),
+        names(&|n| table::find(Scope::Broker, n).is_some_and(|d| d.dynamic == DynamicMode::ReadOnly)),
         "Cannot update these configs dynamically",
     )?;
     refuse(
@@ -110,7 +103,7 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
         .filter_map(|(name, value)| Some((dynamic_def(listener_suffix(name).unwrap_or(name))?, value.as_str())))
         .collect();
     // In the order of Kafka's definition: quotas come first.
-    known.sort_by_key(|(def, _)| (def::find(Scope::Broker, def.name).is_some(), def.position));
+    known.sort_by_key(|(def, _)| (table::find(Scope::Broker, def.name).is_some(), def.position));
     for (def, value) in known {
         // A start takes the name of any class, with a warning; a running broker that of a class that it could know.
         if let Some(Value::Class(class)) = parse_value(def, Some(Some(value)))?
@@ -292,7 +285,7 @@ pub fn prepare_incremental<'a>(
     props: &mut BTreeMap<String, String>,
     changes: impl IntoIterator<Item = (&'a str, Change<'a>)>,
 ) -> Result<(), ConfigError> {
-    let list = |name: &str, what: &str| match def::find(Scope::Broker, name) {
+    let list = |name: &str, what: &str| match table::find(Scope::Broker, name) {
         None => Err(ConfigError(format!("Unknown config name: {name}"))),
         Some(def) if def.ty == Type::List => Ok(def),
         Some(_) => Err(ConfigError(format!("Config value {what} is not allowed for config key: {name}"))),
@@ -341,33 +334,14 @@ pub enum Change<'a> {
 
 /// A key that a running broker takes, in the file's table or beyond it.
 fn dynamic_def(name: &str) -> Option<&'static ConfigDef> {
-    def::find(Scope::Broker, name)
+    table::find(Scope::Broker, name)
         .filter(|def| def.dynamic != DynamicMode::ReadOnly)
-        .or_else(|| def::find_dynamic_only(name))
+        .or_else(|| table::find_dynamic_only(name))
 }
-
-/// What follows `listener.name.<listener>.`.
-pub(super) fn listener_suffix(name: &str) -> Option<&str> {
-    name.strip_prefix("listener.name.")?.split_once('.').map(|(_, rest)| rest)
-}
-
-/// `SslConfigs.RECONFIGURABLE_CONFIGS`.
-pub(super) const PER_LISTENER_ONLY: &[&str] = &[
-    "ssl.keystore.type",
-    "ssl.keystore.location",
-    "ssl.keystore.password",
-    "ssl.key.password",
-    "ssl.truststore.type",
-    "ssl.truststore.location",
-    "ssl.truststore.password",
-    "ssl.keystore.certificate.chain",
-    "ssl.keystore.key",
-    "ssl.truststore.certificates",
-];
 
 /// Names of all keys that a running broker takes.
 pub fn dynamic_names() -> BTreeSet<&'static str> {
-    def::table(Scope::Broker)
+    table::all(Scope::Broker)
         .iter()
         .chain(generated::BROKER_DYNAMIC_ONLY)
         .filter(|def| def.dynamic != DynamicMode::ReadOnly)

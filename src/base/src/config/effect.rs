@@ -22,15 +22,17 @@ pub enum Effect {
 /// Why a key is [`Effect::Refused`].
 pub const REFUSAL: &str = "this broker cannot load its Java class";
 
-/// The effect of a key.
-pub fn of(def: &ConfigDef) -> Effect {
-    if EFFECTIVE.iter().any(|(scope, names)| *scope == def.scope && names.contains(&def.name)) {
-        return Effect::Effective;
+impl ConfigDef {
+    /// What setting this key does in this build.
+    pub fn effect(&self) -> Effect {
+        if EFFECTIVE.iter().any(|(scope, names)| *scope == self.scope && names.contains(&self.name)) {
+            return Effect::Effective;
+        }
+        REASONS
+            .iter()
+            .find(|(scope, pattern, _)| *scope == self.scope && matches(pattern, self.name))
+            .map_or(Effect::NoEffectYet("nothing reads it yet"), |(_, _, effect)| *effect)
     }
-    REASONS
-        .iter()
-        .find(|(scope, pattern, _)| *scope == def.scope && matches(pattern, def.name))
-        .map_or(Effect::NoEffectYet("nothing reads it yet"), |(_, _, effect)| *effect)
 }
 
 /// A pattern is a name, or a prefix when it ends in `*`.
@@ -506,7 +508,7 @@ const REASONS: &[(Scope, &str, Effect)] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::def::{find, find_dynamic_only, table};
+    use crate::config::table::{self, find, find_dynamic_only};
 
     #[test]
     fn effective_names_exist_once() {
@@ -521,8 +523,11 @@ mod tests {
     #[test]
     fn every_reason_is_the_reason_of_some_key() {
         for (scope, pattern, effect) in REASONS {
-            let mut keys = table(*scope).iter().chain(find_dynamic_only(pattern));
-            assert!(keys.any(|def| matches(pattern, def.name) && of(def) == *effect), "{pattern} explains nothing");
+            let mut keys = table::all(*scope).iter().chain(find_dynamic_only(pattern));
+            assert!(
+                keys.any(|def| matches(pattern, def.name) && def.effect() == *effect),
+                "{pattern} explains nothing"
+            );
         }
     }
 }

@@ -3,10 +3,11 @@
 //! Pure. Secrets are hidden. Dynamic configuration is not part of it: that is in the metadata of a running node.
 
 use super::broker::BrokerConfig;
-use super::def::{self, ConfigDef, Scope};
+use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
 use super::layers::{Origin, is_known, listener_base_key};
 use super::properties;
+use super::table;
 use std::fmt;
 
 /// One key.
@@ -37,7 +38,7 @@ impl fmt::Display for Explained {
 
 /// All keys of the table, and what was set beyond it (listeners' own keys, unknown keys), sorted.
 pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
-    let beyond = config.settings.iter().filter(|(key, _)| def::find(Scope::Broker, key).is_none());
+    let beyond = config.settings.iter().filter(|(key, _)| table::find(Scope::Broker, key).is_none());
     let mut all: Vec<Explained> = beyond
         .map(|(key, setting)| {
             let def = listener_base_key(key);
@@ -46,7 +47,7 @@ pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
             Explained {
                 key: key.to_owned(),
                 value: Some(if hidden { "[hidden]".to_owned() } else { setting.value.clone() }),
-                origin: if hidden { without_value(&setting.origin) } else { setting.origin.clone() },
+                origin: if hidden { setting.origin.without_value() } else { setting.origin.clone() },
                 note: match def {
                     Some(def) => effect_note(def),
                     None => (!is_known(key)).then(|| "an unknown key".to_owned()),
@@ -54,7 +55,7 @@ pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
             }
         })
         .collect();
-    all.extend(def::table(Scope::Broker).iter().map(|def| of_table(config, def)));
+    all.extend(table::all(Scope::Broker).iter().map(|def| of_table(config, def)));
     all.sort_by(|a, b| a.key.cmp(&b.key));
     all
 }
@@ -80,19 +81,8 @@ fn of_table(config: &BrokerConfig, def: &'static ConfigDef) -> Explained {
         _ if origin == Origin::Default => (value, None),
         _ => (value, effect_note(def)),
     };
-    let origin = if def.sensitive() { without_value(&origin) } else { origin };
+    let origin = if def.sensitive() { origin.without_value() } else { origin };
     Explained { key: def.name.to_owned(), value, origin, note }
-}
-
-/// A flag holds the value that it set.
-pub(super) fn without_value(origin: &Origin) -> Origin {
-    match origin {
-        Origin::Flag(flag) => Origin::Flag(match flag.split_once('=') {
-            Some((flag, _)) => format!("{flag}=[hidden]"),
-            None => flag.clone(),
-        }),
-        other => other.clone(),
-    }
 }
 
 fn effect_note(def: &ConfigDef) -> Option<String> {
@@ -124,7 +114,7 @@ mod tests {
         .unwrap();
         let all = explain(&BrokerConfig::new(settings).unwrap());
         let line = |key: &str| all.iter().find(|e| e.key == key).unwrap().to_string();
-        assert_eq!(all.len(), def::table(Scope::Broker).len() + 2);
+        assert_eq!(all.len(), table::all(Scope::Broker).len() + 2);
         for (key, expected) in [
             ("node.id", "node.id=1  # in s.properties, line 2"),
             ("num.partitions", "num.partitions=4  # by the environment variable KAFKA_NUM_PARTITIONS"),

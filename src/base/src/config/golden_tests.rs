@@ -74,7 +74,7 @@ fn scope(name: &str) -> Scope {
 }
 
 fn value(scope_name: &str, key: &str, text: &str) -> String {
-    let def = def::find(scope(scope_name), key).unwrap();
+    let def = table::find(scope(scope_name), key).unwrap();
     match value::parse_value(def, Some(Some(text))) {
         // A password's own text is hidden by Java's toString, too.
         Ok(Some(parsed @ Value::Password(_))) => format!("ok\t{parsed}"),

@@ -1,16 +1,16 @@
 //! Configuration of groups and of client metrics subscriptions: the checks of `GroupConfig.validate` and
 //! `ClientMetricsConfigs.validate`, with Kafka's texts. Pure.
 
-use super::broker::list_entries;
-use super::def::{self, Scope};
-use super::value::ConfigError;
+use super::def::Scope;
+use super::table;
+use super::value::{ConfigError, list_entries};
 use super::values::Values;
 use crate::pattern::Pattern;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `GroupConfig.validate`: all of a group's overrides after the change, over the broker's defaults and within its bounds.
 pub fn validate(overrides: &BTreeMap<String, String>, broker: &Values) -> Result<(), ConfigError> {
-    if let Some(name) = overrides.keys().find(|name| def::find(Scope::Group, name).is_none()) {
+    if let Some(name) = overrides.keys().find(|name| table::find(Scope::Group, name).is_none()) {
         return Err(ConfigError(format!("Unknown group config name: {name}")));
     }
     const TAGS: &str = "streams.rack.aware.assignment.tags";
@@ -56,7 +56,7 @@ pub fn validate(overrides: &BTreeMap<String, String>, broker: &Values) -> Result
 
 /// What a broker gives to groups without overrides (`extractGroupConfigMap`).
 pub fn defaults(broker: &Values) -> BTreeMap<&'static str, String> {
-    let mut defaults: BTreeMap<_, _> = def::table(Scope::Group)
+    let mut defaults: BTreeMap<_, _> = table::all(Scope::Group)
         .iter()
         .filter_map(|def| Some((def.name, broker.get(def.synonyms.first()?.name)?.to_text())))
         .collect();
@@ -156,7 +156,7 @@ pub fn validate_client_metrics(
     if subscription.is_empty() {
         return Err(ClientMetricsError::Request("Subscription name can't be empty".to_owned()));
     }
-    if let Some(name) = configs.keys().find(|name| def::find(Scope::ClientMetrics, name).is_none()) {
+    if let Some(name) = configs.keys().find(|name| table::find(Scope::ClientMetrics, name).is_none()) {
         return Err(ClientMetricsError::Request(format!("Unknown client metrics configuration: {name}")));
     }
     let values = Values::parse(Scope::ClientMetrics, |name| configs.get(name).map(String::as_str))?;

@@ -4,8 +4,9 @@
 //! Pure: the file's bytes, the environment and the overrides are handed in. Each setting keeps its [`Origin`], so that a
 //! refusal can say where the value was set.
 
-use super::def::{self, Scope};
+use super::def::{ConfigDef, Scope};
 use super::properties::{self, Property};
+use super::table;
 use super::value::ConfigError;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -59,6 +60,19 @@ pub enum Origin {
     Dynamic,
 }
 
+impl Origin {
+    /// The origin of a secret: the text of a flag has the value that it set, which is hidden here.
+    pub(super) fn without_value(&self) -> Origin {
+        match self {
+            Origin::Flag(flag) => Origin::Flag(match flag.split_once('=') {
+                Some((flag, _)) => format!("{flag}=[hidden]"),
+                None => flag.clone(),
+            }),
+            other => other.clone(),
+        }
+    }
+}
+
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -82,7 +96,7 @@ pub struct Setting {
 /// It does not know whether its value is a secret.
 impl fmt::Debug for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "set {}", super::explain::without_value(&self.origin))
+        write!(f, "set {}", self.origin.without_value())
     }
 }
 
@@ -236,7 +250,7 @@ impl Settings {
     /// The name of a class can be taken back by an empty one, which no class has.
     fn supersede(&mut self, key: &str, value: &str, origin: Origin) {
         let is_optional_class = |def: &def::ConfigDef| def.ty == def::Type::Class && def.default == def::Default::Null;
-        if value.trim().is_empty() && def::find(Scope::Broker, key).is_some_and(is_optional_class) {
+        if value.trim().is_empty() && table::find(Scope::Broker, key).is_some_and(is_optional_class) {
             self.remove(key);
             return;
         }
@@ -306,7 +320,7 @@ impl Settings {
 
 /// Whether a key may stand in a broker's file: one of the table, one of a listener, or one of a plug-in's.
 pub fn is_known(key: &str) -> bool {
-    def::find(Scope::Broker, key).is_some()
+    table::find(Scope::Broker, key).is_some()
         || ["super.users", "allow.everyone.if.no.acl.found"].contains(&key)
         || listener_base_key(key).is_some()
         || ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|prefix| key.starts_with(prefix))
@@ -315,7 +329,7 @@ pub fn is_known(key: &str) -> bool {
 /// The key of the table that `listener.name.<listener>.[<mechanism>.]<key>` sets for one listener.
 pub fn listener_base_key(key: &str) -> Option<&'static def::ConfigDef> {
     let (_, rest) = key.strip_prefix("listener.name.")?.split_once('.')?;
-    def::find(Scope::Broker, rest).or_else(|| def::find(Scope::Broker, rest.split_once('.')?.1))
+    table::find(Scope::Broker, rest).or_else(|| table::find(Scope::Broker, rest.split_once('.')?.1))
 }
 
 /// The key that an environment variable sets, by the rule of Kafka's container image: `KAFKA_` is dropped, `___` is `-`,
@@ -329,4 +343,32 @@ pub fn environment_key(variable: &str) -> Option<String> {
 
 pub(super) fn dotted(name: &str) -> String {
     name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
+}
+
+/// Adds to an error where its keys were set.
+pub(super) fn locate<'a>(
+    error: ConfigError,
+    settings: &Settings,
+    keys: impl IntoIterator<Item = &'a str>,
+) -> ConfigError {
+    let places: Vec<String> = keys
+        .into_iter()
+        .filter_map(|key| {
+            let setting = settings.get(key)?;
+            Some(match is_secret(key) {
+                true => format!("{key}=[hidden] was set {}", setting.origin.without_value()),
+                false => format!("{key}={} was set {}", setting.value, setting.origin),
+            })
+        })
+        .collect();
+    if places.is_empty() || !settings.has_places() {
+        return error;
+    }
+    let ConfigError(text) = error;
+    ConfigError(format!("{} ({})", text.trim_end_matches('.'), places.join("; ")))
+}
+
+fn is_secret(key: &str) -> bool {
+    let def = table::find(Scope::Broker, key).or_else(|| listener_base_key(key));
+    def.is_some_and(ConfigDef::sensitive)
 }

@@ -164,3 +164,22 @@ pub(crate) fn parse_csv_map(key: &str, text: &str) -> Result<Vec<(String, String
         })
         .collect()
 }
+
+/// What follows `listener.name.<listener>.`.
+pub(super) fn listener_suffix(name: &str) -> Option<&str> {
+    name.strip_prefix("listener.name.")?.split_once('.').map(|(_, rest)| rest)
+}
+
+/// Keys that can be changed dynamically only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).
+pub(super) const PER_LISTENER_ONLY: &[&str] = &[
+    "ssl.keystore.type",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.key.password",
+    "ssl.truststore.type",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.truststore.certificates",
+];

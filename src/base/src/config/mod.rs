@@ -27,12 +27,15 @@ pub mod keys;
 pub mod layers;
 pub mod listeners;
 pub mod notices;
+mod parse;
 pub mod properties;
 pub mod providers;
 mod reconfiguration;
+pub mod table;
 #[cfg(test)]
 mod tests;
 pub mod topic;
+mod unsupported;
 mod validate;
 pub mod value;
 pub mod values;

@@ -2,11 +2,11 @@
 //! can have meant.
 
 use super::broker::BrokerConfig;
-use super::def::{self, ConfigDef, Scope};
+use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
-use super::explain::without_value;
 use super::layers::{self, Origin, SAMPLE, Setting, Settings};
 use super::listeners::Endpoint;
+use super::table;
 use super::validate;
 use crate::java;
 use std::collections::BTreeMap;
@@ -29,30 +29,32 @@ impl fmt::Display for Notice {
     }
 }
 
-/// Everything that there is to say.
-pub(super) fn of(config: &BrokerConfig) -> Vec<Notice> {
-    let settings = &config.settings;
-    let mut notices = unknown_keys(settings);
-    notices.extend(settings.superseded().map(|(key, former)| {
-        Notice::Warning(format!("{key} is set {former}, and again further down: the last one holds."))
-    }));
-    if config.has_broker_id {
-        let text = "The 'broker.id' configuration is deprecated and will be removed in Apache Kafka 5.0. Please use 'node.id' instead.";
-        notices.push(Notice::Warning(text.to_owned()));
+impl BrokerConfig {
+    /// The warnings and remarks that a start with this configuration logs.
+    pub fn notices(&self) -> Vec<Notice> {
+        let settings = &self.settings;
+        let mut notices = unknown_keys(settings);
+        notices.extend(settings.superseded().map(|(key, former)| {
+            Notice::Warning(format!("{key} is set {former}, and again further down: the last one holds."))
+        }));
+        if self.has_broker_id {
+            let text = "The 'broker.id' configuration is deprecated and will be removed in Apache Kafka 5.0. Please use 'node.id' instead.";
+            notices.push(Notice::Warning(text.to_owned()));
+        }
+        notices.extend(variables(settings));
+        notices.extend(advertised_elsewhere(self));
+        notices.extend(directories(self));
+        notices.extend(without_effect(settings));
+        notices.extend(validate::broker_warnings(self).into_iter().map(Notice::Warning));
+        notices
     }
-    notices.extend(variables(settings));
-    notices.extend(advertised_elsewhere(config));
-    notices.extend(directories(config));
-    notices.extend(without_effect(settings));
-    notices.extend(validate::broker_warnings(config).into_iter().map(Notice::Warning));
-    notices
 }
 
 /// `key (set where)`.
 fn place(key: &str, origin: &Origin) -> String {
-    let def = def::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
+    let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
     let is_secret = def.is_none_or(ConfigDef::sensitive);
-    format!("{key} (set {})", if is_secret { without_value(origin) } else { origin.clone() })
+    format!("{key} (set {})", if is_secret { origin.without_value() } else { origin.clone() })
 }
 
 fn unknown_keys(settings: &Settings) -> Vec<Notice> {
@@ -79,7 +81,7 @@ fn meant(name: &str) -> Option<&'static str> {
     const LETTERS_MAX: usize = 2;
     // Of a short name every other one is a neighbour.
     const LENGTH_MIN: usize = 8;
-    if let Some(synonym) = def::find(Scope::Topic, name).and_then(|def| def.synonyms.first()) {
+    if let Some(synonym) = table::find(Scope::Topic, name).and_then(|def| def.synonyms.first()) {
         return Some(synonym.name);
     }
     let plain = name.to_lowercase().replace(['_', '-'], ".");
@@ -87,7 +89,7 @@ fn meant(name: &str) -> Option<&'static str> {
     if plain.len() < LENGTH_MIN {
         return None;
     }
-    let names = || def::table(Scope::Broker).iter().map(|def| def.name);
+    let names = || table::all(Scope::Broker).iter().map(|def| def.name);
     let (letters, nearest) = names().map(|known| (strsim::osa_distance(plain, known), known)).min()?;
     let mut longer = names().filter(|known| known.strip_prefix(plain).is_some_and(|rest| rest.starts_with('.')));
     match (longer.next(), longer.next()) {
@@ -198,7 +200,7 @@ fn without_effect(settings: &Settings) -> Vec<Notice> {
         !matches!(setting.origin, Origin::Sample | Origin::Default) && !SAMPLE.contains(&(key, setting.value.trim()))
     };
     for (key, setting) in settings.iter().filter(|(key, setting)| is_chosen(key, setting)) {
-        let def = def::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
+        let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
         let (group, reason) = match def.map(ConfigDef::effect) {
             Some(Effect::NoEffectYet(reason)) => (&mut not_yet, reason),
             Some(Effect::NoMeaning(reason)) => (&mut never, reason),

@@ -3,10 +3,10 @@
 //!
 //! Pure. The texts are Kafka's; the caller wraps them as Kafka does. Deliberately different: no metrics reporter can be loaded.
 
-use super::broker::BrokerConfig;
-use super::def::{self, Scope};
-use super::dynamic::{EffectiveBroker, listener_suffix};
-use super::listeners::Endpoint;
+use super::broker::{BrokerConfig, EffectiveBroker};
+use super::def::Scope;
+use super::listeners::{Endpoint, PER_LISTENER_ONLY, listener_suffix};
+use super::table;
 use super::topic::{retention_ms, validate_copy_lag};
 use super::value::ConfigError;
 use super::values::Values;
@@ -88,7 +88,7 @@ struct Change<'a> {
 
 /// A broker's default for a topic's key (`DynamicLogConfig.RECONFIGURABLE_CONFIGS`).
 fn is_log_key(key: &str) -> bool {
-    def::table(Scope::Topic).iter().any(|def| def.synonyms.iter().any(|s| s.name == key))
+    table::all(Scope::Topic).iter().any(|def| def.synonyms.iter().any(|s| s.name == key))
 }
 
 impl Change<'_> {
@@ -154,7 +154,7 @@ impl Change<'_> {
                 .filter(|(key, _)| {
                     listener_suffix(key).is_some_and(|base| {
                         ![MAX_CONNECTIONS, MAX_CONNECTION_RATE, NETWORK_THREADS].contains(&base)
-                            && !super::dynamic::PER_LISTENER_ONLY.contains(&base)
+                            && !PER_LISTENER_ONLY.contains(&base)
                     })
                 })
                 .map(|(key, value)| (key.clone(), value.clone()))

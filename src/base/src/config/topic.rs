@@ -2,7 +2,8 @@
 //!
 //! Pure. [`TopicSettings`] is a snapshot; whoever holds one takes a new one when an override or a broker default changes.
 
-use super::def::{self, Scope};
+use super::def::Scope;
+use super::table;
 use super::value::{ConfigError, Value, parse_value};
 use super::values::Values;
 use std::collections::BTreeMap;
@@ -152,7 +153,7 @@ impl TopicDefaults {
     /// Extracts them from a broker's values.
     pub fn of(broker: &Values) -> TopicDefaults {
         let mut map = BTreeMap::new();
-        for def in def::table(Scope::Topic) {
+        for def in table::all(Scope::Topic) {
             let text = match def.name {
                 "segment.ms" => hours_or(broker, "log.roll.ms", "log.roll.hours").to_string(),
                 "segment.jitter.ms" => hours_or(broker, "log.roll.jitter.ms", "log.roll.jitter.hours").to_string(),
@@ -220,7 +221,7 @@ pub fn validate(
 
 /// `LogConfig.validateNames`.
 pub fn validate_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<(), ConfigError> {
-    match names.into_iter().find(|name| def::find(Scope::Topic, name).is_none()) {
+    match names.into_iter().find(|name| table::find(Scope::Topic, name).is_none()) {
         Some(name) => Err(ConfigError(format!("Unknown topic config name: {name}"))),
         None => Ok(()),
     }
@@ -228,7 +229,7 @@ pub fn validate_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<()
 
 /// Parses one value of a topic key as it would be in force, for callers that need a single one.
 pub fn parse_one(name: &str, text: &str) -> Result<Option<Value>, ConfigError> {
-    match def::find(Scope::Topic, name) {
+    match table::find(Scope::Topic, name) {
         Some(def) => parse_value(def, Some(Some(text))),
         None => Err(ConfigError(format!("Unknown topic config name: {name}"))),
     }

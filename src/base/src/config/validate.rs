@@ -2,8 +2,9 @@
 //!
 //! Scala's `require` prefixes its texts with "requirement failed: "; so do we.
 
-use super::broker::{BrokerConfig, locate};
+use super::broker::BrokerConfig;
 use super::group;
+use super::layers::locate;
 use super::topic::{hours_or, retention_ms};
 use super::value::ConfigError;
 

@@ -402,6 +402,11 @@ pub fn split_list(trimmed: &str) -> Vec<String> {
     trimmed.split(',').map(|part| part.trim_matches(space).to_owned()).collect()
 }
 
+/// The trimmed entries of a list's text, for callers that hold a raw value.
+pub fn list_entries(text: &str) -> Vec<String> {
+    split_list(java::trim(text))
+}
+
 /// The form of a binary class name.
 fn is_class_name(text: &str) -> bool {
     text.split('.').all(|part| {

@@ -3,7 +3,8 @@
 //! Other modules read by a [`Key`] of the table ([`super::keys`]), whose name and type the compiler checks. The getters by name are for the
 //! rules in this one: asked for a key of another name or type they panic, and the tests that build a node's configuration reach each.
 
-use super::def::{self, ConfigDef, Scope};
+use super::def::{ConfigDef, Scope};
+use super::table;
 use super::value::{ConfigError, Value, parse_value};
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -85,7 +86,7 @@ impl Values {
         refuse: impl Fn(&'static ConfigDef, ConfigError) -> E,
     ) -> Result<Values, E> {
         let mut map = BTreeMap::new();
-        for def in def::table(scope) {
+        for def in table::all(scope) {
             let text = set(def.name);
             let value = if text.is_none() && optional.contains(&def.name) {
                 None

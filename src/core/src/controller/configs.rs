@@ -9,7 +9,7 @@ use crate::controller::topics::validate_topic_name;
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{ConfigResource, Configs, MetadataImage, TopicImage, VersionedRecord};
 use ottla_base::config::group::{self, ClientMetricsError};
-use ottla_base::config::{BrokerConfig, Scope, TopicDefaults, Type, Values, def, keys, topic};
+use ottla_base::config::{BrokerConfig, ConfigDef, Scope, TopicDefaults, Type, Values, keys, table, topic};
 use ottla_base::java;
 use ottla_record::generated::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,10 +52,10 @@ impl ConfigSchema {
     }
 
     /// A key's definition, for the types whose definitions Kafka's controller has: lists of others neither grow nor shrink.
-    fn def(resource_type: i8, key: &str) -> Option<&'static def::ConfigDef> {
+    fn def(resource_type: i8, key: &str) -> Option<&'static ConfigDef> {
         match resource_type {
-            ConfigResource::TOPIC => def::find(Scope::Topic, key),
-            ConfigResource::BROKER => def::find(Scope::Broker, key).or_else(|| def::find_dynamic_only(key)),
+            ConfigResource::TOPIC => table::find(Scope::Topic, key),
+            ConfigResource::BROKER => table::find(Scope::Broker, key).or_else(|| table::find_dynamic_only(key)),
             _ => None,
         }
     }
@@ -73,7 +73,7 @@ impl ConfigSchema {
         if let Some(value) = dynamic.iter().find_map(|resource| image.config(resource, key)) {
             return Some(value.to_owned());
         }
-        let default = || def::find(Scope::Topic, key).and_then(|d| d.default_text());
+        let default = || table::find(Scope::Topic, key).and_then(|d| d.default_text());
         self.topic_defaults.get(key).or_else(default).map(str::to_owned)
     }
 

@@ -13,7 +13,7 @@ use crate::metadata::image::{
 use crate::metadata::partition::PartitionRegistration;
 use crate::metadata::registration::{BrokerRegistration, ControllerRegistration, sorted};
 use ottla_base::config::Scope;
-use ottla_base::config::def;
+use ottla_base::config::table;
 use ottla_base::ids::Uuid;
 use ottla_record::generated::metadata::{
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, FeatureLevelRecord,
@@ -98,7 +98,7 @@ fn is_supported(record: &ConfigRecord) -> bool {
         ConfigResource::CLIENT_METRICS => Scope::ClientMetrics,
         _ => return true,
     };
-    def::find(scope, &record.name).is_some()
+    table::find(scope, &record.name).is_some()
 }
 
 impl MetadataImage {

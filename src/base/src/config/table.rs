@@ -1,0 +1,27 @@
+//! Looks keys up in the table.
+//!
+//! Invariant: each table of [`generated`] is sorted by name, so look-ups are binary searches.
+
+use super::def::{ConfigDef, Scope};
+use super::generated;
+
+/// The keys of a scope, sorted by name. For brokers: those of a file (see [`generated::BROKER_DYNAMIC_ONLY`] for the rest).
+pub fn all(scope: Scope) -> &'static [ConfigDef] {
+    match scope {
+        Scope::Broker => generated::BROKER,
+        Scope::Topic => generated::TOPIC,
+        Scope::Group => generated::GROUP,
+        Scope::ClientMetrics => generated::CLIENT_METRICS,
+    }
+}
+
+/// The key called `name` in `scope`.
+pub fn find(scope: Scope, name: &str) -> Option<&'static ConfigDef> {
+    let table = all(scope);
+    table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i])
+}
+
+/// The key called `name` among those that a broker only has dynamically.
+pub fn find_dynamic_only(name: &str) -> Option<&'static ConfigDef> {
+    generated::BROKER_DYNAMIC_ONLY.iter().find(|def| def.name == name)
+}

@@ -1,0 +1,62 @@
+//! Settings that Kafka takes and that stop a node here, because to ignore them would be unsafe.
+
+use super::broker::{BrokerConfig, RACK_AWARE_SELECTOR};
+use super::def::Scope;
+use super::effect::Effect;
+use super::layers::locate;
+use super::table;
+use super::value::ConfigError;
+
+const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const AUTHORIZER: &str = "authorizer.class.name";
+const SELECTOR: &str = "replica.selector.class";
+
+impl BrokerConfig {
+    /// Refuses what this build cannot do but must not ignore: Java classes that are to guard the cluster or to choose replicas, and
+    /// tiered storage.
+    pub fn check_supported(&self) -> Result<(), ConfigError> {
+        let tiering = super::keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE;
+        if self.values.of(tiering) {
+            let text = format!(
+                "{0} is true, and this broker has no tiered storage. To start without: --override {0}=false; topics with \
+                 remote.storage.enable=true are then offline, and their files stay as they are",
+                tiering.name
+            );
+            return Err(locate(ConfigError(text), &self.settings, [tiering.name]));
+        }
+        let authorizer = self.values.string(AUTHORIZER);
+        if !["", STANDARD_AUTHORIZER].contains(&authorizer) {
+            let text = format!(
+                "{AUTHORIZER} is to guard the cluster, and this broker cannot load its Java class; {STANDARD_AUTHORIZER} is built in"
+            );
+            return Err(self.refused(&text, &[AUTHORIZER]));
+        }
+        if let Some(other) = self.values.opt_string(SELECTOR).filter(|name| !["", RACK_AWARE_SELECTOR].contains(name)) {
+            let text = format!(
+                "{SELECTOR} is {other}, a Java class that this broker cannot load; {RACK_AWARE_SELECTOR} is built in"
+            );
+            return Err(self.refused(&text, &[SELECTOR]));
+        }
+        let is_set = |key: &str| self.values.get(key).is_some_and(|value| !value.to_text().is_empty());
+        let (keys, purposes): (Vec<&str>, Vec<&str>) = table::all(Scope::Broker)
+            .iter()
+            .filter_map(|def| match def.effect() {
+                Effect::Refused(purpose) if is_set(def.name) => Some((def.name, purpose)),
+                _ => None,
+            })
+            .unzip();
+        match (&keys[..], &purposes[..]) {
+            ([key, ..], [purpose, ..]) => {
+                Err(self.refused(&format!("{key} is to {purpose}, and {}", super::effect::REFUSAL), &keys))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// An error for `keys`, which says how to start without them.
+    fn refused(&self, reason: &str, keys: &[&str]) -> ConfigError {
+        let without: Vec<String> = keys.iter().map(|key| format!("--override {key}=")).collect();
+        let text = format!("{reason}. To start without: {}", without.join(" "));
+        locate(ConfigError(text), &self.settings, keys.iter().copied())
+    }
+}
