@@ -3,6 +3,7 @@
 mod admin_listener;
 mod assignors;
 mod churn;
+mod circles;
 mod client;
 mod clock;
 mod compaction;
@@ -13,6 +14,7 @@ mod disks;
 mod docs;
 mod dynamic_configs;
 mod effects;
+mod error_codes;
 mod features;
 mod fencing;
 mod fetch;

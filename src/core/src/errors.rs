@@ -1,6 +1,7 @@
 //! Kafka's protocol error codes (`org.apache.kafka.common.protocol.Errors` of 4.4.0): number, name, retriability.
 //!
 //! Plain data, owned by nobody. Kafka's default message texts are deliberately not here: clients print their own.
+//! `tests/error_codes.rs` compares this table with the client's, which is extracted from Kafka's jars.
 
 use std::fmt;
 

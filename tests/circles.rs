@@ -1,0 +1,150 @@
+//! In the folders named here, no file uses another one that uses it in turn, directly or through others.
+//!
+//! The test reads paths in the source: `super::x` and `crate::folder::x`, also where `x` is an item that the folder's
+//! `mod.rs` re-exports. A folder within a folder counts as one file. Tests are left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// The crate, and the folder in its `src/`. A folder that has become free of circles is added here.
+const FOLDERS: &[(&str, &str)] = &[
+    ("base", "config"),
+    ("base", "java"),
+    ("base", "pattern"),
+    ("broker", "boot"),
+    ("broker", "client"),
+    ("broker", "controller"),
+    ("broker", "limits"),
+    ("broker", "node"),
+    ("broker", "security"),
+    ("broker", "server/handlers/support"),
+    ("broker", "share"),
+    ("broker", "telemetry"),
+    ("cli", "scripts"),
+    ("client", "admin"),
+    ("client", "consumer"),
+    ("core", "acl"),
+    ("core", "coordinator/share_state"),
+    ("core", "coordinator/transaction"),
+    ("core", "log_dirs"),
+    ("core", "log_manager"),
+    ("core", "quota"),
+    ("core", "storage_tool"),
+];
+
+/// For each file, the files that it uses.
+type Uses = BTreeMap<String, BTreeSet<String>>;
+
+fn is_of_name(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+/// The text of a file without its comments and its tests.
+fn code_of(path: &Path) -> String {
+    let text = std::fs::read_to_string(path).unwrap();
+    let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    product.lines().map(|line| line.split("//").next().unwrap()).collect::<Vec<_>>().join("\n")
+}
+
+/// The first name of each path that `text` begins with: `a` of `a::b`, and `a` and `c` of `{a::{b}, c}`.
+fn first_names(text: &str) -> Vec<&str> {
+    let mut starts = vec![0];
+    if text.starts_with('{') {
+        let mut depth = 0;
+        for (at, c) in text.char_indices() {
+            depth += i32::from(c == '{') - i32::from(c == '}');
+            match (depth, c) {
+                (0, _) => break,
+                (1, '{' | ',') => starts.push(at + 1),
+                _ => {}
+            }
+        }
+    }
+    let names = starts.into_iter().filter_map(|at| text[at..].trim_start().split(|c| !is_of_name(c)).next());
+    names.filter(|name| !name.is_empty()).collect()
+}
+
+/// The names that follow `prefix` in the paths that begin with it.
+fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
+    let begins_path = |at: usize| !code[..at].ends_with(|c| is_of_name(c) || c == ':');
+    let places = code.match_indices(prefix).filter(|(at, _)| begins_path(*at));
+    places.flat_map(|(at, _)| first_names(&code[at + prefix.len()..])).collect()
+}
+
+/// The names of the folder that are used by the file or folder at `path`, which is `depth` modules below it.
+fn names_used(path: &Path, depth: usize, absolute_prefix: &str) -> Vec<String> {
+    let stem = path.file_stem().unwrap().to_str().unwrap();
+    if stem.ends_with("tests") {
+        return Vec::new();
+    }
+    if path.is_dir() {
+        let entries = std::fs::read_dir(path).unwrap();
+        return entries.flat_map(|entry| names_used(&entry.unwrap().path(), depth + 1, absolute_prefix)).collect();
+    }
+    if path.extension().is_none_or(|extension| extension != "rs") {
+        return Vec::new();
+    }
+    let code = code_of(path);
+    let relative_prefix = "super::".repeat(depth - usize::from(stem == "mod"));
+    let names = [names_after(&code, &relative_prefix), names_after(&code, absolute_prefix)];
+    names.concat().into_iter().map(str::to_owned).collect()
+}
+
+fn uses_in(krate: &str, folder: &str) -> Uses {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../src/{krate}/src/{folder}"));
+    let absolute_prefix = format!("crate::{}::", folder.replace('/', "::"));
+    let mut names = Uses::new();
+    for entry in std::fs::read_dir(&dir).unwrap() {
+        let path = entry.unwrap().path();
+        let file = path.file_stem().unwrap().to_str().unwrap();
+        if file != "mod" {
+            names.entry(file.to_owned()).or_default().extend(names_used(&path, 1, &absolute_prefix));
+        }
+    }
+    let root = code_of(&dir.join("mod.rs"));
+    let mut file_of: BTreeMap<&str, &String> = BTreeMap::new();
+    for file in names.keys() {
+        file_of.extend(names_after(&root, &format!("use {file}::")).into_iter().map(|item| (item, file)));
+    }
+    file_of.extend(names.keys().map(|file| (file.as_str(), file)));
+    let others = |file: &String, used: &BTreeSet<String>| -> BTreeSet<String> {
+        let files = used.iter().filter_map(|name| file_of.get(name.as_str()).copied());
+        files.filter(|other| *other != file).cloned().collect()
+    };
+    names.iter().map(|(file, used)| (file.clone(), others(file, used))).collect()
+}
+
+/// The files that are in a circle, or on the way from one circle to another.
+fn circles(mut uses: Uses) -> Uses {
+    loop {
+        let before = uses.clone();
+        uses.values_mut().for_each(|used| used.retain(|other| before.contains_key(other)));
+        uses.retain(|file, used| !used.is_empty() && before.values().any(|others| others.contains(file)));
+        if uses == before {
+            return uses;
+        }
+    }
+}
+
+#[test]
+fn the_files_of_a_folder_use_each_other_in_one_direction() {
+    let found = FOLDERS.iter().map(|(krate, folder)| (format!("{krate}/{folder}"), circles(uses_in(krate, folder))));
+    let found: Vec<_> = found.filter(|(_, circles)| !circles.is_empty()).collect();
+    assert!(found.is_empty(), "these files use each other in a circle: {found:#?}");
+}
+
+#[test]
+fn paths_are_read_in_all_their_forms() {
+    let code = "use super::{a::{b, c}, d};\nuse super::super::e;\nlet f = super::g::h(not_super::i);";
+    assert_eq!(names_after(code, "super::"), ["a", "d", "super", "g"]);
+    let controller = uses_in("broker", "controller");
+    assert!(controller["failure_detection"].contains("handle"), "through a re-export");
+    assert!(controller["event_loop"].contains("inbox"));
+}
+
+#[test]
+fn a_circle_that_is_planted_is_found() {
+    let mut boot = uses_in("broker", "boot");
+    boot.get_mut("ready_file").unwrap().insert("start".to_owned());
+    assert_eq!(circles(boot).into_keys().collect::<Vec<_>>(), ["ready_file", "running", "start"]);
+}
