@@ -17,7 +17,7 @@ use ottla_core::log_dirs::checkpoints::{CleanShutdown, Offsets};
 use ottla_core::log_dirs::names::{DirKind, log_dir_name};
 use ottla_core::log_dirs::scan_log_dir;
 use ottla_core::log_manager::{
-    ByDirectory, Checkpoint, Found, KnownLog, LogManager, Logs, MadeAnew, Truncation, open_or_replace, put_away,
+    ByDirectory, Checkpoint, Found, KnownLog, LogManager, Logs, RecreatedLogs, Truncation, open_or_replace, put_away,
 };
 use ottla_core::partition::{FetchWait, Leadership, Partition};
 use ottla_record::batch::{BatchHeader, legacy};
@@ -159,7 +159,7 @@ pub struct Place<'a> {
     /// What is known of its log.
     pub known: KnownLog,
     /// Where logs are noted that are made in the place of lost ones.
-    pub made_anew: Option<&'a mut MadeAnew>,
+    pub made_anew: Option<&'a mut RecreatedLogs>,
     /// For a planted bug.
     pub keeps_names: bool,
 }

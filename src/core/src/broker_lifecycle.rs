@@ -159,7 +159,7 @@ pub struct BrokerLifecycle {
     /// Offset of the last record that this node has applied.
     applied: i64,
     /// The controller does not know of all logs that were made anew.
-    is_anew_untold: bool,
+    has_unreported_losses: bool,
     directories: Directories,
     /// When a broker that is to stop does so at the latest.
     leave_until_ms: u64,
@@ -188,7 +188,7 @@ impl BrokerLifecycle {
             is_fenced: true,
             unfenced_at: None,
             applied: -1,
-            is_anew_untold: false,
+            has_unreported_losses: false,
             directories: Directories::default(),
             leave_until_ms: 0,
             silent_until_ms: 0,
@@ -223,11 +223,11 @@ impl BrokerLifecycle {
         self.register(now.mono_ms);
     }
 
-    /// This node has applied metadata. `has_made_anew`: logs that were not there at the start or cannot be opened, and that the controller has not been told of.
-    pub fn applied(&mut self, image: &MetadataImage, has_made_anew: bool) {
+    /// This node has applied metadata. `has_unreported_losses`: logs that were not there at the start or cannot be opened, and that the controller has not been told of.
+    pub fn applied(&mut self, image: &MetadataImage, has_unreported_losses: bool) {
         self.applied = image.last_offset();
         // Below a certain level the controller does not want to know of directories, and so not of what is in them.
-        self.is_anew_untold = has_made_anew
+        self.has_unreported_losses = has_unreported_losses
             && image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported());
         // One that is to stop waits until everybody knows the new leaders, which heartbeats tell.
         self.has_news |=
@@ -236,8 +236,8 @@ impl BrokerLifecycle {
     }
 
     /// The controller knows of all logs that were made anew.
-    pub fn told_made_anew(&mut self) {
-        self.is_anew_untold = false;
+    pub fn recreated_logs_reported(&mut self) {
+        self.has_unreported_losses = false;
         self.go_on();
     }
 
@@ -377,7 +377,7 @@ impl BrokerLifecycle {
         if self.epoch < 0 || self.applied < self.epoch {
             return;
         }
-        if self.phase == Phase::Starting && !self.is_anew_untold {
+        if self.phase == Phase::Starting && !self.has_unreported_losses {
             self.phase = Phase::Recovery;
             self.pause_ms = RETRY_MS;
             self.has_news = true;

@@ -102,7 +102,7 @@ impl World {
         Ok(())
     }
 
-    /// Whoever keeps the metadata waits for room (`controller::patience`): what is written now is the last for the while. It opens files too
+    /// Whoever keeps the metadata waits for room (`controller::disk_retry`): what is written now is the last for the while. It opens files too
     /// seldom to wait for descriptors here.
     pub fn patiently<T>(&mut self, id: i32, act: impl FnOnce(&mut World) -> T) -> T {
         let unhindered = self.machine(id).unhindered();

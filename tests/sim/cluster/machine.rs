@@ -23,7 +23,7 @@ use ottla_core::errors::KafkaError;
 use ottla_core::log::{FlushRequest, StorageError, TailCache};
 use ottla_core::log_dirs::state::LogDir;
 use ottla_core::log_dirs::{LogDirs, scan_log_dir};
-use ottla_core::log_manager::{Checkpoint, FailedLog, KnownLog, LogManager, MadeAnew, previous_broker_epoch};
+use ottla_core::log_manager::{Checkpoint, FailedLog, KnownLog, LogManager, RecreatedLogs, previous_broker_epoch};
 use ottla_core::metadata::changes::Changes;
 use ottla_core::metadata::features::supported_features;
 use ottla_core::metadata::{Endpoint, MetadataImage};
@@ -131,7 +131,7 @@ pub struct Process {
     /// It is looked soon whether what has failed may be tried again.
     pub is_probing: bool,
     /// Logs that were not there at the start, until the controller knows.
-    pub made_anew: MadeAnew,
+    pub made_anew: RecreatedLogs,
     /// Where the controller is to believe that replicas are.
     pub places: BTreeMap<Key, Uuid>,
     /// The same, for a controller whose `metadata.version` is too old to be told.
@@ -281,7 +281,7 @@ impl World {
         let disk = self.machine(id).disk.clone();
         let scan = scan_log_dir(&disk, Path::new(LOG_DIR)).map_err(Stop::disk)?;
         let (logs, mut found) = LogManager::start(&disk, [(Path::new(LOG_DIR), Some(&scan))])?;
-        let made_anew = MadeAnew::open(&disk, LOG_DIR)?;
+        let made_anew = RecreatedLogs::open(&disk, LOG_DIR)?;
         found.logs.iter_mut().for_each(|(name, log)| log.was_missing = made_anew.contains(name));
         for path in found.deleted {
             disk.remove_dir_all(&path)?;

@@ -103,7 +103,7 @@ impl World {
         self.process(id)?.image = Arc::clone(&image);
         self.coordinator_learns(id, &changes)?;
         self.follow_level(id, &image)?;
-        let has_made_anew = !self.process(id)?.made_anew.is_all_told();
+        let has_made_anew = !self.process(id)?.made_anew.is_all_reported();
         self.with_life(id, |life, _| life.applied(&image, has_made_anew))
     }
 
@@ -226,7 +226,7 @@ impl World {
         let process = self.process(id)?;
         process.failed.remove(&key);
         if known.was_missing {
-            process.made_anew.has_to_tell(key);
+            process.made_anew.must_report(key);
             self.machine(id).anew.insert(key);
         }
         let process = self.process(id)?;
@@ -335,7 +335,7 @@ impl World {
             directories.entry(*directory).or_default().entry(*topic).or_default().push(*index);
         }
         let process = self.process(id)?;
-        let made_anew = process.made_anew.untold().iter().filter(|key| untold.contains_key(key));
+        let made_anew = process.made_anew.unreported().iter().filter(|key| untold.contains_key(key));
         let made_anew: BTreeSet<Key> = made_anew.copied().collect();
         let request = Request::AssignReplicasToDirs(AssignReplicasToDirs {
             broker_id: id,
@@ -350,14 +350,14 @@ impl World {
 
     /// The controller knows all that it will of logs that were made anew.
     fn knows_of_logs(&mut self, id: i32) -> Run {
-        let all = self.process(id)?.made_anew.untold().clone();
-        self.told_made_anew(id, &all).map(|_| ())
+        let all = self.process(id)?.made_anew.unreported().clone();
+        self.recreated_logs_reported(id, &all).map(|_| ())
     }
 
     /// False if it has to be told again.
-    fn told_made_anew(&mut self, id: i32, told: &BTreeSet<Key>) -> Run<bool> {
+    fn recreated_logs_reported(&mut self, id: i32, told: &BTreeSet<Key>) -> Run<bool> {
         let (disk, process) = (self.machine(id).disk.clone(), self.process(id)?);
-        match process.made_anew.told(&disk, told, &process.failed) {
+        match process.made_anew.reported(&disk, told, &process.failed) {
             Ok(()) => Ok(true),
             Err(error) => self.refused(id, 0, error).map(|()| false),
         }
@@ -385,12 +385,12 @@ impl World {
             Ok(_) => {}
         }
         self.saw("directories told");
-        self.process(id)?.made_anew.told_places(untold.keys());
-        if !self.told_made_anew(id, made_anew)? {
+        self.process(id)?.made_anew.assignments_reported(untold.keys());
+        if !self.recreated_logs_reported(id, made_anew)? {
             return self.tell_directories(id, untold);
         }
-        if self.process(id)?.made_anew.is_all_told() {
-            self.with_life(id, |life, _| life.told_made_anew())?;
+        if self.process(id)?.made_anew.is_all_reported() {
+            self.with_life(id, |life, _| life.recreated_logs_reported())?;
         }
         if changed.is_empty() { Ok(()) } else { self.tell_directories(id, changed) }
     }

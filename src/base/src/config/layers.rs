@@ -301,12 +301,14 @@ impl Settings {
         *first = moved;
         // Where clients are told another port, somebody forwards it, unless the system chooses where to. Where they are told this one, nobody
         // would listen there any more.
-        let told = |listener: String| match listener.rsplit_once(':') {
-            Some((rest, told)) if name_of(rest) == name && (port == 0 || told == former) => format!("{rest}:{port}"),
+        let advertise = |listener: String| match listener.rsplit_once(':') {
+            Some((rest, advertised)) if name_of(rest) == name && (port == 0 || advertised == former) => {
+                format!("{rest}:{port}")
+            }
             _ => listener,
         };
         let advertised: Option<Vec<String>> =
-            list("advertised.listeners").map(|listeners| listeners.into_iter().map(told).collect());
+            list("advertised.listeners").map(|listeners| listeners.into_iter().map(advertise).collect());
         let origin = Origin::Flag(format!("--port {port}"));
         self.set("listeners", &listeners.join(","), origin.clone());
         if let Some(advertised) = advertised {

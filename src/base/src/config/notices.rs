@@ -161,14 +161,17 @@ fn advertised_elsewhere(config: &BrokerConfig) -> Vec<Notice> {
     if layer("advertised.listeners") == 0 || layer("listeners") <= layer("advertised.listeners") {
         return Vec::new();
     }
-    let told = |listener: &str| config.advertised_listeners.iter().find(|told| told.listener == listener);
-    let elsewhere = |bound: &Endpoint| told(&bound.listener).filter(|told| told.port != 0 && told.port != bound.port);
-    let notice = |told: &Endpoint| {
+    let advertised =
+        |listener: &str| config.advertised_listeners.iter().find(|advertised| advertised.listener == listener);
+    let elsewhere = |bound: &Endpoint| {
+        advertised(&bound.listener).filter(|advertised| advertised.port != 0 && advertised.port != bound.port)
+    };
+    let notice = |advertised: &Endpoint| {
         Notice::Warning(format!(
             "{} sends clients of {} to port {}, where this node does not listen (listeners was set {}).",
             place("advertised.listeners", config.settings.origin("advertised.listeners")),
-            told.listener,
-            told.port,
+            advertised.listener,
+            advertised.port,
             config.settings.origin("listeners"),
         ))
     };

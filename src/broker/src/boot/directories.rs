@@ -103,10 +103,10 @@ impl Directories {
             let others =
                 !config.roles.controller || config.quorum.voters.iter().any(|voter| voter.node_id != config.node_id);
             if several || (others && expected_cluster_id.is_none()) {
-                let or_told = if several { "" } else { ", or given the same CLUSTER_ID as the others" };
+                let or_given = if several { "" } else { ", or given the same CLUSTER_ID as the others" };
                 return Err(failed(format!(
                     "No readable meta.properties files found. A node whose cluster has other controllers is formatted before its \
-                     first start (`ottla format`){or_told}: only then do all of them belong to one cluster.",
+                     first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
                 )));
             }
             let cluster_id = expected_cluster_id.map(str::to_owned).or(interrupted);

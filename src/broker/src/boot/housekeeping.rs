@@ -22,10 +22,10 @@ use tokio::runtime::Handle;
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tells the directories while the metadata log waits for room, until it is closed.
-pub(super) async fn metadata_room(node: Arc<Node>, mut lacks_room: tokio::sync::watch::Receiver<bool>) {
-    lacks_room.mark_changed();
-    while lacks_room.changed().await.is_ok() {
-        let waits = *lacks_room.borrow();
+pub(super) async fn watch_metadata_disk(node: Arc<Node>, mut is_disk_full: tokio::sync::watch::Receiver<bool>) {
+    is_disk_full.mark_changed();
+    while is_disk_full.changed().await.is_ok() {
+        let waits = *is_disk_full.borrow();
         node.replicas.directories().set_metadata_waits(waits);
     }
 }
@@ -34,12 +34,12 @@ pub(super) async fn metadata_room(node: Arc<Node>, mut lacks_room: tokio::sync::
 /// descriptors or memory. Tells `publisher` when such logs may be tried again.
 pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
     loop {
-        node.replicas.something_may_pass().await;
+        node.replicas.wait_for_transient_failure().await;
         time::sleep(PROBE_INTERVAL).await;
         let replicas = Arc::clone(&node.replicas);
         if let Ok(true) = tokio::task::spawn_blocking(move || replicas.probe_directories()).await {
             // The publisher is gone only when the node stops.
-            let _ = publisher.send(Notice::RoomAgain);
+            let _ = publisher.send(Notice::RetryFailedLogs);
         }
     }
 }
@@ -62,28 +62,28 @@ pub async fn assignments(node: Arc<Node>) {
             directories.entry(*directory).or_default().entry(*topic).or_default().push(*index);
         }
         // More may have been added to both since.
-        let made_anew: BTreeSet<_> =
-            node.replicas.made_anew().into_iter().filter(|key| taken.contains_key(key)).collect();
+        let recreated: BTreeSet<_> =
+            node.replicas.recreated_logs().into_iter().filter(|key| taken.contains_key(key)).collect();
         let request = Request::AssignReplicasToDirs(AssignReplicasToDirs {
             broker_id: node.id,
             broker_epoch: node.controller.broker_epoch(),
             directories: directories.into_iter().map(|(id, topics)| (id, topics.into_iter().collect())).collect(),
-            made_anew: Some(made_anew.clone()),
+            made_anew: Some(recreated.clone()),
         });
         // Answers for single partitions are not looked at: what is refused is gone, or has been moved since.
-        let told = match node.controller.request(request, TIMEOUT_MS).await {
+        let reported = match node.controller.request(request, TIMEOUT_MS).await {
             Ok(_) => {
-                node.replicas.told_assignments(&taken);
-                node.replicas.told_made_anew(&made_anew).map_err(|error| error.to_string())
+                node.replicas.assignments_reported(&taken);
+                node.replicas.recreated_logs_reported(&recreated).map_err(|error| error.to_string())
             }
             Err(error) => Err(error.to_string()),
         };
-        if told.is_ok() && node.replicas.are_losses_told() {
-            node.life.tell(BrokerLifecycle::told_made_anew);
+        if reported.is_ok() && node.replicas.are_losses_reported() {
+            node.lifecycle.notify(BrokerLifecycle::recreated_logs_reported);
         }
-        if let Err(error) = told {
+        if let Err(error) = reported {
             tracing::warn!(%error, "the controller could not be told in which directories replicas are");
-            node.replicas.return_assignments(taken);
+            node.replicas.requeue_assignments(taken);
             time::sleep(PROBE_INTERVAL).await;
         }
     }

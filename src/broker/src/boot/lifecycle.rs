@@ -21,9 +21,9 @@ use std::time::Duration;
 use tracing::{info, warn};
 
 /// When no client has come for so long for what others lead now, they know.
-const FAREWELL_PAUSE: Duration = Duration::from_millis(100);
+const REDIRECT_PAUSE: Duration = Duration::from_millis(100);
 /// How long they are answered at most.
-const FAREWELL_TIME_MAX: Duration = Duration::from_millis(500);
+const REDIRECT_TIME_MAX: Duration = Duration::from_millis(500);
 /// Between two lines of the log that say why a start waits.
 const WAITING_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -45,12 +45,12 @@ pub(super) async fn start(node: &Arc<Node>, registration: &Registration) -> Resu
     }
     tokio::select! {
         registered = register(node, registration) => registered,
-        never = say_why_waiting(node) => match never {},
+        never = log_why_waiting(node) => match never {},
     }
 }
 
 /// Logs now and then why the start goes no further, while the controllers are the cause.
-async fn say_why_waiting(node: &Node) -> Infallible {
+async fn log_why_waiting(node: &Node) -> Infallible {
     loop {
         time::sleep(WAITING_LINE_INTERVAL).await;
         if let Some(why) = node.controller.why_out_of_reach().filter(|_| node.controller.broker_epoch() < 0) {
@@ -83,11 +83,11 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
             Err(error) => return Err(refused("the registration as controller", &error)),
         }
     }
-    node.life.with(|life| life.start(node.clock.now()));
-    tokio::spawn(live(Arc::clone(node), registration.clone()));
+    node.lifecycle.with(|lifecycle| lifecycle.start(node.clock.now()));
+    tokio::spawn(run(Arc::clone(node), registration.clone()));
     tokio::spawn(housekeeping::assignments(Arc::clone(node)));
-    node.life.reaches(Phase::Running).await;
-    match node.life.with(|life| life.end().cloned()) {
+    node.lifecycle.reaches(Phase::Running).await;
+    match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
         Some(End::Refused(error)) => Err(refused("the registration as broker", &error)),
         _ => Ok(()),
     }
@@ -118,7 +118,7 @@ async fn answer_to(asked: &mut Option<Asked>) -> Decided {
 }
 
 /// Leads the broker's life until it is over.
-async fn live(node: Arc<Node>, registration: Registration) {
+async fn run(node: Arc<Node>, registration: Registration) {
     let id = node.id;
     let mut applied = node.metadata.subscribe();
     let mut directories = node.replicas.directories().subscribe();
@@ -126,9 +126,9 @@ async fn live(node: Arc<Node>, registration: Registration) {
     let mut asked: Option<Asked> = None;
     let mut phase = Phase::Starting;
     loop {
-        let (before, step) = node.life.with(|life| {
-            let before = std::mem::replace(&mut phase, life.phase());
-            (before, life.next(node.clock.now()))
+        let (before, step) = node.lifecycle.with(|lifecycle| {
+            let before = std::mem::replace(&mut phase, lifecycle.phase());
+            (before, lifecycle.next(node.clock.now()))
         });
         if (before, phase) == (Phase::Starting, Phase::Recovery) {
             info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] The broker has caught up. Transitioning from STARTING to RECOVERY.");
@@ -151,20 +151,20 @@ async fn live(node: Arc<Node>, registration: Registration) {
                 let image = node.metadata.image();
                 if !image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported()) {
                     // It does not want to know. When the level is raised, these logs are as good as any other.
-                    if let Err(error) = node.replicas.told_made_anew(&node.replicas.made_anew()) {
+                    if let Err(error) = node.replicas.recreated_logs_reported(&node.replicas.recreated_logs()) {
                         tracing::warn!("{error}: tried again with the next metadata");
                     }
                 }
                 // Looked up while nobody else can tell that the controller knows of them.
-                node.life.with(|life| life.applied(&image, !node.replicas.are_losses_told()));
+                node.lifecycle.with(|lifecycle| lifecycle.applied(&image, !node.replicas.are_losses_reported()));
             }
             _ = directories.changed() => {
                 let known = node.replicas.directories();
                 let directories =
                     Directories { offline: known.offline_ids(), full: known.stalled_ids(), cordoned: known.cordoned_ids() };
-                node.life.with(|life| life.directories_are(directories));
+                node.lifecycle.with(|lifecycle| lifecycle.directories_are(directories));
             }
-            () = node.life.told() => {}
+            () = node.lifecycle.notified() => {}
             () = time::sleep(Duration::from_millis(wait_ms)) => {}
         }
     }
@@ -172,9 +172,9 @@ async fn live(node: Arc<Node>, registration: Registration) {
 
 fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided) {
     let error = result.as_ref().err().cloned();
-    let (phase, epoch) = node.life.with(|life| {
-        life.answered(asked.number, result, offset, node.clock.now());
-        (life.phase(), life.epoch())
+    let (phase, epoch) = node.lifecycle.with(|lifecycle| {
+        lifecycle.answered(asked.number, result, offset, node.clock.now());
+        (lifecycle.phase(), lifecycle.epoch())
     });
     // Followers tell it to their leaders.
     node.controller.set_broker_epoch(epoch);
@@ -192,10 +192,10 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided) {
 }
 
 /// Asks the controller to let this broker go, until its partitions have other leaders and everybody knows them. It serves meanwhile.
-pub(super) async fn hand_over(node: &Node) -> Result<(), String> {
-    node.life.tell(|life| life.stop(node.clock.now()));
-    node.life.reaches(Phase::ShuttingDown).await;
-    match node.life.with(|life| life.end().cloned()) {
+pub(super) async fn controlled_shutdown(node: &Node) -> Result<(), String> {
+    node.lifecycle.notify(|lifecycle| lifecycle.stop(node.clock.now()));
+    node.lifecycle.reaches(Phase::ShuttingDown).await;
+    match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
         Some(End::NotTakenOver) => Err("its partitions have no other leaders".into()),
         Some(End::Refused(error)) => Err(error.to_string()),
         Some(End::NoController) => {
@@ -208,12 +208,12 @@ pub(super) async fn hand_over(node: &Node) -> Result<(), String> {
 
 /// Answers clients that come for what this broker led, until none has done so for a while. They learn who leads instead; of a connection that
 /// is closed under their requests they would learn nothing, and try again after `retry.backoff.ms` at best.
-pub(super) async fn send_clients_on(node: &Node) {
-    let deadline = time::Instant::now() + FAREWELL_TIME_MAX;
+pub(super) async fn redirect_clients(node: &Node) {
+    let deadline = time::Instant::now() + REDIRECT_TIME_MAX;
     loop {
-        let last_ms = node.sent_on_ms.load(Ordering::Relaxed);
+        let last_ms = node.redirected_ms.load(Ordering::Relaxed);
         let since = Duration::from_millis(node.clock.now().mono_ms.saturating_sub(last_ms));
-        let left = FAREWELL_PAUSE.saturating_sub(since);
+        let left = REDIRECT_PAUSE.saturating_sub(since);
         if last_ms == 0 || left.is_zero() || time::Instant::now() >= deadline {
             return;
         }

@@ -32,10 +32,10 @@ impl MetadataSource {
         }
     }
 
-    pub(super) fn lacks_room(&self) -> watch::Receiver<bool> {
+    pub(super) fn is_disk_full(&self) -> watch::Receiver<bool> {
         match self {
-            MetadataSource::Own(thread) => thread.lacks_room(),
-            MetadataSource::Observed(thread) => thread.lacks_room(),
+            MetadataSource::Own(thread) => thread.is_disk_full(),
+            MetadataSource::Observed(thread) => thread.is_disk_full(),
         }
     }
 

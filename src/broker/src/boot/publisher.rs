@@ -66,14 +66,14 @@ impl Publisher {
     pub fn run(mut self, incoming: &Receiver<Notice>) {
         let mut committed: Option<Published> = None;
         // A controller has begun with the values of its own log, and the first image may have none any more.
-        let mut may_have_new_guards = self.config.roles.controller;
+        let mut may_have_new_security = self.config.roles.controller;
         while let Ok(first) = incoming.recv() {
-            let mut room_again = false;
+            let mut retries_failed_logs = false;
             // Several that wait are applied as one.
             for notice in std::iter::once(first).chain(incoming.try_iter()) {
-                may_have_new_guards |= matches!(&notice, Notice::Committed(new) if is_broker_wide(&new.changes));
+                may_have_new_security |= matches!(&notice, Notice::Committed(new) if is_broker_wide(&new.changes));
                 match (notice, &mut committed) {
-                    (Notice::RoomAgain, _) => room_again = true,
+                    (Notice::RetryFailedLogs, _) => retries_failed_logs = true,
                     (Notice::Committed(later), Some(published)) => {
                         published.changes.merge(later.changes);
                         published.image = later.image;
@@ -84,12 +84,13 @@ impl Publisher {
             }
             if let Some(Published { image, .. }) = &committed {
                 // A controller's listener is open while the node catches up, so its guards do not wait for that.
-                if (self.config.roles.controller || self.may_apply(image)) && std::mem::take(&mut may_have_new_guards) {
+                if (self.config.roles.controller || self.may_apply(image)) && std::mem::take(&mut may_have_new_security)
+                {
                     self.security.reconfigure(&self.config, DynamicMaps::of(self.node_id, image).configs());
                 }
                 self.security.follow(image, self.is_recent(image));
             }
-            if room_again {
+            if retries_failed_logs {
                 let image = self.metadata.image_full();
                 let unopened = self.replicas.unopened(&image);
                 self.apply_local(&unopened, &image);

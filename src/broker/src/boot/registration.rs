@@ -57,7 +57,7 @@ impl Registration {
 }
 
 /// What is still to be said at the level of `image`.
-fn unsaid(image: &MetadataImage, node: &Node, registration: &Registration) -> Option<Request> {
+fn missing_registration(image: &MetadataImage, node: &Node, registration: &Registration) -> Option<Request> {
     let version = image.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
     let is_known = || image.controllers().any(|c| c.id == node.id && c.incarnation_id == registration.incarnation_id);
     if node.config.roles.controller && version.is_controller_registration_supported() && !is_known() {
@@ -74,20 +74,21 @@ fn unsaid(image: &MetadataImage, node: &Node, registration: &Registration) -> Op
 /// Follows the metadata for as long as there may be something to say.
 pub async fn keep_registered(node: Arc<Node>, registration: Registration) {
     let timeout_ms = node.config.controller.initial_registration_timeout_ms;
-    let mut is_said = false;
+    let mut is_registered = false;
     loop {
         let image = node.metadata.image_full();
         // Two processes with one id would take the registration from each other for ever.
-        let is_taken = is_said && image.controller(node.id).is_some();
-        if let Some(request) = unsaid(&image, &node, &registration).filter(|_| !is_taken) {
+        let is_taken = is_registered && image.controller(node.id).is_some();
+        if let Some(request) = missing_registration(&image, &node, &registration).filter(|_| !is_taken) {
             if let Err(error) = node.controller.request_until_applied(request, timeout_ms).await {
                 warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={}] Unable to register: {error}", node.id);
                 time::sleep(RETRY).await;
             }
             continue;
         }
-        is_said = image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported());
-        if is_said && !node.config.roles.controller || !node.metadata.wait_applied(image.last_offset() + 1).await {
+        is_registered = image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported());
+        if is_registered && !node.config.roles.controller || !node.metadata.wait_applied(image.last_offset() + 1).await
+        {
             return;
         }
     }

@@ -126,10 +126,10 @@ impl RunningNode {
             info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Transitioning from RUNNING to PENDING_CONTROLLED_SHUTDOWN.");
             control.block_on(async {
                 let handed_over = async {
-                    if let Err(error) = lifecycle::hand_over(&self.node).await {
+                    if let Err(error) = lifecycle::controlled_shutdown(&self.node).await {
                         warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Controlled shutdown failed: {error}");
                     }
-                    lifecycle::send_clients_on(&self.node).await;
+                    lifecycle::redirect_clients(&self.node).await;
                 };
                 tokio::select! {
                     () = handed_over => {}

@@ -234,7 +234,7 @@ fn spawn_background_tasks(
     control.spawn(crate::replica::cleaner::run(Arc::clone(&node.replicas)));
     control.spawn(crate::replica::moves::run(Arc::clone(&node.replicas)));
     control.spawn(housekeeping::probes(Arc::clone(node), wired.notices.clone()));
-    control.spawn(housekeeping::metadata_room(Arc::clone(node), wired.metadata_source.lacks_room()));
+    control.spawn(housekeeping::watch_metadata_disk(Arc::clone(node), wired.metadata_source.is_disk_full()));
     control.spawn(crate::replica::isr::run(node.id, Arc::clone(&node.replicas), Arc::clone(&node.controller)));
     control.spawn(crate::replica::isr::look_out(Arc::clone(&node.replicas), node.replicas.peers().lag_ms_max()));
     control.spawn(registration::keep_registered(Arc::clone(node), registration.clone()));

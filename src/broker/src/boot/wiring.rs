@@ -12,14 +12,14 @@ use super::registration::Registration;
 use crate::controller::observer::ObserverThread;
 use crate::controller::thread::{ControllerThread, QuorumStart};
 use crate::controller::{ControllerHandle, MetadataCache, Notice};
-use crate::coordinator::{Brokers, Coordinators, GroupCoordinators, Host, Releases, ShareCoordinators, Transactions};
+use crate::coordinator::{ApiSupport, Brokers, Coordinators, GroupCoordinators, Host, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
 use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::node::configs::DynamicMaps;
-use crate::node::life::Life;
+use crate::node::lifecycle::SharedLifecycle;
 use crate::replica::ReplicaManager;
 use crate::replica::effects::EffectRunner;
 use crate::replica::fetchers::Fetchers;
@@ -185,7 +185,7 @@ impl Wiring<'_> {
             runtime: self.data.clone(),
             dialer: Arc::clone(&self.security.brokers),
         };
-        let releases = Arc::new(Releases::new(&config, &host));
+        let api_support = Arc::new(ApiSupport::new(&config, &host));
         let share_coordinators =
             ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), self.rng.fork());
         let dead_letter_leaders = Brokers::new(&config, &host, format!("dlq-client-{id}"));
@@ -195,7 +195,7 @@ impl Wiring<'_> {
             Arc::clone(&groups),
             Arc::clone(&replicas),
             Arc::clone(&controller),
-            Arc::clone(&releases),
+            Arc::clone(&api_support),
             self.rng.fork(),
         );
         // Groups are loaded first: transactions send them markers.
@@ -220,7 +220,7 @@ impl Wiring<'_> {
             transactions,
             share_coordinators,
             dead_letter_leaders,
-            releases,
+            api_support,
             coordinators,
             fetch_sessions: Mutex::new(FetchSessions::new(
                 usize::try_from(config.fetch.session_slots).unwrap_or(0),
@@ -230,8 +230,8 @@ impl Wiring<'_> {
             rng: Mutex::new(self.rng.fork()),
             metrics: Arc::clone(&self.metrics),
             serves: AtomicBool::new(false),
-            life: Life::new(BrokerLifecycle::new(id, lifecycle::limits(&config))),
-            sent_on_ms: AtomicU64::new(0),
+            lifecycle: SharedLifecycle::new(BrokerLifecycle::new(id, lifecycle::limits(&config))),
+            redirected_ms: AtomicU64::new(0),
             creating: Arc::default(),
             config,
         }

@@ -8,12 +8,12 @@
 //! cannot write its log must not decide.
 
 use self::voters::is_static;
-use super::greeting::Whereabouts;
+use super::disk_retry::DiskRetry;
 use super::inbox::{Message, VoterChanged};
+use super::leader_discovery::DiscoveryState;
 use super::metadata_log::MetadataLogView;
 use super::notice::{Notice, Published};
 use super::observers::Observers;
-use super::patience::Patience;
 use super::peers::RaftTransport;
 use super::performance::{Performance, event_name};
 use super::syncer::Syncer;
@@ -55,7 +55,7 @@ pub(super) struct EventLoop {
     pub silence_ms_max: u64,
     /// The directory of the metadata log.
     pub log_dir: PathBuf,
-    pub patience: Patience,
+    pub disk_retry: DiskRetry,
     pub node_id: i32,
     pub clock: Arc<dyn Clock>,
     pub images: Sender<Notice>,
@@ -65,8 +65,8 @@ pub(super) struct EventLoop {
     pub quorum: QuorumParams,
     pub voter_changes: VoterChanges,
     /// Whoever asked for the change that is under way.
-    pub voter_change_waits: Option<oneshot::Sender<VoterChanged>>,
-    pub whereabouts: watch::Sender<Whereabouts>,
+    pub voter_change_waiter: Option<oneshot::Sender<VoterChanged>>,
+    pub discovery: watch::Sender<DiscoveryState>,
     pub identity: Identity,
     pub observers: Arc<Observers>,
 }
@@ -85,16 +85,16 @@ pub(super) struct QuorumParams {
 impl EventLoop {
     /// Publishes what is known at the start. A sole voter has won its election already, and sleeps until it is asked.
     pub fn publish_initial_state(&mut self) {
-        self.tell_leader();
-        self.tell_log();
-        self.tell_standing();
+        self.publish_leader();
+        self.publish_log();
+        self.publish_discovery();
     }
 
     /// The body of the thread.
     pub fn run(mut self, incoming: &Receiver<Box<Message>>) {
         if let Err(error) = self.serve(incoming) {
             tracing::error!(target: "kafka.server.ControllerServer", "The controller cannot go on: {error}");
-            if !self.patience.is_set() {
+            if !self.disk_retry.is_enabled() {
                 // The node stops already.
                 return;
             }
@@ -170,12 +170,12 @@ impl EventLoop {
             Message::DescribeQuorum(sender) => describe.push(sender),
             Message::ChangeVoters(change, sender) => self.change_voters(change, sender, now)?,
             Message::Greet(greeting, sender) => {
-                self.take_greeting(greeting, now)?;
-                let _ = sender.send(self.leader_known());
+                self.handle_greeting(greeting, now)?;
+                let _ = sender.send(self.known_leader());
             }
             // The configuration says where everybody listens.
-            Message::KnowLeader(_) if is_static(self.core.node()) => {}
-            Message::KnowLeader(leader) => self.know(leader.id, Uuid::nil(), &leader.endpoints),
+            Message::LeaderFound(_) if is_static(self.core.node()) => {}
+            Message::LeaderFound(leader) => self.set_address(leader.id, Uuid::nil(), &leader.endpoints),
             Message::Peer(message) => self.core.step(message, now)?,
             Message::Unreachable(id) => self.core.unreachable(id),
             Message::Gone(id) => self.core.gone(id),
@@ -193,13 +193,13 @@ impl EventLoop {
         if let Some(sync) = outputs.sync {
             self.syncer.run(sync)?;
         }
-        let is_changed = self.tell_leader();
+        let is_changed = self.publish_leader();
         if is_changed || !outputs.committed.is_empty() {
             self.transport.set_voters(self.core.node().voters());
-            self.tell_log();
-            self.tell_standing();
+            self.publish_log();
+            self.publish_discovery();
         } else if self.core.node().standing() == Standing::Joining {
-            self.tell_standing();
+            self.publish_discovery();
         }
         for message in outputs.messages {
             let to = message.to;
@@ -224,7 +224,7 @@ impl EventLoop {
     }
 
     /// Who leads, as this controller knows.
-    fn leader_known(&mut self) -> QuorumLeader {
+    fn known_leader(&mut self) -> QuorumLeader {
         let own = self.node_id;
         let node = self.core.node();
         let (id, epoch) = (node.leader_id().unwrap_or(-1), node.epoch());
@@ -238,8 +238,8 @@ impl EventLoop {
     }
 
     /// Tells who leads, if that has changed.
-    fn tell_leader(&mut self) -> bool {
-        let leader = self.leader_known();
+    fn publish_leader(&mut self) -> bool {
+        let leader = self.known_leader();
         let is_new = *self.leader.borrow() != leader;
         if is_new {
             self.leader.send_replace(leader);
@@ -248,7 +248,7 @@ impl EventLoop {
     }
 
     /// Shows the metadata log to those who read it.
-    fn tell_log(&mut self) {
+    fn publish_log(&mut self) {
         let snapshot = self.core.snapshot_id();
         let is_active = self.core.is_active();
         let node = self.core.node();

@@ -28,7 +28,7 @@ pub(super) enum Message {
     /// Another controller says who it is, and asks who leads.
     Greet(Greeting, oneshot::Sender<QuorumLeader>),
     /// Another controller has said who leads.
-    KnowLeader(QuorumLeader),
+    LeaderFound(QuorumLeader),
     /// Another voter says something.
     Peer(PeerMessage),
     /// Another voter did not take what was sent.
@@ -49,7 +49,7 @@ impl std::fmt::Debug for Message {
             Message::DescribeQuorum(_) => f.write_str("DescribeQuorum"),
             Message::ChangeVoters(change, _) => write!(f, "ChangeVoters({change:?})"),
             Message::Greet(greeting, _) => write!(f, "Greet({greeting:?})"),
-            Message::KnowLeader(leader) => write!(f, "KnowLeader({leader:?})"),
+            Message::LeaderFound(leader) => write!(f, "LeaderFound({leader:?})"),
             Message::Peer(message) => write!(f, "Peer({message:?})"),
             Message::Unreachable(id) => write!(f, "Unreachable({id})"),
             Message::Gone(id) => write!(f, "Gone({id})"),
@@ -146,9 +146,9 @@ impl ControllerInbox {
     }
 
     /// Tells who leads, to a controller that may not know of it.
-    pub fn know_leader(&self, leader: QuorumLeader) {
+    pub fn leader_found(&self, leader: QuorumLeader) {
         // It is told again.
-        let _ = self.sender.try_send(Box::new(Message::KnowLeader(leader)));
+        let _ = self.sender.try_send(Box::new(Message::LeaderFound(leader)));
     }
 
     /// Hands over what another voter says.

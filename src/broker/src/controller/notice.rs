@@ -20,5 +20,5 @@ pub enum Notice {
     /// Metadata was committed.
     Committed(Published),
     /// Logs that could not be opened for lack of room, descriptors or memory may be tried again.
-    RoomAgain,
+    RetryFailedLogs,
 }

@@ -4,8 +4,8 @@
 //! it goes on when the node's are stopped.
 
 use super::config::{bootstrap_servers, deposed_ms, metadata_log_config};
+use super::disk_retry::{DiskRetry, RetryingStorage};
 use super::notice::{Notice, Published};
-use super::patience::{Patience, PatientStorage};
 use crate::client::Connection;
 use crate::client::{diagnosis, metadata};
 use crate::time;
@@ -34,7 +34,7 @@ const DEPOSED_MS_MIN: u64 = 5_000;
 pub struct ObserverThread {
     leader: watch::Receiver<QuorumLeader>,
     stop: watch::Sender<bool>,
-    patience: Patience,
+    disk_retry: DiskRetry,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -51,8 +51,8 @@ impl ObserverThread {
         dialer: Arc<crate::client::Dialer>,
         on_thread_start: impl Fn() + Send + 'static,
     ) -> Result<ObserverThread, ObserverError> {
-        let patience = Patience::default();
-        let storage = Arc::new(PatientStorage::new(storage, patience.clone()));
+        let disk_retry = DiskRetry::default();
+        let storage = Arc::new(RetryingStorage::new(storage, disk_retry.clone()));
         let log_dir = Path::new(&config.metadata_log_dir);
         let observer = Observer::open(storage, log_dir, metadata_log_config(config), clock.now())?;
         let (leader, leader_of_others) = watch::channel(QuorumLeader { id: -1, epoch: 0, endpoints: Vec::new() });
@@ -80,8 +80,8 @@ impl ObserverThread {
             on_thread_start();
             runtime.block_on(follower.run(stopped));
         })?;
-        patience.set(true);
-        Ok(ObserverThread { leader: leader_of_others, stop, patience, thread: Some(thread) })
+        disk_retry.enable();
+        Ok(ObserverThread { leader: leader_of_others, stop, disk_retry, thread: Some(thread) })
     }
 
     /// Who leads the quorum, as this node knows.
@@ -90,14 +90,14 @@ impl ObserverThread {
     }
 
     /// Whether the metadata log waits for room.
-    pub fn lacks_room(&self) -> watch::Receiver<bool> {
-        self.patience.lacks_room()
+    pub fn is_disk_full(&self) -> watch::Receiver<bool> {
+        self.disk_retry.is_disk_full()
     }
 
     /// Stops following and closes the log.
     pub fn stop(&mut self) {
         self.stop.send_replace(true);
-        self.patience.set(false);
+        self.disk_retry.disable();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -134,7 +134,7 @@ impl Follower {
                 tracing::error!(target: "org.apache.kafka.raft.KafkaRaftClient", "The metadata log cannot be followed: {error}");
                 crate::telemetry::lines::exit(1);
             }
-            self.tell_leader();
+            self.publish_leader();
             self.publish();
         }
         if let Err(error) = self.following.observer().close(self.clock.now()) {
@@ -213,7 +213,7 @@ impl Follower {
         }
     }
 
-    fn tell_leader(&self) {
+    fn publish_leader(&self) {
         let Leader { id, epoch, address } = self.following.leader().clone();
         let endpoints = address.into_iter().map(|(host, port)| (self.listener.clone(), host, port)).collect();
         let leader = QuorumLeader { id, epoch, endpoints };

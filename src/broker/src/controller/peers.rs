@@ -135,7 +135,7 @@ impl RaftTransport {
             let key = (voter.id, voter.directory_id);
             if self.written.get(&key) != Some(&voter.endpoints) {
                 self.written.insert(key, voter.endpoints.clone());
-                self.know(voter.id, voter.directory_id, &voter.endpoints);
+                self.set_address(voter.id, voter.directory_id, &voter.endpoints);
             }
         }
         for (key, address) in self.addresses.clone() {
@@ -165,7 +165,7 @@ impl RaftTransport {
     }
 
     /// A controller has said where it listens. To be followed by [`RaftTransport::set_voters`].
-    pub fn know(&mut self, id: i32, directory_id: Uuid, endpoints: &[(String, String, u16)]) {
+    pub fn set_address(&mut self, id: i32, directory_id: Uuid, endpoints: &[(String, String, u16)]) {
         let Some(address) = self.address_of(endpoints).filter(|_| id != self.node_id) else { return };
         self.addresses.insert((id, directory_id), address);
     }

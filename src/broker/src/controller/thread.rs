@@ -4,13 +4,13 @@ use super::config::{
     bootstrap_servers, controller_config, default_listener, deposed_ms, metadata_log_config, raft_params,
     snapshot_config, static_voters,
 };
+use super::disk_retry::{DiskRetry, RetryingStorage};
 use super::event_loop::{EventLoop, QuorumParams};
-use super::greeting::{Whereabouts, greet};
 use super::inbox::ControllerInbox;
+use super::leader_discovery::{DiscoveryState, discover_leader};
 use super::metadata_log::MetadataLogReader;
 use super::notice::Notice;
 use super::observers::Observers;
-use super::patience::{Patience, PatientStorage};
 use super::peers::{Questions, RaftTransport};
 use super::performance::Performance;
 use super::syncer::Syncer;
@@ -69,10 +69,10 @@ pub struct QuorumStart<'a> {
 }
 
 impl QuorumStart<'_> {
-    fn core_params(&self, patience: &Patience) -> CoreParams {
+    fn core_params(&self, disk_retry: &DiskRetry) -> CoreParams {
         let config = self.config;
         CoreParams {
-            storage: Arc::new(PatientStorage::new(Arc::clone(&self.storage), patience.clone())),
+            storage: Arc::new(RetryingStorage::new(Arc::clone(&self.storage), disk_retry.clone())),
             log_dir: self.metadata_dir.clone(),
             directory_id: self.directory_id,
             static_voters: static_voters(config, &default_listener(config)),
@@ -92,7 +92,7 @@ pub struct ControllerThread {
     leader: watch::Receiver<QuorumLeader>,
     log: MetadataLogReader,
     observers: Arc<Observers>,
-    patience: Patience,
+    disk_retry: DiskRetry,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -142,16 +142,16 @@ impl ControllerThread {
             every(keys::CONTROLLER_PERFORMANCE_ALWAYS_LOG_THRESHOLD_MS),
             start.clock.now().mono_ms,
         );
-        let patience = Patience::default();
+        let disk_retry = DiskRetry::default();
         let (inbox, incoming) = ControllerInbox::new(Arc::clone(&start.dialer));
-        let mut core = ControllerCore::open(start.core_params(&patience), start.clock.now(), start.rng)?;
+        let mut core = ControllerCore::open(start.core_params(&disk_retry), start.clock.now(), start.rng)?;
         let image = Arc::new(core.image_with_first_users());
         let listener = quorum.default_listener.clone();
         let mut transport =
             RaftTransport::new(config.node_id, &quorum.cluster_id, listener, start.runtime.clone(), inbox.clone());
         transport.set_voters(core.node().voters());
         let identity = Identity { node_id: config.node_id, directory_id: start.directory_id };
-        let whereabouts = start_leader_discovery(config, &quorum, identity, &inbox, &start.runtime);
+        let discovery = start_leader_discovery(config, &quorum, identity, &inbox, &start.runtime);
         if core.node().voters().is_empty() {
             tracing::info!(
                 target: "org.apache.kafka.raft.KafkaRaftClient",
@@ -170,7 +170,7 @@ impl ControllerThread {
             last_poll: LastPoll::default(),
             silence_ms_max: deposed_ms(config),
             log_dir: metadata_partition_dir(&start.metadata_dir),
-            patience: patience.clone(),
+            disk_retry: disk_retry.clone(),
             node_id: config.node_id,
             clock: start.clock,
             images: start.images,
@@ -179,15 +179,15 @@ impl ControllerThread {
             performance,
             quorum,
             voter_changes: VoterChanges::default(),
-            voter_change_waits: None,
-            whereabouts,
+            voter_change_waiter: None,
+            discovery,
             identity,
             observers: Arc::clone(&observers),
         };
         controller.publish_initial_state();
-        patience.set(true);
+        disk_retry.enable();
         let thread = std::thread::Builder::new().name("controller".into()).spawn(move || controller.run(&incoming))?;
-        Ok((ControllerThread { inbox, leader, log, observers, patience, thread: Some(thread) }, image))
+        Ok((ControllerThread { inbox, leader, log, observers, disk_retry, thread: Some(thread) }, image))
     }
 
     /// A way to ask this controller.
@@ -211,13 +211,13 @@ impl ControllerThread {
     }
 
     /// Whether the metadata log waits for room.
-    pub fn lacks_room(&self) -> watch::Receiver<bool> {
-        self.patience.lacks_room()
+    pub fn is_disk_full(&self) -> watch::Receiver<bool> {
+        self.disk_retry.is_disk_full()
     }
 
     /// Stops it and closes the metadata log.
     pub fn stop(&mut self) {
-        self.patience.set(false);
+        self.disk_retry.disable();
         self.inbox.stop();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
@@ -232,11 +232,11 @@ fn start_leader_discovery(
     identity: Identity,
     inbox: &ControllerInbox,
     runtime: &Handle,
-) -> watch::Sender<Whereabouts> {
-    let (sender, receiver) = watch::channel(Whereabouts::default());
+) -> watch::Sender<DiscoveryState> {
+    let (sender, receiver) = watch::channel(DiscoveryState::default());
     let greeting = Greeting { voter: identity.voter(&quorum.endpoints), joins: config.quorum.auto_join };
     let questions = Questions::new(&quorum.cluster_id, Arc::clone(inbox.dialer()));
     let limit = Duration::from_millis(quorum.request_timeout_ms);
-    runtime.spawn(greet(greeting, bootstrap_servers(config), questions, limit, receiver, inbox.clone()));
+    runtime.spawn(discover_leader(greeting, bootstrap_servers(config), questions, limit, receiver, inbox.clone()));
     sender
 }

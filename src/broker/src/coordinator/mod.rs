@@ -2,24 +2,24 @@
 //! other brokers, wait, keep the time.
 //!
 //! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag), [`transactions`], `verification` (what a leader asks
-//! the transaction coordinator), `markers` (what that sends to leaders), `brokers` (the way there), `releases` (what they all have),
+//! the transaction coordinator), `markers` (what that sends to leaders), `brokers` (the way there), `api_support` (what they all have),
 //! [`share_states`], [`persister`] (the way to it), [`re2`] (patterns that clients send).
 
+mod api_support;
 mod brokers;
 mod end_offsets;
 pub mod groups;
 mod markers;
 pub mod persister;
 pub mod re2;
-mod releases;
 pub mod shards;
 pub mod share_states;
 pub mod transactions;
 mod verification;
 
+pub use api_support::{ApiSupport, Unsupported};
 pub use brokers::Brokers;
 pub use groups::GroupCoordinators;
-pub use releases::{Releases, Unserved};
 pub use shards::{Coordinators, Host};
 pub use share_states::ShareCoordinators;
 pub use transactions::Transactions;

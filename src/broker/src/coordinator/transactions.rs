@@ -1,7 +1,7 @@
 //! The transaction coordinator on this node, and what it needs of the rest: producer ids, partitions, other brokers.
 
+use super::api_support::{ApiSupport, Unsupported};
 use super::brokers::Brokers;
-use super::releases::{Releases, Unserved};
 use super::shards::{Kind, LogUse, Shards, Submitted};
 use super::{GroupCoordinators, VERIFIER_CLIENT_ID};
 use crate::controller::ControllerHandle;
@@ -43,7 +43,7 @@ pub struct Transactions {
     pub(super) add_backoff: (Duration, Duration),
     controller: Arc<ControllerHandle>,
     producer_ids: ProducerIds,
-    releases: Arc<Releases>,
+    api_support: Arc<ApiSupport>,
 }
 
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl Transactions {
         groups: Arc<GroupCoordinators>,
         replicas: Arc<ReplicaManager>,
         controller: Arc<ControllerHandle>,
-        releases: Arc<Releases>,
+        api_support: Arc<ApiSupport>,
         rng: Rng,
     ) -> Arc<Transactions> {
         let (node_id, host) = (config.node_id, groups.host.clone());
@@ -114,7 +114,7 @@ impl Transactions {
             add_backoff: (Duration::from_millis(backoff_ms), Duration::from_millis(markers_wait_ms)),
             controller,
             producer_ids: ProducerIds::new(node_id),
-            releases,
+            api_support,
             shards: Shards::of(TransactionKind { config: settings, owner: Weak::clone(owner) }, host, log, rng),
         })
     }
@@ -132,18 +132,18 @@ impl Transactions {
     /// Refuses while a broker that is alive has no transactions. TRANSACTIONAL_ID_AUTHORIZATION_FAILED is the one code that every client takes as
     /// final.
     pub async fn check_served(&self) -> Result<(), KafkaError> {
-        match self.releases.check(WriteTxnMarkersRequest::KEY).await {
-            Err(Unserved::Lacking(broker)) => {
+        match self.api_support.check(WriteTxnMarkersRequest::KEY).await {
+            Err(Unsupported::Lacking(broker)) => {
                 tracing::warn!("Transactions are refused until broker {broker} runs a release that has them");
                 return Err(KafkaError::TransactionalIdAuthorizationFailed);
             }
-            Err(Unserved::Unknown)
+            Err(Unsupported::Unknown)
                 if self.shards.host.metadata.image_full().topic(TRANSACTION_STATE_TOPIC).is_none() =>
             {
                 return Err(KafkaError::CoordinatorNotAvailable);
             }
             // Where transactions are in use, a broker that has just died does not stop them.
-            Err(Unserved::Unknown) => self.releases.take_as_served(WriteTxnMarkersRequest::KEY),
+            Err(Unsupported::Unknown) => self.api_support.assume_supported(WriteTxnMarkersRequest::KEY),
             Ok(()) => {}
         }
         Ok(())

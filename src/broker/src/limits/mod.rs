@@ -4,5 +4,5 @@
 
 pub mod budget;
 pub mod connection_limits;
-pub mod lobby;
 pub mod quotas;
+pub mod unauthenticated;

@@ -1,18 +1,18 @@
 //! A node: what handlers share.
 //!
-//! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`life`] (the broker at its
+//! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
 //! controller), [`shares`] (of share consumers), `topics` (those that come into being by being used), `streams_topics`
 //! (those that streams groups ask for).
 
 pub mod config;
 pub mod configs;
-pub mod life;
+pub mod lifecycle;
 pub mod shares;
 mod streams_topics;
 pub mod topics;
 
 use crate::controller::{ControllerHandle, MetadataCache};
-use crate::coordinator::{Brokers, Coordinators, GroupCoordinators, Releases, ShareCoordinators, Transactions};
+use crate::coordinator::{ApiSupport, Brokers, Coordinators, GroupCoordinators, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;
@@ -20,7 +20,7 @@ use crate::replica::{Replica, ReplicaManager};
 use crate::security::Security;
 use crate::telemetry::metrics::Metrics;
 use config::NodeConfig;
-use life::Life;
+use lifecycle::SharedLifecycle;
 use ottla_base::clock::Clock;
 use ottla_base::rng::Rng;
 use ottla_core::errors::KafkaError;
@@ -62,7 +62,7 @@ pub struct Node {
     pub share_coordinators: Arc<ShareCoordinators>,
     /// The way to the leaders of dead-letter topics.
     pub dead_letter_leaders: Brokers,
-    pub releases: Arc<Releases>,
+    pub api_support: Arc<ApiSupport>,
     /// The shards of all three.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Incremental fetch sessions.
@@ -73,10 +73,10 @@ pub struct Node {
     pub metrics: Arc<Metrics>,
     /// The start is over.
     pub(crate) serves: AtomicBool,
-    /// The broker at its controller.
-    pub(crate) life: Life,
+    /// The broker's registration, heartbeats and shutdown.
+    pub(crate) lifecycle: SharedLifecycle,
     /// When a client was last told that another broker leads, on the monotonic clock in ms.
-    pub(crate) sent_on_ms: AtomicU64,
+    pub(crate) redirected_ms: AtomicU64,
     /// Topics that are being made because somebody uses them.
     pub(crate) creating: Arc<topics::Creating>,
 }
@@ -84,12 +84,12 @@ pub struct Node {
 impl Node {
     /// Whether the broker's session has ended, as far as it can tell itself.
     pub fn is_cut_off(&self) -> bool {
-        self.life.with(|life| life.is_cut_off(self.clock.now()))
+        self.lifecycle.with(|lifecycle| lifecycle.is_cut_off(self.clock.now()))
     }
 
     /// A client is told that another broker leads what it asked for.
     pub fn sends_on(&self) {
-        self.sent_on_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);
+        self.redirected_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);
     }
 
     /// A local replica by its topic's name: UNKNOWN_TOPIC_OR_PARTITION, or why it is not here.

@@ -110,7 +110,7 @@ impl Node {
         let topic = match name {
             CONSUMER_OFFSETS_TOPIC => self.offsets_topic(),
             TRANSACTION_STATE_TOPIC if self.transactions.check_served().await.is_ok() => self.transactions_topic(),
-            SHARE_GROUP_STATE_TOPIC if self.releases.check(WriteShareGroupStateRequest::KEY).await.is_ok() => {
+            SHARE_GROUP_STATE_TOPIC if self.api_support.check(WriteShareGroupStateRequest::KEY).await.is_ok() => {
                 self.share_state_topic()
             }
             // Not every broker could lead it.

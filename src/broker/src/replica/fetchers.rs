@@ -18,7 +18,7 @@ use crate::client::Connection;
 use crate::client::Dialer;
 use crate::client::fetch::{self, Limits, Session};
 use crate::client::fetched::{self, FetchedPartition};
-use crate::controller::{ControllerHandle, MetadataCache, suspicion};
+use crate::controller::{ControllerHandle, MetadataCache, failure_detection};
 use crate::time::{self, Instant};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_core::errors::KafkaError;
@@ -265,7 +265,13 @@ impl Fetcher {
                 }
                 Err(error) => {
                     tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] No connection: {error}", self.shared.node_id, self.leader);
-                    suspicion::tell(self.leader, &error, &self.shared.metadata, &self.shared.controller).await;
+                    failure_detection::report_refusal(
+                        self.leader,
+                        &error,
+                        &self.shared.metadata,
+                        &self.shared.controller,
+                    )
+                    .await;
                 }
             }
             let _ = time::timeout(self.backoff, self.wanted.has_changed()).await;

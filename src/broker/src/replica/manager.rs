@@ -34,7 +34,7 @@ use ottla_core::log::{StorageError, TailCache};
 use ottla_core::log_dirs::LogDirScan;
 use ottla_core::log_dirs::checkpoints::{self, CleanShutdown};
 use ottla_core::log_dirs::names::log_dir_name;
-use ottla_core::log_manager::{FailedLog, KnownLog, LogManager, MadeAnew};
+use ottla_core::log_manager::{FailedLog, KnownLog, LogManager, RecreatedLogs};
 use ottla_core::partition::Peers;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -91,7 +91,7 @@ pub struct ReplicaManager {
     /// The directories of replicas, until they are sent to the controller.
     assignments: Mutex<BTreeMap<Key, Uuid>>,
     /// Logs that were missing at the start and have been recreated, until the controller knows.
-    made_anew: Mutex<MadeAnew>,
+    recreated: Mutex<RecreatedLogs>,
     assigned: Notify,
     /// `producer.id.expiration.ms`; follows the dynamic configuration.
     producer_id_expiration_ms: AtomicI64,
@@ -114,7 +114,7 @@ pub struct ReplicaManager {
     replicas: RwLock<HashMap<Key, Arc<Replica>>>,
     failed: RwLock<HashMap<Key, FailedLog>>,
     /// Wakes the retry of logs that failed for lack of memory or file descriptors.
-    some_lacked: Notify,
+    transient_failure: Notify,
     /// Locked before replicas are looked at: one that is deleted meanwhile must not be written back to a checkpoint.
     logs: Mutex<LogManager>,
 }
@@ -145,8 +145,8 @@ impl ReplicaManager {
         let in_service = |dir: &LogDir| dir.failed.is_none();
         let scans = parts.dirs.iter().map(|dir| (dir.path(), in_service(dir).then_some(&dir.scan)));
         let (logs, mut found) = LogManager::start(&*parts.storage, scans)?;
-        let made_anew = MadeAnew::open(&*parts.storage, &*parts.metadata_dir)?;
-        found.logs.iter_mut().for_each(|(name, log)| log.was_missing = made_anew.contains(name));
+        let recreated = RecreatedLogs::open(&*parts.storage, &*parts.metadata_dir)?;
+        found.logs.iter_mut().for_each(|(name, log)| log.was_missing = recreated.contains(name));
         found.unforgotten.values().for_each(warn_unforgotten);
         let mut uncleaned = BTreeSet::new();
         for (directory, dir) in parts.dirs.iter().enumerate().filter(|(_, dir)| in_service(dir)) {
@@ -167,7 +167,7 @@ impl ReplicaManager {
             clock: parts.clock,
             directories: Directories::new(parts.dirs, parts.metadata_dir),
             assignments: Mutex::default(),
-            made_anew: Mutex::new(made_anew),
+            recreated: Mutex::new(recreated),
             assigned: Notify::new(),
             producer_id_expiration_ms: AtomicI64::new(parts.config.logs.producer_id_expiration_ms),
             defaults: RwLock::new(parts.config.topic_defaults.clone()),
@@ -184,7 +184,7 @@ impl ReplicaManager {
             settled: AtomicBool::new(false),
             replicas: RwLock::default(),
             failed: RwLock::default(),
-            some_lacked: Notify::new(),
+            transient_failure: Notify::new(),
             logs: Mutex::new(logs),
         });
         manager.directories.cordon(manager.config.values.of(keys::CORDONED_LOG_DIRS));

@@ -542,7 +542,7 @@ impl ReplicaManager {
         );
         self.effects()
             .remove_dir_later(dirs.path(source).join(gone), log_config(&replica.settings()).file_delete_delay_ms);
-        self.tell_assignment(this.key(), id);
+        self.queue_assignment(this.key(), id);
         self.effects().changes.mark();
         Ok(Step::Over)
     }

@@ -2,11 +2,12 @@
 //!
 //! Owner: the connection's task on the data runtime.
 //!
-//! Invariant: a connection has no principal until all that its listener asks for has succeeded. Until then it is in the listener's lobby.
+//! Invariant: a connection has no principal until all that its listener asks for has succeeded. Until then it
+//! is in the listener's pool of unauthenticated connections.
 
 use super::connection::{self, Closed};
 use super::context::ConnectionInfo;
-use crate::limits::lobby::Guest;
+use crate::limits::unauthenticated::Unauthenticated;
 use crate::security::authorization::{Caller, OneLine};
 use ottla_client::transport::{Transport, is_refusal};
 use ottla_core::acl::Principal;
@@ -20,10 +21,10 @@ use tokio::net::TcpStream;
 /// Serves one connection until it ends.
 pub async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
     let overdue = async {
-        if let Some(guest) = &info.guest {
-            guest.is_overdue().await;
+        if let Some(unauthenticated) = &info.unauthenticated {
+            unauthenticated.is_overdue().await;
         }
-        if info.caller().is_some() || info.guest.is_none() {
+        if info.caller().is_some() || info.unauthenticated.is_none() {
             std::future::pending::<()>().await;
         }
     };
@@ -40,10 +41,10 @@ pub async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
 }
 
 async fn admit_and_serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
-    let mut transport = match (&info.guard.tls, &info.guest) {
+    let mut transport = match (&info.guard.tls, &info.unauthenticated) {
         (None, _) => Transport::Plain(stream),
         (Some(_), None) => return Closed::Unknown,
-        (Some(tls), Some(guest)) => match handshake(stream, tls, guest).await {
+        (Some(tls), Some(unauthenticated)) => match handshake(stream, tls, unauthenticated).await {
             Ok(transport) => transport,
             Err(error) if is_refusal(&error) => {
                 return Closed::Authentication(format!("SSL handshake failed: {error}"));
@@ -73,8 +74,13 @@ async fn admit_and_serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Close
     closed
 }
 
-async fn handshake(stream: TcpStream, tls: &tls::Server, guest: &Guest) -> std::io::Result<Transport> {
+async fn handshake(
+    stream: TcpStream,
+    tls: &tls::Server,
+    unauthenticated: &Unauthenticated,
+) -> std::io::Result<Transport> {
     // One that is silent costs no more than its socket.
     stream.readable().await?;
-    Box::pin(guest.lobby.in_turns(Transport::accept(stream, tls, |count| guest.received(count)))).await
+    Box::pin(unauthenticated.pool.in_turns(Transport::accept(stream, tls, |count| unauthenticated.received(count))))
+        .await
 }

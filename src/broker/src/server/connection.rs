@@ -114,8 +114,8 @@ pub fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> Option<u
 
 /// Which budget a request is charged to: those of brokers have their own.
 fn budget_of(info: &ConnectionInfo, key: Option<i16>) -> &Arc<Budget> {
-    if let Some(guest) = info.unknown() {
-        return &guest.lobby.budget;
+    if let Some(unauthenticated) = info.unknown() {
+        return &unauthenticated.pool.budget;
     }
     let is_of_peers = info.is_controller || key.is_some_and(|key| registry::AWAITED_KEYS.contains(&key));
     if is_of_peers { &info.node.peer_budget } else { &info.node.budget }
@@ -499,8 +499,8 @@ impl Connection<'_> {
                 true
             }
             Poll::Ready(Ok(n)) => {
-                if let Some(guest) = self.info.unknown() {
-                    guest.received(n);
+                if let Some(unauthenticated) = self.info.unknown() {
+                    unauthenticated.received(n);
                 }
                 self.moved(n);
                 true

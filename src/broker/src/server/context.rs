@@ -2,8 +2,8 @@
 //! and, in tests, injects on it.
 
 use crate::limits::connection_limits::Activity;
-use crate::limits::lobby::Guest;
 use crate::limits::quotas::Client;
+use crate::limits::unauthenticated::Unauthenticated;
 use crate::node::Node;
 use crate::replica::replica::{ProduceToken, Replica};
 use crate::security::authorization::{Audit, Caller};
@@ -39,8 +39,8 @@ pub struct ConnectionInfo {
     pub peer: SocketAddr,
     /// TLS and SASL of its listener, as they were when it came.
     pub guard: Arc<Guard>,
-    /// Its place in the lobby, where a listener has either.
-    pub guest: Option<Guest>,
+    /// The connection's place among the unauthenticated ones, if the listener has TLS or SASL.
+    pub unauthenticated: Option<Unauthenticated>,
     /// Who it is, from the moment that is known.
     pub caller: OnceLock<Caller>,
     /// Produces whose batches are not all in their inboxes yet: no other may start, or batches could change places.
@@ -64,14 +64,14 @@ impl ConnectionInfo {
         self.caller.get()
     }
 
-    /// Its place in the lobby, while it is not known who it is.
-    pub fn unknown(&self) -> Option<&Guest> {
-        self.guest.as_ref().filter(|_| self.caller().is_none())
+    /// The connection's place among the unauthenticated ones, until it has a principal.
+    pub fn unknown(&self) -> Option<&Unauthenticated> {
+        self.unauthenticated.as_ref().filter(|_| self.caller().is_none())
     }
 
     /// It has shown who it is. Returns who it was the first time.
     pub fn admit(&self, caller: Caller) -> &Caller {
-        self.guest.iter().for_each(Guest::leave);
+        self.unauthenticated.iter().for_each(Unauthenticated::leave);
         self.caller.get_or_init(|| caller)
     }
 

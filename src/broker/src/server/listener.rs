@@ -5,8 +5,8 @@
 
 use super::admission;
 use super::context::{ConnectionInfo, Cork};
-use crate::controller::suspicion;
-use crate::limits::lobby::Lobby;
+use crate::controller::failure_detection;
+use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
@@ -93,7 +93,7 @@ pub async fn accept_loop(
     listener: TcpListener,
     name: Arc<str>,
     is_controller: bool,
-    lobby: Arc<Lobby>,
+    unauthenticated_pool: Arc<UnauthenticatedPool>,
     node: Arc<Node>,
     data: Handle,
     mut stop: watch::Receiver<bool>,
@@ -172,7 +172,7 @@ pub async fn accept_loop(
             listener: Arc::clone(&name),
             is_controller,
             peer,
-            guest: (guard.tls.is_some() || guard.sasl.is_some()).then(|| lobby.enter()),
+            unauthenticated: (guard.tls.is_some() || guard.sasl.is_some()).then(|| unauthenticated_pool.enter()),
             guard,
             caller: OnceLock::new(),
             unordered: AtomicUsize::new(0),
@@ -208,7 +208,7 @@ pub async fn accept_loop(
             let follower = info.follower.load(Ordering::Relaxed);
             if follower >= 0 {
                 let listener = &node.config.inter_broker_listener;
-                suspicion::knock(follower, listener, &node.metadata, &node.controller).await;
+                failure_detection::probe_broker(follower, listener, &node.metadata, &node.controller).await;
             }
         });
     }

@@ -5,7 +5,7 @@
 //! connections along. Controller listeners neither come nor go.
 
 use super::listener::{self, SocketOptions};
-use crate::limits::lobby::Lobby;
+use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time::Instant;
 use ottla_base::config::{BrokerConfig, Endpoint};
@@ -169,13 +169,13 @@ impl Listeners {
         let name: Arc<str> = Arc::from(bound.endpoint.listener.as_str());
         let is_controller = node.config.is_controller_listener(&name);
         let (stop, stopped) = watch::channel(false);
-        let lobby = Lobby::new();
+        let unauthenticated_pool = UnauthenticatedPool::new();
         for socket in bound.sockets {
             self.control.spawn(listener::accept_loop(
                 socket,
                 Arc::clone(&name),
                 is_controller,
-                Arc::clone(&lobby),
+                Arc::clone(&unauthenticated_pool),
                 Arc::clone(node),
                 self.data.clone(),
                 stopped.clone(),

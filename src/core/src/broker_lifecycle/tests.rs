@@ -83,7 +83,7 @@ impl Life {
         self.answer(number, Ok(Response::BrokerHeartbeat(IN_SERVICE)), offset);
     }
 
-    fn apply(&mut self, offset: i64, has_made_anew: bool) {
+    fn apply(&mut self, offset: i64, has_unreported_losses: bool) {
         let mut loader = MetadataLoader::default();
         let level = FeatureLevelRecord { name: METADATA_VERSION.into(), feature_level: self.version.0 };
         loader.replay(&MetadataRecord::FeatureLevel(level), 0, 1, 0).unwrap();
@@ -93,7 +93,7 @@ impl Life {
             loader.replay(&MetadataRecord::RegisterBroker(broker), 1, 1, 0).unwrap();
         }
         loader.advance(offset, 1, 0);
-        self.broker.applied(loader.image(), has_made_anew);
+        self.broker.applied(loader.image(), has_unreported_losses);
     }
 
     fn pass(&mut self, ms: u64) {
@@ -173,7 +173,7 @@ fn nobody_is_unfenced_before_the_controller_knows_which_logs_were_made_anew() {
     life.apply(EPOCH, true);
     let (_, number, heartbeat) = life.heartbeat();
     assert!(heartbeat.want_fence);
-    life.broker.told_made_anew();
+    life.broker.recreated_logs_reported();
     assert_eq!(life.phase(), Phase::Recovery);
     life.answer(number, Ok(Response::BrokerHeartbeat(FENCED)), EPOCH);
     life.unfence(EPOCH);

@@ -2,7 +2,7 @@
 //! cut, put away and closed.
 //!
 //! Reading order: [`checkpoints`] (what a directory says of its logs), this file, [`found`] (what a start finds, and how a log is opened),
-//! [`anew`], [`failed`], [`truncation`], [`stop`].
+//! [`recreated`], [`failed`], [`truncation`], [`stop`].
 //!
 //! Owner: whoever looks after the directories; called one at a time. Synchronous. The logs themselves belong to others, who cut and close many
 //! side by side; an error of one directory is told with its index and keeps no other from going on.
@@ -11,20 +11,20 @@
 //! - A directory counts as closed cleanly only if none of its logs has been opened since a clean stop said so.
 //! - A log that metadata does not place here any more is removed when a record says so, and otherwise kept as a stray.
 
-pub mod anew;
 pub mod checkpoints;
 pub mod failed;
 pub mod found;
+pub mod recreated;
 pub mod stop;
 pub mod truncation;
 
 #[cfg(test)]
 mod tests;
 
-pub use anew::MadeAnew;
 pub use checkpoints::{Checkpoint, LogCheckpoints};
 pub use failed::{FailedLog, unopened};
 pub use found::{Found, FoundFuture, KnownLog, open_or_replace, previous_broker_epoch};
+pub use recreated::RecreatedLogs;
 pub use stop::Logs;
 pub use truncation::Truncation;
 

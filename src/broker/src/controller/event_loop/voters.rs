@@ -2,8 +2,8 @@
 //! other controllers, and DescribeQuorum.
 
 use super::{EventLoop, QuorumParams};
-use crate::controller::greeting::Whereabouts;
 use crate::controller::inbox::{VoterChange, VoterChanged};
+use crate::controller::leader_discovery::DiscoveryState;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_core::controller::core::ControllerError;
@@ -25,7 +25,7 @@ impl EventLoop {
     ) -> Result<(), ControllerError> {
         // An earlier change may have timed out.
         self.finish_voter_change(now);
-        let leader = self.leader_known();
+        let leader = self.known_leader();
         let timeout_ms = self.quorum.request_timeout_ms;
         let node = self.core.node();
         let voters = node.voters().clone();
@@ -64,7 +64,7 @@ impl EventLoop {
                 Some(offset) => {
                     changes.proposed(offset, quorum.epoch, new.deadline_ms);
                     if new.ack_when_committed {
-                        self.voter_change_waits = Some(sender);
+                        self.voter_change_waiter = Some(sender);
                     } else {
                         let _ = sender.send(VoterChanged::Done(Ok(())));
                     }
@@ -84,7 +84,7 @@ impl EventLoop {
         let (voters, settled) = (node.voters().clone(), node.settled_voters_offset());
         let quorum = quorum_of(node, &voters, &self.quorum, self.node_id);
         if let Some(result) = self.voter_changes.finished(quorum, settled, now)
-            && let Some(sender) = self.voter_change_waits.take()
+            && let Some(sender) = self.voter_change_waiter.take()
         {
             let _ = sender.send(VoterChanged::Done(result));
         }
@@ -92,9 +92,9 @@ impl EventLoop {
 
     /// Handles the greeting of another controller. One without a vote becomes an observer, and a voter if it asks to
     /// join and has caught up. A voter's new endpoints are recorded.
-    pub(super) fn take_greeting(&mut self, greeting: Greeting, now: Now) -> Result<(), ControllerError> {
+    pub(super) fn handle_greeting(&mut self, greeting: Greeting, now: Now) -> Result<(), ControllerError> {
         let Greeting { voter, joins } = greeting;
-        self.know(voter.id, voter.directory_id, &voter.endpoints);
+        self.set_address(voter.id, voter.directory_id, &voter.endpoints);
         let node = self.core.node();
         node.observe(voter.id, voter.directory_id, now)?;
         if node.kraft_version() < 1 || !node.may_change_voters() {
@@ -114,13 +114,13 @@ impl EventLoop {
     }
 
     /// Remembers where another controller listens.
-    pub(super) fn know(&mut self, id: i32, directory_id: Uuid, endpoints: &[(String, String, u16)]) {
-        self.transport.know(id, directory_id, endpoints);
+    pub(super) fn set_address(&mut self, id: i32, directory_id: Uuid, endpoints: &[(String, String, u16)]) {
+        self.transport.set_address(id, directory_id, endpoints);
         self.transport.set_voters(self.core.node().voters());
     }
 
     /// Tells leader discovery whether this controller has to look for the others, and where.
-    pub(super) fn tell_standing(&mut self) {
+    pub(super) fn publish_discovery(&mut self) {
         let (own, listener) = (self.identity.voter(&self.quorum.endpoints), &self.quorum.default_listener);
         let node = self.core.node();
         let leader = node.leader_id();
@@ -129,16 +129,16 @@ impl EventLoop {
             let endpoint = voter.endpoints.iter().find(|(name, ..)| name.eq_ignore_ascii_case(listener));
             endpoint.map(|(_, host, port)| (host.clone(), *port))
         });
-        let has_to_greet = match is_static(node) {
+        let is_needed = match is_static(node) {
             // A voter that has lost its disk cannot know whether the quorum has become dynamic. If it has, the leader
             // addresses only the voter's former directory.
             true => leader.is_none() && node.standing() == Standing::Joining,
             false => leader.is_none() || !is_known,
         };
-        let whereabouts = Whereabouts { has_to_greet, others: others.collect() };
-        self.whereabouts.send_if_modified(|known| {
-            let is_new = *known != whereabouts;
-            *known = whereabouts;
+        let discovery = DiscoveryState { is_needed, others: others.collect() };
+        self.discovery.send_if_modified(|known| {
+            let is_new = *known != discovery;
+            *known = discovery;
             is_new
         });
     }

@@ -44,7 +44,7 @@ impl ReplicaManager {
                         return KafkaError::CorruptMessage;
                     }
                     let replica = Arc::clone(replica);
-                    self.effects.later(move |manager| manager.step_back(&replica, &error));
+                    self.effects.later(move |manager| manager.give_up_leadership(&replica, &error));
                 }
             }
         }
@@ -92,10 +92,10 @@ impl ReplicaManager {
         // The replica may have been deleted meanwhile, and another made in its place.
         if replicas.get(&key).is_some_and(|known| std::ptr::eq(&**known, replica)) {
             replicas.remove(&key);
-            let has_lacked = failed.lacked;
+            let has_transient_failure = failed.lacked;
             self.failed.write().insert(key, failed);
-            if has_lacked {
-                self.some_lacked.notify_one();
+            if has_transient_failure {
+                self.transient_failure.notify_one();
             }
         }
     }
@@ -108,13 +108,13 @@ impl ReplicaManager {
         self.give_up(replica, error, clean);
         // The key is absent if another replica has taken this one's place.
         if has_followers && self.failed.read().contains_key(&key) {
-            self.tell_assignment(key, DIRECTORY_LOST);
+            self.queue_assignment(key, DIRECTORY_LOST);
         }
     }
 
     /// Leaves a partition with damaged records to the other replicas that are in sync. The disk works, so the log is
     /// closed cleanly.
-    fn step_back(&self, replica: &Arc<Replica>, error: &ReadError) {
+    fn give_up_leadership(&self, replica: &Arc<Replica>, error: &ReadError) {
         let is_served = self.get(replica.topic_id, replica.index).is_some_and(|served| Arc::ptr_eq(&served, replica));
         if is_served && is_led_with_others(replica) {
             let closed = replica.retire(|partition, now| partition.log_mut().close_clean(now));
@@ -123,19 +123,19 @@ impl ReplicaManager {
     }
 
     /// Waits for a failure that may pass by itself: a full directory, or a log that could not be opened for now.
-    pub async fn something_may_pass(&self) {
+    pub async fn wait_for_transient_failure(&self) {
         let mut changes = self.directories.subscribe();
-        while !self.directories.any_full() && !self.has_lacked() {
+        while !self.directories.any_full() && !self.has_transient_failure() {
             tokio::select! {
                 // The sender lives as long as the manager.
                 _ = changes.changed() => {}
-                () = self.some_lacked.notified() => {}
+                () = self.transient_failure.notified() => {}
             }
         }
     }
 
     /// Whether some log has failed because the process lacked memory or file descriptors.
-    fn has_lacked(&self) -> bool {
+    fn has_transient_failure(&self) -> bool {
         self.failed.read().values().any(|failed| failed.lacked)
     }
 
@@ -146,7 +146,7 @@ impl ReplicaManager {
             // What could not be written is tried again.
             self.effects.changes.mark();
         }
-        if has_space { !self.failed.read().is_empty() } else { self.has_lacked() }
+        if has_space { !self.failed.read().is_empty() } else { self.has_transient_failure() }
     }
 }
 

@@ -26,7 +26,7 @@ impl ReplicaManager {
         // The lock is held, or this assignment could replace that of a replica that has just failed.
         if let Some(replica) = self.replicas.read().get(&key) {
             if is_believed_lost {
-                self.return_assignments(BTreeMap::from([(key, replica.directory())]));
+                self.requeue_assignments(BTreeMap::from([(key, replica.directory())]));
                 self.assigned.notify_one();
             }
             return Some(Arc::clone(replica));
@@ -40,7 +40,7 @@ impl ReplicaManager {
         let settings = self.settings(&change.topic, image);
         let set_aside = |known: &KnownLog| {
             self.set_aside(&change.topic, change.index, known.directory)?;
-            Ok(self.anew(known.directory))
+            Ok(self.new_log(known.directory))
         };
         let open = |known: &KnownLog| self.open(change, known, log_config(&settings));
         let servable = self.check_servable(change, &known, image);
@@ -54,11 +54,11 @@ impl ReplicaManager {
                     tracing::error!(topic = %change.topic, partition = change.index, %error, "the log cannot be opened");
                 }
                 if (is_news || !is_believed_lost) && change.partition.replicas.len() > 1 {
-                    self.made_anew.lock().not_opened(key, &known);
-                    self.tell_assignment(key, DIRECTORY_LOST);
+                    self.recreated.lock().not_opened(key, &known);
+                    self.queue_assignment(key, DIRECTORY_LOST);
                 }
                 if failed.lacked {
-                    self.some_lacked.notify_one();
+                    self.transient_failure.notify_one();
                 }
                 if let Some(error) = error.storage() {
                     self.directory_failed(known.directory, error);
@@ -82,11 +82,11 @@ impl ReplicaManager {
         self.replicas.write().insert(key, Arc::clone(&replica));
         let had_failed = self.failed.write().remove(&key).is_some();
         if known.was_missing {
-            self.made_anew.lock().has_to_tell(key);
+            self.recreated.lock().must_report(key);
         }
         if had_failed || known.was_missing {
             // The controller may have been told that the log is lost, or may take it for the log that was there before.
-            self.tell_assignment(key, replica.directory());
+            self.queue_assignment(key, replica.directory());
         } else {
             self.assign(change, replica.directory());
         }
@@ -105,11 +105,11 @@ impl ReplicaManager {
             Some(found) => Some(found),
             None => self.adopt_future(change).ok()?,
         };
-        Some(found.unwrap_or_else(|| self.anew(self.out_of_reach(change).unwrap_or_else(|| self.place(change)))))
+        Some(found.unwrap_or_else(|| self.new_log(self.out_of_reach(change).unwrap_or_else(|| self.place(change)))))
     }
 
     /// A log that is to be created in `directory`. Before the first image is applied, it replaces a lost one.
-    fn anew(&self, directory: usize) -> KnownLog {
+    fn new_log(&self, directory: usize) -> KnownLog {
         let was_missing = !self.settled.load(Ordering::Relaxed);
         KnownLog { directory, is_new: true, was_missing, ..KnownLog::default() }
     }
@@ -143,7 +143,7 @@ impl ReplicaManager {
         let name = (change.topic.to_string(), change.index);
         self.logs.lock().prepare(&*self.storage, known, &name)?;
         if known.is_new && known.was_missing {
-            self.note_made_anew([name.clone()])?;
+            self.note_recreated([name.clone()])?;
         }
         if known.is_new {
             self.forget_cleaned(&BTreeSet::from([name]), known.directory)?;

@@ -40,12 +40,12 @@ impl ReplicaManager {
     /// Queues the assignment of a replica to `directory`, if the controller believes it to be elsewhere.
     pub(super) fn assign(&self, change: &LocalPartition, directory: Uuid) {
         if change.partition.directory(self.node_id) != Some(directory) {
-            self.tell_assignment((change.topic_id, change.index), directory);
+            self.queue_assignment((change.topic_id, change.index), directory);
         }
     }
 
     /// Queues the assignment of a replica to `directory` for the controller.
-    pub(in crate::replica) fn tell_assignment(&self, key: Key, directory: Uuid) {
+    pub(in crate::replica) fn queue_assignment(&self, key: Key, directory: Uuid) {
         self.assignments.lock().insert(key, directory);
         self.assigned.notify_one();
     }
@@ -63,40 +63,40 @@ impl ReplicaManager {
     }
 
     /// Queues assignments again that could not be sent. Newer ones for the same replicas stay.
-    pub fn return_assignments(&self, untold: BTreeMap<Key, Uuid>) {
+    pub fn requeue_assignments(&self, unreported: BTreeMap<Key, Uuid>) {
         let mut assignments = self.assignments.lock();
-        for (key, directory) in untold {
+        for (key, directory) in unreported {
             assignments.entry(key).or_insert(directory);
         }
     }
 
     /// Notes that the controller has accepted these assignments.
-    pub fn told_assignments(&self, told: &BTreeMap<Key, Uuid>) {
-        self.made_anew.lock().told_places(told.keys());
+    pub fn assignments_reported(&self, reported: &BTreeMap<Key, Uuid>) {
+        self.recreated.lock().assignments_reported(reported.keys());
     }
 
     /// Replicas whose logs were missing at the start and have been recreated empty. Until the controller is told, it
     /// believes that they still have their records.
-    pub fn made_anew(&self) -> BTreeSet<Key> {
-        self.made_anew.lock().untold().clone()
+    pub fn recreated_logs(&self) -> BTreeSet<Key> {
+        self.recreated.lock().unreported().clone()
     }
 
     /// Whether the controller knows of every log that was recreated or could not be opened at this start.
-    pub fn are_losses_told(&self) -> bool {
-        self.made_anew.lock().is_all_told()
+    pub fn are_losses_reported(&self) -> bool {
+        self.recreated.lock().is_all_reported()
     }
 
     /// Records on disk that these logs are recreated. Must be called before they are created.
-    pub(super) fn note_made_anew(
+    pub(super) fn note_recreated(
         &self,
         partitions: impl IntoIterator<Item = (String, i32)>,
     ) -> Result<(), StorageError> {
-        self.made_anew.lock().add(&*self.storage, partitions)
+        self.recreated.lock().add(&*self.storage, partitions)
     }
 
     /// Notes that the controller knows that these logs were recreated.
-    pub fn told_made_anew(&self, told: &BTreeSet<Key>) -> Result<(), StorageError> {
-        let mut made_anew = self.made_anew.lock();
-        made_anew.told(&*self.storage, told, &*self.failed.read())
+    pub fn recreated_logs_reported(&self, reported: &BTreeSet<Key>) -> Result<(), StorageError> {
+        let mut recreated = self.recreated.lock();
+        recreated.reported(&*self.storage, reported, &*self.failed.read())
     }
 }

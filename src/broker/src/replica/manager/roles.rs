@@ -37,7 +37,7 @@ impl ReplicaManager {
             let on_their_way: BTreeSet<_> = self.moves.found_names().into_iter().collect();
             let lost = new.iter().filter(|(change, _)| self.out_of_reach(change).is_none());
             let lost = lost.map(|(change, _)| (change.topic.to_string(), change.index));
-            if let Err(error) = self.note_made_anew(lost.filter(|name| !on_their_way.contains(name))) {
+            if let Err(error) = self.note_recreated(lost.filter(|name| !on_their_way.contains(name))) {
                 tracing::warn!("{error}: logs are not made anew yet");
             }
         }

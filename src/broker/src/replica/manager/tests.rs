@@ -224,27 +224,27 @@ fn logs_that_are_made_at_the_start_are_told_as_such() {
     drop(start(&disk, &[]).lead(7, 0).unwrap());
     let life = start(&disk, &[]);
     life.lead(7, 1).unwrap();
-    assert_eq!(life.manager.made_anew().len(), 1, "the process before was gone before it could tell");
-    life.manager.told_made_anew(&life.manager.made_anew()).unwrap();
+    assert_eq!(life.manager.recreated_logs().len(), 1, "the process before was gone before it could tell");
+    life.manager.recreated_logs_reported(&life.manager.recreated_logs()).unwrap();
     drop(life);
     let life = start(&disk, &[]);
     life.lead(7, 1).unwrap();
-    assert!(life.manager.made_anew().is_empty(), "it was there");
+    assert!(life.manager.recreated_logs().is_empty(), "it was there");
     drop(life);
     disk.remove_dir_all(Path::new("/a/t-0")).unwrap();
     let life = start(&disk, &[]);
     life.lead(7, 2).unwrap();
-    let made_anew = BTreeSet::from([(id_of(7), 0)]);
-    assert_eq!(life.manager.made_anew(), made_anew);
+    let recreated = BTreeSet::from([(id_of(7), 0)]);
+    assert_eq!(life.manager.recreated_logs(), recreated);
     // The controller knows the directory, and is told of it all the same.
-    let told = life.runtime.block_on(life.manager.take_assignments());
-    assert_eq!(told, BTreeMap::from([((id_of(7), 0), Uuid::from_u128(1))]));
-    life.manager.told_made_anew(&made_anew).unwrap();
-    assert!(life.manager.made_anew().is_empty(), "it is told once");
+    let reported = life.runtime.block_on(life.manager.take_assignments());
+    assert_eq!(reported, BTreeMap::from([((id_of(7), 0), Uuid::from_u128(1))]));
+    life.manager.recreated_logs_reported(&recreated).unwrap();
+    assert!(life.manager.recreated_logs().is_empty(), "it is told once");
     life.manager.set_strays_aside();
     life.delete(7);
     life.lead(8, 0).unwrap();
-    assert!(life.manager.made_anew().is_empty(), "a new topic");
+    assert!(life.manager.recreated_logs().is_empty(), "a new topic");
 }
 
 #[test]
@@ -252,12 +252,12 @@ fn a_log_that_one_start_did_not_find_in_its_place_is_not_lost_to_the_next() {
     let disk = disk();
     let life = start(&disk, &[]);
     life.append(&life.lead(7, 0).unwrap()).unwrap();
-    life.manager.told_made_anew(&life.manager.made_anew()).unwrap();
+    life.manager.recreated_logs_reported(&life.manager.recreated_logs()).unwrap();
     drop(life);
     let is_whole = |epoch| {
         let life = start(&disk, &[]);
         let replica = life.lead(7, epoch).unwrap();
-        assert!(life.manager.made_anew().is_empty(), "{epoch}");
+        assert!(life.manager.recreated_logs().is_empty(), "{epoch}");
         assert_eq!(end_of(&replica), 1);
     };
     // Its directory cannot be used for a while.
@@ -276,21 +276,21 @@ fn a_lost_log_that_nobody_could_tell_of_is_told_of_by_the_next_life() {
     // Its directory cannot be used when others are told.
     let life = start_on(Arc::new(disk.clone()), &[], Some("/a"));
     assert!(life.lead(7, 1).is_none());
-    life.manager.told_made_anew(&life.manager.made_anew()).unwrap();
+    life.manager.recreated_logs_reported(&life.manager.recreated_logs()).unwrap();
     drop(life);
     let life = start(&disk, &[]);
     life.lead(7, 2).unwrap();
-    let made_anew = life.manager.made_anew();
-    assert_eq!(made_anew.len(), 1);
+    let recreated = life.manager.recreated_logs();
+    assert_eq!(recreated.len(), 1);
     disk.fail_at(disk.ops(), ErrorKind::Other);
-    assert!(life.manager.told_made_anew(&made_anew).is_err());
+    assert!(life.manager.recreated_logs_reported(&recreated).is_err());
     disk.calm();
-    assert_eq!(life.manager.made_anew(), made_anew, "it is told again");
-    life.manager.told_made_anew(&made_anew).unwrap();
+    assert_eq!(life.manager.recreated_logs(), recreated, "it is told again");
+    life.manager.recreated_logs_reported(&recreated).unwrap();
     drop(life);
     let life = start(&disk, &[]);
     life.lead(7, 3).unwrap();
-    assert!(life.manager.made_anew().is_empty());
+    assert!(life.manager.recreated_logs().is_empty());
 }
 
 #[test]
@@ -301,9 +301,9 @@ fn a_log_made_anew_that_cannot_be_opened_is_told_of_too() {
     disk.set_descriptors(Some(0));
     assert!(life.lead_for(&[1, 2], "t", 7, 1, 1).is_none());
     let key = (id_of(7), 0);
-    assert_eq!(life.manager.made_anew(), BTreeSet::from([key]));
-    let told = life.runtime.block_on(life.manager.take_assignments());
-    assert_eq!(told, BTreeMap::from([(key, DIRECTORY_LOST)]));
+    assert_eq!(life.manager.recreated_logs(), BTreeSet::from([key]));
+    let reported = life.runtime.block_on(life.manager.take_assignments());
+    assert_eq!(reported, BTreeMap::from([(key, DIRECTORY_LOST)]));
 }
 
 #[test]
@@ -311,15 +311,15 @@ fn a_log_that_cannot_be_opened_may_be_lost_until_the_controller_knows() {
     let disk = disk();
     let life = start(&disk, &[]);
     life.lead(7, 0).unwrap();
-    life.manager.told_made_anew(&life.manager.made_anew()).unwrap();
+    life.manager.recreated_logs_reported(&life.manager.recreated_logs()).unwrap();
     drop(life);
     let life = start(&disk, &[]);
     disk.set_descriptors(Some(0));
     assert!(life.lead_for(&[1, 2], "t", 7, 1, 1).is_none());
-    assert!(life.manager.made_anew().is_empty());
-    assert!(!life.manager.are_losses_told());
-    life.manager.told_assignments(&life.runtime.block_on(life.manager.take_assignments()));
-    assert!(life.manager.are_losses_told());
+    assert!(life.manager.recreated_logs().is_empty());
+    assert!(!life.manager.are_losses_reported());
+    life.manager.assignments_reported(&life.runtime.block_on(life.manager.take_assignments()));
+    assert!(life.manager.are_losses_reported());
 }
 
 #[test]
@@ -347,7 +347,7 @@ fn a_log_that_is_set_aside_later_than_at_the_start_is_told_of_too() {
     let disk = disk();
     let life = start(&disk, &[]);
     life.append(&life.lead(7, 0).unwrap()).unwrap();
-    life.manager.told_made_anew(&life.manager.made_anew()).unwrap();
+    life.manager.recreated_logs_reported(&life.manager.recreated_logs()).unwrap();
     drop(life);
     // The power has taken its id.
     disk.remove_file(Path::new("/a/t-0/partition.metadata")).unwrap();
@@ -357,7 +357,7 @@ fn a_log_that_is_set_aside_later_than_at_the_start_is_told_of_too() {
     disk.set_descriptors(None);
     life.manager.set_strays_aside();
     assert_eq!(end_of(&life.lead(7, 2).unwrap()), 0);
-    assert_eq!(life.manager.made_anew(), BTreeSet::from([(id_of(7), 0)]));
+    assert_eq!(life.manager.recreated_logs(), BTreeSet::from([(id_of(7), 0)]));
 }
 
 #[test]
@@ -479,7 +479,7 @@ fn what_is_known_of_a_topic_that_was_deleted_without_descriptors_is_not_believed
         life.delete(7);
         if made_without {
             assert!(life.lead(8, 0).is_none());
-            life.runtime.block_on(life.manager.something_may_pass());
+            life.runtime.block_on(life.manager.wait_for_transient_failure());
             assert!(life.manager.probe_directories(), "somebody tries again");
         }
         disk.set_descriptors(None);
@@ -518,7 +518,7 @@ fn a_log_that_could_not_be_cut_without_descriptors_is_back_without_a_restart() {
         })
     };
     assert!(cut(&replica).is_err());
-    life.runtime.block_on(life.manager.something_may_pass());
+    life.runtime.block_on(life.manager.wait_for_transient_failure());
     assert!(life.manager.get(replica.topic_id, 0).is_none());
     assert!(life.lead(7, 1).is_none(), "it cannot be opened either");
     disk.set_descriptors(None);

@@ -141,7 +141,7 @@ fn why_not_ready(node: &Node) -> Option<String> {
         Some(cause) => format!("{state}: {cause}"),
         None => state.to_owned(),
     };
-    if node.life.with(|life| life.phase()) > Phase::Running {
+    if node.lifecycle.with(|lifecycle| lifecycle.phase()) > Phase::Running {
         Some("the node stops".to_owned())
     } else if !node.serves.load(Ordering::Acquire) {
         Some(with_cause("the node starts"))

@@ -89,7 +89,7 @@ fn controller(page: &mut Page<'_>, node: &Node, image: &MetadataImage) -> fmt::R
 }
 
 fn broker(page: &mut Page<'_>, node: &Node, image: &MetadataImage) -> fmt::Result {
-    let state = match node.life.with(|life| life.phase()) {
+    let state = match node.lifecycle.with(|lifecycle| lifecycle.phase()) {
         Phase::NotRunning => 0.0,
         Phase::Starting => 1.0,
         Phase::Recovery => 2.0,

@@ -7,7 +7,7 @@
 //! Versions
 //! - 1: patterns; the member makes its own id.
 
-use super::{check_releases, text, typed_api};
+use super::{check_api_support, text, typed_api};
 use crate::coordinator::re2;
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -58,7 +58,7 @@ async fn ask(
     }
     if request.member_epoch == 0 {
         // Some releases have this API, but only to refuse it.
-        check_releases(node, super::consumer_group_describe::API.key, "group.protocol=consumer").await?;
+        check_api_support(node, super::consumer_group_describe::API.key, "group.protocol=consumer").await?;
     }
     let owned = |text: Option<StrBytes>| text.map(|text| text.to_string());
     let topic_regex = owned(request.subscribed_topic_regex);

@@ -91,7 +91,7 @@ pub mod update_raft_voter;
 pub mod write_txn_markers;
 
 use support::authorization::{OPERATIONS_NOT_ASKED, as_member, cluster_operations, owner_of_config, take_denied};
-use support::cluster::{any_controller, change_voters, check_releases, wait_for_latest_metadata};
+use support::cluster::{any_controller, change_voters, check_api_support, wait_for_latest_metadata};
 use support::fields::{INVALID_REQUEST_TEXT, broker_ids, producer_code, text, topic_name, with_own_text};
 use support::macros::{rights, typed_api};
 use support::response_budget::{NO_ROOM, Room};

@@ -8,7 +8,7 @@
 //! - 1: the acceptable recovery lag; a member is told of client tags that it lacks.
 
 use super::mutations::{EXCEEDED, Mutations};
-use super::{check_releases, text, typed_api};
+use super::{check_api_support, text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::is_internal_topic;
@@ -64,7 +64,7 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Stand
     context.authorize(Operation::Read, Resource::Group(&group_id)).map_err(ApiError::bare)?;
     if let Some(topology) = &heartbeat.topology {
         check_topics(context, topology)?;
-        check_releases(node, API.key, "group.protocol=streams").await?;
+        check_api_support(node, API.key, "group.protocol=streams").await?;
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
     match node.groups.request(&group_id, request).await.map_err(ApiError::bare)? {

@@ -1,6 +1,6 @@
 //! What several handlers ask of the other brokers, the controller and the metadata.
 
-use crate::coordinator::Unserved;
+use crate::coordinator::Unsupported;
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use kafka_protocol::messages::BrokerId;
@@ -13,13 +13,13 @@ use std::time::Duration;
 const RETRY_BACKOFF_MS: u64 = 100;
 
 /// Refuses `what` while a broker of the cluster lacks an API.
-pub async fn check_releases(node: &Node, api_key: i16, what: &str) -> Result<(), ApiError> {
-    Box::pin(node.releases.check(api_key)).await.map_err(|why| match why {
-        Unserved::Lacking(broker) => ApiError::new(
+pub async fn check_api_support(node: &Node, api_key: i16, what: &str) -> Result<(), ApiError> {
+    Box::pin(node.api_support.check(api_key)).await.map_err(|why| match why {
+        Unsupported::Lacking(broker) => ApiError::new(
             KafkaError::UnsupportedVersion,
             format!("{what} is refused until broker {broker} runs a release that has it."),
         ),
-        Unserved::Unknown => ApiError::bare(KafkaError::CoordinatorNotAvailable),
+        Unsupported::Unknown => ApiError::bare(KafkaError::CoordinatorNotAvailable),
     })
 }
 

@@ -11,37 +11,37 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Until the leader is told again: another one may lead, or the same one have started anew.
-const AGAIN: Duration = Duration::from_secs(1);
+const GREETING_INTERVAL: Duration = Duration::from_secs(1);
 /// Until somebody else is asked who leads.
 const RETRY: Duration = Duration::from_millis(50);
 
 /// Where a controller stands in its quorum, as far as it knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Whereabouts {
+pub struct DiscoveryState {
     /// It has no vote, knows of no leader, or is known to listen elsewhere.
-    pub has_to_greet: bool,
+    pub is_needed: bool,
     /// Where other voters listen.
     pub others: Vec<(String, u16)>,
 }
 
 /// Greets whoever may lead whenever there is a reason to, and somebody else when there is no answer within `limit`.
-pub async fn greet(
+pub async fn discover_leader(
     greeting: Greeting,
     bootstrap_servers: Vec<(String, u16)>,
     questions: Questions,
     limit: Duration,
-    mut whereabouts: watch::Receiver<Whereabouts>,
+    mut discovery: watch::Receiver<DiscoveryState>,
     controller: ControllerInbox,
 ) {
     let mut leader: Option<(String, u16)> = None;
     let mut next = 0;
     // Ends with the controller's thread.
-    while whereabouts.wait_for(|whereabouts| whereabouts.has_to_greet).await.is_ok() {
-        let others: Vec<_> = whereabouts.borrow().others.iter().chain(&bootstrap_servers).cloned().collect();
+    while discovery.wait_for(|discovery| discovery.is_needed).await.is_ok() {
+        let others: Vec<_> = discovery.borrow().others.iter().chain(&bootstrap_servers).cloned().collect();
         let asked = leader.take().or_else(|| others.get(next % others.len().max(1)).cloned());
         next += 1;
         let Some((host, port)) = asked else {
-            time::sleep(AGAIN).await;
+            time::sleep(GREETING_INTERVAL).await;
             continue;
         };
         let question = Question::Greet(greeting.clone());
@@ -50,9 +50,9 @@ pub async fn greet(
                 leader = address_of(&known).filter(|_| known.id != greeting.voter.id);
                 let is_there = leader.as_ref() == Some(&(host, port));
                 if leader.is_some() {
-                    controller.know_leader(known);
+                    controller.leader_found(known);
                 }
-                if is_there { AGAIN } else { RETRY }
+                if is_there { GREETING_INTERVAL } else { RETRY }
             }
             Ok(_) => RETRY,
             Err(error) => {

@@ -14,31 +14,31 @@ const VERSIONS_WAIT: Duration = Duration::from_secs(2);
 
 /// See the module.
 #[derive(Debug)]
-pub struct Releases {
+pub struct ApiSupport {
     node_id: i32,
     host: Host,
     brokers: Brokers,
     /// The keys of APIs that all have had once.
-    served: Mutex<Vec<i16>>,
+    supported: Mutex<Vec<i16>>,
 }
 
 /// Why an API is not to be used yet.
 #[derive(Clone, Copy, Debug)]
-pub enum Unserved {
+pub enum Unsupported {
     /// This broker does not have it.
     Lacking(i32),
     /// One that counts as alive does not answer.
     Unknown,
 }
 
-impl Releases {
-    pub fn new(config: &BrokerConfig, host: &Host) -> Releases {
+impl ApiSupport {
+    pub fn new(config: &BrokerConfig, host: &Host) -> ApiSupport {
         let brokers = Brokers::new(config, host, format!("broker-{}-versions", config.node_id));
-        Releases { node_id: config.node_id, host: host.clone(), brokers, served: Mutex::default() }
+        ApiSupport { node_id: config.node_id, host: host.clone(), brokers, supported: Mutex::default() }
     }
 
-    pub async fn check(&self, api_key: i16) -> Result<(), Unserved> {
-        if self.served.lock().contains(&api_key) {
+    pub async fn check(&self, api_key: i16) -> Result<(), Unsupported> {
+        if self.supported.lock().contains(&api_key) {
             return Ok(());
         }
         let image = self.host.metadata.image_full();
@@ -47,18 +47,18 @@ impl Releases {
         for broker in others {
             match time::timeout(VERSIONS_WAIT, Box::pin(self.brokers.ask(broker, &request, 0..=0))).await {
                 Ok(Ok(versions)) if versions.api_keys.iter().any(|api| api.api_key == api_key) => {}
-                Ok(Ok(_)) => return Err(Unserved::Lacking(broker)),
-                Ok(Err(_)) | Err(_) => result = Err(Unserved::Unknown),
+                Ok(Ok(_)) => return Err(Unsupported::Lacking(broker)),
+                Ok(Err(_)) | Err(_) => result = Err(Unsupported::Unknown),
             }
         }
-        result.inspect(|()| self.take_as_served(api_key))
+        result.inspect(|()| self.assume_supported(api_key))
     }
 
     /// Nobody is asked for it any more.
-    pub fn take_as_served(&self, api_key: i16) {
-        let mut served = self.served.lock();
-        if !served.contains(&api_key) {
-            served.push(api_key);
+    pub fn assume_supported(&self, api_key: i16) {
+        let mut supported = self.supported.lock();
+        if !supported.contains(&api_key) {
+            supported.push(api_key);
         }
     }
 }

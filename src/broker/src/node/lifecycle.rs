@@ -6,16 +6,16 @@ use tokio::sync::{Notify, watch};
 
 /// See the module.
 #[derive(Debug)]
-pub struct Life {
+pub struct SharedLifecycle {
     state: Mutex<BrokerLifecycle>,
     phase: watch::Sender<Phase>,
-    told: Notify,
+    changed: Notify,
 }
 
-impl Life {
+impl SharedLifecycle {
     /// One that is to be led.
-    pub fn new(state: BrokerLifecycle) -> Life {
-        Life { phase: watch::Sender::new(state.phase()), state: Mutex::new(state), told: Notify::new() }
+    pub fn new(state: BrokerLifecycle) -> SharedLifecycle {
+        SharedLifecycle { phase: watch::Sender::new(state.phase()), state: Mutex::new(state), changed: Notify::new() }
     }
 
     /// For the task that leads it, and for looking.
@@ -26,15 +26,15 @@ impl Life {
         result
     }
 
-    /// As [`Life::with`], for everybody else: the task looks what follows.
-    pub fn tell(&self, act: impl FnOnce(&mut BrokerLifecycle)) {
+    /// As [`SharedLifecycle::with`], for everybody else: the task looks what follows.
+    pub fn notify(&self, act: impl FnOnce(&mut BrokerLifecycle)) {
         self.with(act);
-        self.told.notify_one();
+        self.changed.notify_one();
     }
 
     /// Returns when somebody has told something.
-    pub async fn told(&self) {
-        self.told.notified().await;
+    pub async fn notified(&self) {
+        self.changed.notified().await;
     }
 
     /// Returns when it has come so far, or further.

@@ -9,23 +9,23 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// Ours alone; Kafka looks at no file that it does not know.
-const MADE_ANEW: &str = "ottla-made-anew";
+const FILE_NAME: &str = "ottla-made-anew";
 
 /// Logs that were made although their partitions were not new. The controller takes such a log for the one that it knows of, and might have it
 /// lead and the others truncate to nothing, until it is told. A process that ends before that leaves it to the next one, which finds a log.
 #[derive(Debug)]
-pub struct MadeAnew {
+pub struct RecreatedLogs {
     dir: PathBuf,
     names: BTreeSet<(String, i32)>,
-    untold: BTreeSet<(Uuid, i32)>,
+    unreported: BTreeSet<(Uuid, i32)>,
     unopened: BTreeSet<(Uuid, i32)>,
 }
 
-impl MadeAnew {
+impl RecreatedLogs {
     /// What earlier processes have left to tell. `dir` is where the metadata is.
-    pub fn open(storage: &dyn Storage, dir: impl Into<PathBuf>) -> Result<MadeAnew, StorageError> {
+    pub fn open(storage: &dyn Storage, dir: impl Into<PathBuf>) -> Result<RecreatedLogs, StorageError> {
         let dir = dir.into();
-        let names = match checkpoints::read(storage, &dir, MADE_ANEW) {
+        let names = match checkpoints::read(storage, &dir, FILE_NAME) {
             Ok(names) => names,
             Err(CheckpointError::Io { path, source }) => return Err(StorageError::new(path, source)),
             Err(damaged) => {
@@ -33,7 +33,12 @@ impl MadeAnew {
                 Offsets::new()
             }
         };
-        Ok(MadeAnew { dir, names: names.into_keys().collect(), untold: BTreeSet::new(), unopened: BTreeSet::new() })
+        Ok(RecreatedLogs {
+            dir,
+            names: names.into_keys().collect(),
+            unreported: BTreeSet::new(),
+            unopened: BTreeSet::new(),
+        })
     }
 
     /// Whether the log of a partition was made so.
@@ -51,75 +56,79 @@ impl MadeAnew {
         if new.is_empty() {
             return Ok(());
         }
-        let written = checkpoints::write(storage, &self.dir, MADE_ANEW, &offsets(self.names.iter().chain(&new)));
-        written.map_err(|error| StorageError::new(self.dir.join(MADE_ANEW), error))?;
+        let written = checkpoints::write(storage, &self.dir, FILE_NAME, &offsets(self.names.iter().chain(&new)));
+        written.map_err(|error| StorageError::new(self.dir.join(FILE_NAME), error))?;
         self.names.extend(new);
         Ok(())
     }
 
     /// One of them is in service from here on: the controller has to know of it before it has this node lead.
-    pub fn has_to_tell(&mut self, partition: (Uuid, i32)) {
-        self.untold.insert(partition);
+    pub fn must_report(&mut self, partition: (Uuid, i32)) {
+        self.unreported.insert(partition);
     }
 
     /// A log cannot be opened, and may turn out to be lost when it can: the controller has to know that it is out of service before it has this
     /// node lead.
     pub fn not_opened(&mut self, partition: (Uuid, i32), known: &KnownLog) {
         if known.was_missing {
-            self.has_to_tell(partition);
+            self.must_report(partition);
         }
         self.unopened.insert(partition);
     }
 
     /// The controller knows where these are, or that they are out of service.
-    pub fn told_places<'a>(&mut self, told: impl IntoIterator<Item = &'a (Uuid, i32)>) {
-        for partition in told {
+    pub fn assignments_reported<'a>(&mut self, reported: impl IntoIterator<Item = &'a (Uuid, i32)>) {
+        for partition in reported {
             self.unopened.remove(partition);
         }
     }
 
     /// Whether the controller knows of every log that is lost, or may be.
-    pub fn is_all_told(&self) -> bool {
-        self.untold.is_empty() && self.unopened.is_empty()
+    pub fn is_all_reported(&self) -> bool {
+        self.unreported.is_empty() && self.unopened.is_empty()
     }
 
     /// Those that the controller has not been told of yet.
-    pub fn untold(&self) -> &BTreeSet<(Uuid, i32)> {
-        &self.untold
+    pub fn unreported(&self) -> &BTreeSet<(Uuid, i32)> {
+        &self.unreported
     }
 
     /// The controller knows of these; `failed` are not served now, and still to be told. An error when the next process would tell it again:
     /// they may have filled by then, so it has to be tried again before this node serves.
-    pub fn told<'a>(
+    pub fn reported<'a>(
         &mut self,
         storage: &dyn Storage,
-        told: &BTreeSet<(Uuid, i32)>,
+        reported: &BTreeSet<(Uuid, i32)>,
         failed: impl IntoIterator<Item = (&'a (Uuid, i32), &'a FailedLog)>,
     ) -> Result<(), StorageError> {
-        if self.untold.is_subset(told) {
-            let out_of_reach = failed.into_iter().filter(|(key, _)| !told.contains(key));
-            let untold: BTreeSet<_> =
+        if self.unreported.is_subset(reported) {
+            let out_of_reach = failed.into_iter().filter(|(key, _)| !reported.contains(key));
+            let unreported: BTreeSet<_> =
                 out_of_reach.map(|((_, index), failed)| (failed.topic.to_string(), *index)).collect();
-            self.retain(storage, |partition| untold.contains(partition))?;
+            self.retain(storage, |partition| unreported.contains(partition))?;
         }
-        self.untold.retain(|key| !told.contains(key));
+        self.unreported.retain(|key| !reported.contains(key));
         Ok(())
     }
 
     /// The controller knows of all but these. From here on the others are as good as any log, also for the next process.
-    fn retain(&mut self, storage: &dyn Storage, untold: impl Fn(&(String, i32)) -> bool) -> Result<(), StorageError> {
-        let left: BTreeSet<_> = self.names.iter().filter(|partition| untold(partition)).cloned().collect();
+    fn retain(
+        &mut self,
+        storage: &dyn Storage,
+        unreported: impl Fn(&(String, i32)) -> bool,
+    ) -> Result<(), StorageError> {
+        let left: BTreeSet<_> = self.names.iter().filter(|partition| unreported(partition)).cloned().collect();
         if left.len() == self.names.len() {
             return Ok(());
         }
-        let path = self.dir.join(MADE_ANEW);
+        let path = self.dir.join(FILE_NAME);
         let written = if left.is_empty() {
             match storage.remove_file(&path) {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
                 _ => storage.sync_dir(&self.dir),
             }
         } else {
-            checkpoints::write(storage, &self.dir, MADE_ANEW, &offsets(&left))
+            checkpoints::write(storage, &self.dir, FILE_NAME, &offsets(&left))
         };
         written.map_err(|error| StorageError::new(path, error))?;
         self.names = left;
@@ -147,19 +156,19 @@ mod tests {
             let disk = SimStorage::new();
             disk.create_dir_all(Path::new(DIR)).unwrap();
             disk.sync_dir(Path::new("/")).unwrap();
-            let mut known = MadeAnew::open(&disk, DIR).unwrap();
+            let mut known = RecreatedLogs::open(&disk, DIR).unwrap();
             known.add(&disk, [a.clone()]).unwrap();
             known.add(&disk, [a.clone(), b.clone()]).unwrap();
             disk.crash(&mut Rng::from_seed(seed));
-            let mut known = MadeAnew::open(&disk, DIR).unwrap();
+            let mut known = RecreatedLogs::open(&disk, DIR).unwrap();
             assert!(known.contains(&a) && known.contains(&b));
             known.retain(&disk, |partition| *partition == b).unwrap();
             disk.crash(&mut Rng::from_seed(seed));
-            let mut known = MadeAnew::open(&disk, DIR).unwrap();
+            let mut known = RecreatedLogs::open(&disk, DIR).unwrap();
             assert!(!known.contains(&a) && known.contains(&b));
             known.retain(&disk, |_| false).unwrap();
             disk.crash(&mut Rng::from_seed(seed));
-            let known = MadeAnew::open(&disk, DIR).unwrap();
+            let known = RecreatedLogs::open(&disk, DIR).unwrap();
             assert!(!known.contains(&a) && !known.contains(&b));
         }
     }
@@ -168,7 +177,7 @@ mod tests {
     fn what_could_not_be_noted_or_read_is_not_taken_for_done() {
         let disk = SimStorage::new();
         disk.create_dir_all(Path::new(DIR)).unwrap();
-        let mut known = MadeAnew::open(&disk, DIR).unwrap();
+        let mut known = RecreatedLogs::open(&disk, DIR).unwrap();
         let log = ("a".to_owned(), 0);
         disk.set_descriptors(Some(0));
         for _ in 0..2 {
@@ -177,13 +186,13 @@ mod tests {
         disk.calm();
         known.add(&disk, [log.clone()]).unwrap();
         disk.set_descriptors(Some(0));
-        assert!(MadeAnew::open(&disk, DIR).is_err_and(|error| error.passes()));
+        assert!(RecreatedLogs::open(&disk, DIR).is_err_and(|error| error.passes()));
         disk.calm();
-        assert!(MadeAnew::open(&disk, DIR).unwrap().contains(&log));
+        assert!(RecreatedLogs::open(&disk, DIR).unwrap().contains(&log));
         disk.fail_at(disk.ops(), std::io::ErrorKind::Other);
         assert!(known.retain(&disk, |_| false).is_err());
         disk.calm();
         known.retain(&disk, |_| false).unwrap();
-        assert!(!MadeAnew::open(&disk, DIR).unwrap().contains(&log));
+        assert!(!RecreatedLogs::open(&disk, DIR).unwrap().contains(&log));
     }
 }

@@ -19,15 +19,15 @@ use tokio::sync::{Notify, Semaphore};
 
 const BYTES_MAX: usize = 64 << 20;
 /// What a connection is counted as once it has begun, beside its bytes.
-const GUEST_BYTES: usize = 8 * 1024;
+const CONNECTION_BYTES: usize = 8 * 1024;
 /// Buffers grow by doubling.
 const GROWTH: usize = 2;
 /// For TLS and the login together.
 const TIME_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub struct Lobby {
-    guests: Mutex<Guests>,
+pub struct UnauthenticatedPool {
+    usage: Mutex<Usage>,
     next: AtomicU64,
     turns: Semaphore,
     /// What their frames are reserved from. Nobody waits for it.
@@ -35,7 +35,7 @@ pub struct Lobby {
 }
 
 #[derive(Debug, Default)]
-struct Guests {
+struct Usage {
     /// Those that have sent something, the oldest first.
     all: BTreeMap<u64, (usize, Arc<Notify>)>,
     bytes: usize,
@@ -43,21 +43,25 @@ struct Guests {
 
 /// One connection's place.
 #[derive(Debug)]
-pub struct Guest {
-    pub lobby: Arc<Lobby>,
+pub struct Unauthenticated {
+    pub pool: Arc<UnauthenticatedPool>,
     number: u64,
-    turned_out: Arc<Notify>,
+    evicted: Arc<Notify>,
 }
 
-impl Lobby {
-    pub fn new() -> Arc<Lobby> {
+impl UnauthenticatedPool {
+    pub fn new() -> Arc<UnauthenticatedPool> {
         let workers = std::thread::available_parallelism().map_or(1, usize::from);
         let (turns, budget) = (Semaphore::new(workers.div_ceil(2)), Budget::new(4 * BYTES_MAX));
-        Arc::new(Lobby { guests: Mutex::default(), next: AtomicU64::new(0), turns, budget })
+        Arc::new(UnauthenticatedPool { usage: Mutex::default(), next: AtomicU64::new(0), turns, budget })
     }
 
-    pub fn enter(self: &Arc<Self>) -> Guest {
-        Guest { lobby: Arc::clone(self), number: self.next.fetch_add(1, Ordering::Relaxed), turned_out: Arc::default() }
+    pub fn enter(self: &Arc<Self>) -> Unauthenticated {
+        Unauthenticated {
+            pool: Arc::clone(self),
+            number: self.next.fetch_add(1, Ordering::Relaxed),
+            evicted: Arc::default(),
+        }
     }
 
     /// Runs a handshake. Each of its steps waits for a turn, and lets other tasks go first.
@@ -78,12 +82,12 @@ impl Lobby {
     }
 }
 
-impl Guest {
+impl Unauthenticated {
     /// So many more bytes have come.
     pub fn received(&self, count: usize) {
-        let Guests { all, bytes } = &mut *self.lobby.guests.lock();
-        let (own, _) = all.entry(self.number).or_insert_with(|| (0, Arc::clone(&self.turned_out)));
-        let more = GROWTH * count + if *own == 0 { GUEST_BYTES } else { 0 };
+        let Usage { all, bytes } = &mut *self.pool.usage.lock();
+        let (own, _) = all.entry(self.number).or_insert_with(|| (0, Arc::clone(&self.evicted)));
+        let more = GROWTH * count + if *own == 0 { CONNECTION_BYTES } else { 0 };
         (*own, *bytes) = (*own + more, *bytes + more);
         while *bytes > BYTES_MAX
             && let Some((_, (held, oldest))) = all.pop_first()
@@ -95,18 +99,18 @@ impl Guest {
 
     /// It is known now, or gone.
     pub fn leave(&self) {
-        let Guests { all, bytes } = &mut *self.lobby.guests.lock();
+        let Usage { all, bytes } = &mut *self.pool.usage.lock();
         *bytes -= all.remove(&self.number).map_or(0, |(held, _)| held);
     }
 
     /// Returns when it has to go, unless it is known by then.
     pub async fn is_overdue(&self) {
         // Either way.
-        let _ = time::timeout(TIME_MAX, self.turned_out.notified()).await;
+        let _ = time::timeout(TIME_MAX, self.evicted.notified()).await;
     }
 }
 
-impl Drop for Guest {
+impl Drop for Unauthenticated {
     fn drop(&mut self) {
         self.leave();
     }

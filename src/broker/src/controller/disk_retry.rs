@@ -22,43 +22,48 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Whether to wait. Shared with whoever starts and stops the controller.
 #[derive(Clone, Debug, Default)]
-pub struct Patience {
-    is_set: Arc<AtomicBool>,
-    lacks_room: watch::Sender<bool>,
+pub struct DiskRetry {
+    is_enabled: Arc<AtomicBool>,
+    is_disk_full: watch::Sender<bool>,
 }
 
-impl Patience {
-    /// From here on (not) to wait.
-    pub fn set(&self, patient: bool) {
-        self.is_set.store(patient, Ordering::Release);
+impl DiskRetry {
+    /// From now on, operations wait and are retried.
+    pub fn enable(&self) {
+        self.is_enabled.store(true, Ordering::Release);
+    }
+
+    /// From now on, operations fail at once, also one that is waiting.
+    pub fn disable(&self) {
+        self.is_enabled.store(false, Ordering::Release);
     }
 
     /// Whether to wait.
-    pub fn is_set(&self) -> bool {
-        self.is_set.load(Ordering::Acquire)
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Acquire)
     }
 
     /// Whether a write waits for room.
-    pub fn lacks_room(&self) -> watch::Receiver<bool> {
-        self.lacks_room.subscribe()
+    pub fn is_disk_full(&self) -> watch::Receiver<bool> {
+        self.is_disk_full.subscribe()
     }
 
     /// Carries out `attempt` until it does not fail for lack of room.
-    fn wait_for_room<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        self.wait_while(|failure| failure == Failure::Room, path, attempt)
+    fn retry_write<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        self.retry_while(|failure| failure == Failure::Room, path, attempt)
     }
 
-    /// As [`Patience::wait_for_room`], for what opens a file first: a process without descriptors or memory has not begun with it.
-    fn wait_to_open<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        self.wait_while(Failure::passes, path, attempt)
+    /// As [`DiskRetry::retry_write`], for what opens a file first: a process without descriptors or memory has not begun with it.
+    fn retry_open<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        self.retry_while(Failure::passes, path, attempt)
     }
 
     /// For the sync of a directory, which is opened for it. Only that can fail for what the process lacks, so none has begun.
-    fn wait_to_sync<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        self.wait_while(|failure| failure == Failure::Process, path, attempt)
+    fn retry_sync<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        self.retry_while(|failure| failure == Failure::Process, path, attempt)
     }
 
-    fn wait_while<T>(
+    fn retry_while<T>(
         &self,
         passes: impl Fn(Failure) -> bool,
         path: &Path,
@@ -67,7 +72,7 @@ impl Patience {
         let mut waited = false;
         loop {
             match attempt() {
-                Err(error) if passes(Failure::of(&error)) && self.is_set() => {
+                Err(error) if passes(Failure::of(&error)) && self.is_enabled() => {
                     if !waited {
                         waited = true;
                         error!(
@@ -76,12 +81,12 @@ impl Patience {
                             path.display()
                         );
                     }
-                    self.lacks_room.send_replace(Failure::of(&error) == Failure::Room);
+                    self.is_disk_full.send_replace(Failure::of(&error) == Failure::Room);
                     std::thread::sleep(PAUSE);
                 }
                 result => {
                     if waited && result.is_ok() {
-                        self.lacks_room.send_replace(false);
+                        self.is_disk_full.send_replace(false);
                         info!(target: "kafka.server.ControllerServer", "There is room for metadata again");
                     }
                     return result;
@@ -93,32 +98,32 @@ impl Patience {
 
 /// See the module.
 #[derive(Debug)]
-pub struct PatientStorage {
+pub struct RetryingStorage {
     disk: Arc<dyn Storage>,
-    patience: Patience,
+    disk_retry: DiskRetry,
 }
 
-impl PatientStorage {
-    /// `disk`, with patience as `patience` says.
-    pub fn new(disk: Arc<dyn Storage>, patience: Patience) -> PatientStorage {
-        PatientStorage { disk, patience }
+impl RetryingStorage {
+    /// `disk`, with patience as `disk_retry` says.
+    pub fn new(disk: Arc<dyn Storage>, disk_retry: DiskRetry) -> RetryingStorage {
+        RetryingStorage { disk, disk_retry }
     }
 }
 
 #[derive(Debug)]
-struct PatientFile {
+struct RetryingFile {
     file: Arc<dyn File>,
     path: Box<Path>,
-    patience: Patience,
+    disk_retry: DiskRetry,
 }
 
-impl File for PatientFile {
+impl File for RetryingFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.file.read_at(buf, offset)
     }
 
     fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
-        self.patience.wait_for_room(&self.path, || self.file.write_vectored_at(parts, offset))
+        self.disk_retry.retry_write(&self.path, || self.file.write_vectored_at(parts, offset))
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -126,7 +131,7 @@ impl File for PatientFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.patience.wait_for_room(&self.path, || self.file.set_len(len))
+        self.disk_retry.retry_write(&self.path, || self.file.set_len(len))
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -138,18 +143,18 @@ impl File for PatientFile {
     }
 }
 
-impl Storage for PatientStorage {
+impl Storage for RetryingStorage {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let file = self.patience.wait_to_open(path, || self.disk.open(path, mode))?;
-        Ok(Arc::new(PatientFile { file, path: path.into(), patience: self.patience.clone() }))
+        let file = self.disk_retry.retry_open(path, || self.disk.open(path, mode))?;
+        Ok(Arc::new(RetryingFile { file, path: path.into(), disk_retry: self.disk_retry.clone() }))
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        self.patience.wait_to_open(path, || self.disk.read_dir(path))
+        self.disk_retry.retry_open(path, || self.disk.read_dir(path))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.patience.wait_for_room(path, || self.disk.create_dir_all(path))
+        self.disk_retry.retry_write(path, || self.disk.create_dir_all(path))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -157,11 +162,11 @@ impl Storage for PatientStorage {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.patience.wait_to_open(path, || self.disk.remove_dir_all(path))
+        self.disk_retry.retry_open(path, || self.disk.remove_dir_all(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.patience.wait_for_room(to, || self.disk.rename(from, to))
+        self.disk_retry.retry_write(to, || self.disk.rename(from, to))
     }
 
     fn sync_all(&self, path: &Path) -> io::Result<()> {
@@ -169,7 +174,7 @@ impl Storage for PatientStorage {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.patience.wait_to_sync(path, || self.disk.sync_dir(path))
+        self.disk_retry.retry_sync(path, || self.disk.sync_dir(path))
     }
 
     fn exists(&self, path: &Path) -> bool {
@@ -177,7 +182,7 @@ impl Storage for PatientStorage {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.patience.wait_to_open(path, || self.disk.read(path))
+        self.disk_retry.retry_open(path, || self.disk.read(path))
     }
 }
 
@@ -187,8 +192,8 @@ mod tests {
 
     #[test]
     fn what_fails_for_lack_of_room_or_descriptors_is_tried_again_and_a_sync_that_failed_is_not() {
-        let patience = Patience::default();
-        patience.set(true);
+        let disk_retry = DiskRetry::default();
+        disk_retry.enable();
         let fails_once = |code: i32| {
             let mut results = [Err(io::Error::from_raw_os_error(code)), Ok(())].into_iter();
             move || results.next().unwrap()
@@ -196,13 +201,13 @@ mod tests {
         let path = Path::new("/log");
         // ENOMEM, ENFILE, EMFILE, ENOSPC, EIO.
         let codes = [12, 23, 24, 28, 5];
-        let opened = codes.map(|code| patience.wait_to_open(path, fails_once(code)).is_ok());
+        let opened = codes.map(|code| disk_retry.retry_open(path, fails_once(code)).is_ok());
         assert_eq!(opened, [true, true, true, true, false]);
-        let written = codes.map(|code| patience.wait_for_room(path, fails_once(code)).is_ok());
+        let written = codes.map(|code| disk_retry.retry_write(path, fails_once(code)).is_ok());
         assert_eq!(written, [false, false, false, true, false]);
-        let synced = codes.map(|code| patience.wait_to_sync(path, fails_once(code)).is_ok());
+        let synced = codes.map(|code| disk_retry.retry_sync(path, fails_once(code)).is_ok());
         assert_eq!(synced, [true, true, true, false, false]);
-        patience.set(false);
-        assert!(patience.wait_to_open(path, fails_once(24)).is_err(), "a node that stops waits for nothing");
+        disk_retry.disable();
+        assert!(disk_retry.retry_open(path, fails_once(24)).is_err(), "a node that stops waits for nothing");
     }
 }
