@@ -1,4 +1,4 @@
-//! The log directories that a node starts with: locked, formatted if they are new, identified, looked through.
+//! The log directories that a node starts with: locks them, formats new ones, checks their identity, and scans them.
 
 use super::config::is_quorum_of_one;
 use super::error::{StartError, failed};
@@ -17,7 +17,7 @@ use ottla_core::log_dirs::names::log_dir_name;
 use ottla_core::log_dirs::{LogDirScan, MetaPropertiesEnsemble, ScanError, scan_log_dir, settle_replaced};
 use ottla_core::log_manager::previous_broker_epoch;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tracing::{error, info};
 
@@ -28,14 +28,19 @@ pub(super) struct Directories {
     pub dirs: Vec<LogDir>,
     pub metadata_dir: PathBuf,
     pub metadata_directory_id: ottla_base::ids::Uuid,
-    /// From the marker of the last clean stop; −1 after an unclean one.
+    /// The broker epoch in the marker of the last clean stop; -1 after an unclean stop.
     pub previous_broker_epoch: i64,
     pub locks: Vec<DirLock>,
 }
 
+/// The directories that cannot be used, each with the reason. The node starts without them, unless one has the metadata
+/// log.
+type Unusable = BTreeMap<PathBuf, String>;
+
 impl Directories {
-    /// Locks every directory, formats them if all are new, checks whose they are, and looks at what they hold. `expected_cluster_id` is that
-    /// of Kafka's container image: nodes that are given the same find each other, and take no directory of another cluster.
+    /// Locks every directory, formats them if all are new, checks whose they are, and scans them. `expected_cluster_id`
+    /// is `CLUSTER_ID`, as in Kafka's container image: new directories get that id, and those of another cluster are
+    /// refused.
     pub fn open(
         config: &NodeConfig,
         expected_cluster_id: Option<&str>,
@@ -46,26 +51,9 @@ impl Directories {
         let paths: Vec<PathBuf> = config.log_dirs.iter().map(PathBuf::from).collect();
         let metadata_dir = PathBuf::from(&config.metadata_log_dir);
         ottla_core::log_dirs::meta_properties::check_duplicates(&paths).map_err(failed)?;
-        let mut locks = Vec::new();
-        // Directories that cannot be used: the node starts without them, unless the metadata log is there.
-        let mut unusable: BTreeMap<PathBuf, String> = BTreeMap::new();
-        for path in paths.iter().chain((!paths.contains(&metadata_dir)).then_some(&metadata_dir)) {
-            if let Err(error) = storage.create_dir_all(path) {
-                unusable.insert(path.clone(), error.to_string());
-                continue;
-            }
-            match DirLock::acquire(path) {
-                Ok(lock) => locks.push(lock),
-                Err(error @ LockError::Held { .. }) => {
-                    let advice =
-                        "Another node needs a directory of its own: --override log.dirs=DIRECTORY, or --ephemeral";
-                    return Err(failed(format!("{error} {advice}")));
-                }
-                Err(error) => {
-                    unusable.insert(path.clone(), error.to_string());
-                }
-            }
-        }
+        let mut all = paths.clone();
+        all.extend((!paths.contains(&metadata_dir)).then(|| metadata_dir.clone()));
+        let (locks, mut unusable) = lock_all(&**storage, &all)?;
         let mut ensemble = MetaPropertiesEnsemble::load(&**storage, &paths, &metadata_dir);
         for (path, reason) in &unusable {
             ensemble.dirs.insert(path.clone(), MetaState::Error(reason.clone()));
@@ -75,40 +63,14 @@ impl Directories {
                 unusable.entry(path.clone()).or_insert_with(|| reason.clone());
             }
         }
-        let without_metadata = |reason: &str| {
-            let dir = metadata_dir.display();
-            let text = format!("Encountered I/O error in metadata log directory {dir}. Cannot continue. ({reason})");
-            // Another user of this machine has it, perhaps.
-            let is_chosen = config.settings.origin(keys::LOG_DIRS.name) != &Origin::Sample;
-            failed(if is_chosen { text } else { format!("{text} Choose another one: --override log.dirs=DIRECTORY") })
-        };
         if let Some(reason) = unusable.get(&metadata_dir) {
-            return Err(without_metadata(reason));
+            return Err(metadata_dir_failed(config, reason));
         }
-        let is_of_zookeeper = matches!(ensemble.dirs.get(&metadata_dir), Some(MetaState::Formatted(meta)) if meta.version == 0)
-            && !storage.exists(&metadata_dir.join(log_dir_name(CLUSTER_METADATA_TOPIC, 0)));
-        if is_of_zookeeper && config.roles.controller {
-            // The controller would begin without topics, and all partitions would be set aside as strays.
-            return Err(failed(format!(
-                "{} was written by a Kafka with ZooKeeper, where its topics are. Migrate it to KRaft with Apache Kafka 3.9 first, or \
-                 start with an empty directory: --override log.dirs=DIRECTORY",
-                metadata_dir.display()
-            )));
-        }
+        refuse_zookeeper(config, &**storage, &ensemble, &metadata_dir)?;
         ensemble.verify_formatted(expected_cluster_id, config.node_id).map_err(failed)?;
         let interrupted = ensemble.interrupted(&**storage);
         if ensemble.is_empty() || interrupted.is_some() {
-            // Who votes first in a dynamic quorum of several, only `ottla format` can be told.
-            let several = config.roles.controller && config.quorum.voters.is_empty() && !is_quorum_of_one(config);
-            let others =
-                !config.roles.controller || config.quorum.voters.iter().any(|voter| voter.node_id != config.node_id);
-            if several || (others && expected_cluster_id.is_none()) {
-                let or_given = if several { "" } else { ", or given the same CLUSTER_ID as the others" };
-                return Err(failed(format!(
-                    "No readable meta.properties files found. A node whose cluster has other controllers is formatted before its \
-                     first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
-                )));
-            }
+            check_may_format(config, expected_cluster_id)?;
             let cluster_id = expected_cluster_id.map(str::to_owned).or(interrupted);
             let cluster_id = cluster_id.unwrap_or_else(|| uuid_to_text(random_uuid(rng)));
             info!(target: "kafka.server.KafkaRaftServer", "Formatting {} with cluster id {cluster_id}", config.log_dirs.join(", "));
@@ -119,53 +81,132 @@ impl Directories {
         ensemble.initialize(&**storage, config.node_id, clock.now(), rng).map_err(failed)?;
         let cluster_id =
             ensemble.cluster_id().map(str::to_owned).ok_or_else(|| failed("no log directory has a cluster id"))?;
-        let mut dirs = Vec::new();
-        for path in &paths {
-            let scan = match unusable.remove(path) {
-                Some(reason) => Err(reason),
-                None => match scan_log_dir(&**storage, path) {
-                    Ok(scan) => Ok(scan),
-                    Err(error @ ScanError::Io { .. }) if *path == metadata_dir => {
-                        return Err(without_metadata(&error.to_string()));
-                    }
-                    Err(error @ ScanError::Io { .. }) => Err(error.to_string()),
-                    Err(error) => return Err(failed(error)),
-                },
-            };
-            let scan = match scan {
-                Ok(scan) => scan,
-                Err(reason) => {
-                    error!(
-                        target: "kafka.server.LogDirFailureChannel",
-                        "Failed to create or validate data directory {}: {reason}",
-                        path.display()
-                    );
-                    let scan = LogDirScan { path: path.clone(), clean_shutdown: CleanShutdown::No, logs: Vec::new() };
-                    dirs.push(LogDir { id: random_uuid(rng), failed: Some(reason), scan });
-                    continue;
-                }
-            };
-            let id = ensemble
-                .directory_id(path)
-                .ok_or_else(|| failed(format!("log directory {} has no id", path.display())))?;
-            dirs.push(LogDir { id, failed: None, scan });
-        }
-        if dirs.iter().all(|dir| dir.failed.is_some()) {
-            return Err(failed(format!(
-                "Shutdown broker because none of the specified log dirs from {} can be created or validated",
-                config.log_dirs.join(", ")
-            )));
-        }
-        let mut scans: Vec<_> = dirs.iter().map(|d| d.scan.clone()).collect();
-        settle_replaced(&**storage, &mut scans, rng).map_err(failed)?;
-        ottla_core::log_dirs::scan::check_duplicate_logs(&scans).map_err(failed)?;
-        for (dir, scan) in dirs.iter_mut().zip(scans) {
-            dir.scan = scan;
-        }
+        let dirs = scan_all(config, &**storage, &paths, &ensemble, unusable, rng)?;
         let in_service = dirs.iter().filter(|dir| dir.failed.is_none());
         let previous_broker_epoch = previous_broker_epoch(in_service.map(|dir| &dir.scan));
         let metadata_directory_id =
             ensemble.directory_id(&metadata_dir).ok_or_else(|| failed("the metadata log directory has no id"))?;
         Ok(Directories { cluster_id, dirs, metadata_dir, metadata_directory_id, previous_broker_epoch, locks })
     }
+}
+
+/// Creates and locks `paths`. A directory that another process has locked ends the start.
+fn lock_all(storage: &dyn Storage, paths: &[PathBuf]) -> Result<(Vec<DirLock>, Unusable), StartError> {
+    let mut locks = Vec::new();
+    let mut unusable = Unusable::new();
+    for path in paths {
+        if let Err(error) = storage.create_dir_all(path) {
+            unusable.insert(path.clone(), error.to_string());
+            continue;
+        }
+        match DirLock::acquire(path) {
+            Ok(lock) => locks.push(lock),
+            Err(error @ LockError::Held { .. }) => {
+                let advice = "Another node needs a directory of its own: --override log.dirs=DIRECTORY, or --ephemeral";
+                return Err(failed(format!("{error} {advice}")));
+            }
+            Err(error) => {
+                unusable.insert(path.clone(), error.to_string());
+            }
+        }
+    }
+    Ok((locks, unusable))
+}
+
+/// The error of a start whose metadata directory cannot be used.
+fn metadata_dir_failed(config: &NodeConfig, reason: &str) -> StartError {
+    let dir = &config.metadata_log_dir;
+    let text = format!("Encountered I/O error in metadata log directory {dir}. Cannot continue. ({reason})");
+    // The default directory may belong to another user of this machine.
+    let is_chosen = config.settings.origin(keys::LOG_DIRS.name) != &Origin::Sample;
+    failed(if is_chosen { text } else { format!("{text} Choose another one: --override log.dirs=DIRECTORY") })
+}
+
+/// Refuses to start a controller on a directory that a Kafka with ZooKeeper has written.
+fn refuse_zookeeper(
+    config: &NodeConfig,
+    storage: &dyn Storage,
+    ensemble: &MetaPropertiesEnsemble,
+    metadata_dir: &Path,
+) -> Result<(), StartError> {
+    let is_of_zookeeper = matches!(ensemble.dirs.get(metadata_dir), Some(MetaState::Formatted(meta)) if meta.version == 0)
+        && !storage.exists(&metadata_dir.join(log_dir_name(CLUSTER_METADATA_TOPIC, 0)));
+    if is_of_zookeeper && config.roles.controller {
+        // The controller would begin without topics, and all partitions would be set aside as strays.
+        return Err(failed(format!(
+            "{} was written by a Kafka with ZooKeeper, where its topics are. Migrate it to KRaft with Apache Kafka 3.9 first, or \
+                 start with an empty directory: --override log.dirs=DIRECTORY",
+            metadata_dir.display()
+        )));
+    }
+    Ok(())
+}
+
+/// Refuses to format new directories if that could make the node a cluster of its own by mistake.
+fn check_may_format(config: &NodeConfig, expected_cluster_id: Option<&str>) -> Result<(), StartError> {
+    // Only `ottla format` can be given the initial voters of a dynamic quorum with several controllers.
+    let several = config.roles.controller && config.quorum.voters.is_empty() && !is_quorum_of_one(config);
+    let others = !config.roles.controller || config.quorum.voters.iter().any(|voter| voter.node_id != config.node_id);
+    if several || (others && expected_cluster_id.is_none()) {
+        let or_given = if several { "" } else { ", or given the same CLUSTER_ID as the others" };
+        return Err(failed(format!(
+            "No readable meta.properties files found. A node whose cluster has other controllers is formatted before its \
+                     first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
+        )));
+    }
+    Ok(())
+}
+
+/// Finds the logs in `paths`. A directory that cannot be read is offline from the start; at least one must be left.
+fn scan_all(
+    config: &NodeConfig,
+    storage: &dyn Storage,
+    paths: &[PathBuf],
+    ensemble: &MetaPropertiesEnsemble,
+    mut unusable: Unusable,
+    rng: &mut Rng,
+) -> Result<Vec<LogDir>, StartError> {
+    let mut dirs = Vec::new();
+    for path in paths {
+        let scan = match unusable.remove(path) {
+            Some(reason) => Err(reason),
+            None => match scan_log_dir(storage, path) {
+                Ok(scan) => Ok(scan),
+                Err(error @ ScanError::Io { .. }) if path == Path::new(&config.metadata_log_dir) => {
+                    return Err(metadata_dir_failed(config, &error.to_string()));
+                }
+                Err(error @ ScanError::Io { .. }) => Err(error.to_string()),
+                Err(error) => return Err(failed(error)),
+            },
+        };
+        let scan = match scan {
+            Ok(scan) => scan,
+            Err(reason) => {
+                error!(
+                    target: "kafka.server.LogDirFailureChannel",
+                    "Failed to create or validate data directory {}: {reason}",
+                    path.display()
+                );
+                let scan = LogDirScan { path: path.clone(), clean_shutdown: CleanShutdown::No, logs: Vec::new() };
+                dirs.push(LogDir { id: random_uuid(rng), failed: Some(reason), scan });
+                continue;
+            }
+        };
+        let id =
+            ensemble.directory_id(path).ok_or_else(|| failed(format!("log directory {} has no id", path.display())))?;
+        dirs.push(LogDir { id, failed: None, scan });
+    }
+    if dirs.iter().all(|dir| dir.failed.is_some()) {
+        return Err(failed(format!(
+            "Shutdown broker because none of the specified log dirs from {} can be created or validated",
+            config.log_dirs.join(", ")
+        )));
+    }
+    let mut scans: Vec<_> = dirs.iter().map(|d| d.scan.clone()).collect();
+    settle_replaced(storage, &mut scans, rng).map_err(failed)?;
+    ottla_core::log_dirs::scan::check_duplicate_logs(&scans).map_err(failed)?;
+    for (dir, scan) in dirs.iter_mut().zip(scans) {
+        dir.scan = scan;
+    }
+    Ok(dirs)
 }
