@@ -1,10 +1,10 @@
-//! A node's configuration, typed: the types and their look-ups. `parse.rs` makes it of [`Settings`].
+//! A node's configuration, typed. `parse.rs` makes it of [`Settings`].
 //!
-//! Pure and immutable after the start; what changes while the node runs (dynamic configuration, port 0) is resolved by its
-//! users from the values here.
+//! Pure, and immutable after the start. What changes while the node runs (dynamic configuration, port 0) is resolved by
+//! its users from the values here.
 //!
-//! Three values differ from Kafka when nobody sets them (docs/configuration.md): the listen queue, the timing of elections
-//! ([`QuorumConfig`]'s `None`s) and the budget of bytes ([`SocketConfig::memory_budget_bytes`]).
+//! Three values differ from Kafka when nobody sets them (docs/configuration.md): the listen queue, the timing of
+//! elections ([`QuorumConfig`]'s `None`s) and the budget of bytes ([`SocketConfig::memory_budget_bytes`]).
 
 use super::layers::Settings;
 use super::listeners::{Endpoint, ProtocolMap, SecurityProtocol};
@@ -27,16 +27,16 @@ pub struct BrokerConfig {
     pub rack: Option<String>,
     /// All bound listeners, the controller's included, in the order of the file.
     pub listeners: Vec<Endpoint>,
-    /// What clients are told; never a controller listener.
+    /// The endpoints that are advertised to clients; never a controller listener.
     pub advertised_listeners: Vec<Endpoint>,
-    /// What controllers tell each other, in the order of `controller.listener.names`.
+    /// The endpoints that are advertised to other controllers, in the order of `controller.listener.names`.
     pub advertised_controller_listeners: Vec<Endpoint>,
     pub protocol_map: ProtocolMap,
     pub controller_listener_names: Vec<String>,
     pub inter_broker_listener: String,
     pub inter_broker_protocol: SecurityProtocol,
     pub quorum: QuorumConfig,
-    /// At least one.
+    /// The log directories; at least one.
     pub log_dirs: Vec<String>,
     /// The directory of `__cluster_metadata-0`.
     pub metadata_log_dir: String,
@@ -82,22 +82,22 @@ pub struct QuorumConfig {
 pub struct SocketConfig {
     /// Largest frame that is read.
     pub request_bytes_max: i32,
-    /// −1: the system's default.
+    /// The size of a socket's send buffer; -1 for the system's default.
     pub send_buffer_bytes: i32,
-    /// −1: the system's default.
+    /// The size of a socket's receive buffer; -1 for the system's default.
     pub receive_buffer_bytes: i32,
     pub listen_backlog: i32,
-    /// Negative: never.
+    /// When an idle connection is closed; never if negative.
     pub connections_idle_ms_max: i64,
     pub connections_max: i32,
     pub connections_per_ip_max: i32,
-    /// Host or address to its own limit.
+    /// Hosts or addresses, each with its own limit of connections.
     pub connections_per_ip_overrides: Vec<(String, i32)>,
     /// Bytes in flight on this node. Never less than one request of the largest size.
     pub memory_budget_bytes: u64,
 }
 
-/// What new topics get.
+/// The defaults for new topics, and whether they are created on first use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicCreation {
     pub auto_create: bool,
@@ -138,7 +138,7 @@ pub struct FetchConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogManagerConfig {
     pub retention_check_interval_ms: i64,
-    /// `i64::MAX`: never.
+    /// The least time between two checks of `flush.ms`; `i64::MAX` if it is not set.
     pub flush_scheduler_interval_ms: i64,
     pub recovery_point_checkpoint_interval_ms: i64,
     pub start_offset_checkpoint_interval_ms: i64,
@@ -148,7 +148,7 @@ pub struct LogManagerConfig {
     pub producer_id_expiration_check_interval_ms: i64,
 }
 
-/// The controller and its conversation with brokers.
+/// Heartbeats and sessions of brokers; snapshots and retention of the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KRaftConfig {
     pub broker_heartbeat_interval_ms: i32,
@@ -193,21 +193,23 @@ impl BrokerConfig {
         own.and_then(|setting| setting.value.trim().parse().ok()).unwrap_or_else(|| self.values.of(key))
     }
 
-    /// The advertised listeners with the ports that the system chose in place of 0 (`ListenerInfo.withEphemeralPortsCorrected`).
+    /// The advertised listeners with the ports that the system chose in place of 0
+    /// (`ListenerInfo.withEphemeralPortsCorrected`).
     pub fn advertised_with_ports(&self, bound_port: impl Fn(&str) -> Option<u16>) -> Vec<Endpoint> {
         with_ports(&self.advertised_listeners, bound_port)
     }
 
-    /// The same of the controllers' listeners, in the order of `controller.listener.names`.
+    /// As [`BrokerConfig::advertised_with_ports`], for controller listeners, in the order of
+    /// `controller.listener.names`.
     pub fn advertised_controllers_with_ports(&self, bound_port: impl Fn(&str) -> Option<u16>) -> Vec<Endpoint> {
         with_ports(&self.advertised_controller_listeners, bound_port)
     }
 }
 
-/// The one selector that Kafka has, beside the one that always takes the leader.
+/// Kafka's only replica selector beside the default, which always takes the leader.
 pub const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// With the ports that the system chose in place of 0.
+/// `endpoints`, with the ports that the system chose in place of 0.
 fn with_ports(endpoints: &[Endpoint], bound_port: impl Fn(&str) -> Option<u16>) -> Vec<Endpoint> {
     let corrected = |endpoint: &Endpoint| {
         let port = if endpoint.port == 0 { bound_port(&endpoint.listener).unwrap_or(0) } else { endpoint.port };

@@ -109,8 +109,8 @@ pub enum Importance {
     Low,
 }
 
-/// Whether a running node takes a new value (`DynamicBrokerConfig.dynamicConfigUpdateModes`). Keys of topics, groups and
-/// client metrics are always `ClusterWide`.
+/// Whether a running node takes a new value (`DynamicBrokerConfig.dynamicConfigUpdateModes`). Keys of topics, groups
+/// and client metrics are always `ClusterWide`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DynamicMode {
     ReadOnly,
@@ -137,15 +137,15 @@ pub enum Unit {
     Hours,
 }
 
-/// Another key that supplies this key's value, in order of precedence. Of a topic or group key these are broker keys; of a
-/// broker key they are broker keys and include itself.
+/// Another key that supplies this key's value, in order of precedence. Synonyms are always broker keys. Those of a
+/// broker key include the key itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Synonym {
     pub name: &'static str,
     pub unit: Unit,
 }
 
-/// One key.
+/// The definition of one key.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ConfigDef {
     pub name: &'static str,
@@ -160,12 +160,12 @@ pub struct ConfigDef {
     pub synonyms: &'static [Synonym],
     /// Not shown by DescribeConfigs unless it was set.
     pub internal: bool,
-    /// Its place in Kafka's own definition, which shows in the order of DescribeConfigs.
+    /// The key's place in Kafka's own definition, which shows in the order of DescribeConfigs.
     pub position: usize,
 }
 
 impl ConfigDef {
-    /// Whether its value must never be shown.
+    /// Whether the key's value must never be shown.
     pub fn sensitive(&self) -> bool {
         self.ty == Type::Password
     }

@@ -1,8 +1,8 @@
 //! Answers to DescribeConfigs (`ConfigHelper`) and the configurations in a CreateTopics answer
 //! (`KafkaConfigSchema.resolveEffectiveTopicConfigs`): every key with value, source, type and synonyms.
 //!
-//! Pure: overrides and dynamic configuration are handed in from the metadata image. The order of entries is Kafka's, which is
-//! that of a Java hash map. Documentation texts are null: they are Kafka's, not ours.
+//! Pure: overrides and dynamic configuration are handed in from the metadata image. The order of entries is Kafka's,
+//! which is that of a Java hash map. Documentation texts are null: they are Kafka's, not ours.
 
 use super::broker::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Unit};
@@ -54,7 +54,7 @@ pub struct DescribedConfig {
 }
 
 impl DescribedConfig {
-    /// The field of versions below 1.
+    /// `is_default`, which version 0 of DescribeConfigs has in place of the source.
     pub fn is_default(&self) -> bool {
         self.source == ConfigSource::Default
     }
@@ -183,7 +183,7 @@ fn broker_entry(
     let sensitive = def.is_none_or(ConfigDef::sensitive);
     let mut synonyms = sources.synonyms(name, sensitive);
     synonyms.retain(keep);
-    // By the name itself: a listener's key counts as read-only though its base key may be dynamic.
+    // The full name decides: a listener's key counts as read-only although its base key may be dynamic.
     let own = table::find(Scope::Broker, name).or_else(|| table::find_dynamic_only(name));
     let read_only = own.is_none_or(|def| def.dynamic == DynamicMode::ReadOnly);
     described(name, value.filter(|_| !sensitive), def, sensitive, read_only, synonyms)
@@ -215,7 +215,7 @@ fn broker_def(name: &str) -> Option<&'static ConfigDef> {
         .or_else(|| table::find(Scope::Broker, base_name(listener_suffix(name)?)))
 }
 
-/// The keys that are set per listener and mechanism lose both prefixes.
+/// The key of the table in `suffix`, which may begin with a SASL mechanism.
 fn base_name(suffix: &str) -> &str {
     const OF_MECHANISMS: [&str; 5] = [
         "sasl.jaas.config",
@@ -271,8 +271,8 @@ impl Sources {
         for name in &names {
             add(name, table::find(Scope::Broker, name).and_then(ConfigDef::default_text), ConfigSource::Default);
         }
-        // Kafka drops what precedes the key itself: listener overrides of a base key, but also, oddly, the hours that were
-        // set for a key in milliseconds.
+        // Kafka drops what precedes the key itself: listener overrides of a base key, but also, oddly, the hours that
+        // were set for a key in milliseconds.
         let start = found.iter().position(|s| s.name == name).unwrap_or(found.len());
         found.split_off(start)
     }
@@ -289,7 +289,7 @@ fn entries<'a>(
         .filter(move |(name, _)| table::find(scope, name).is_none_or(|def| def.internal))
         .map(|(name, value)| (name.clone(), Some(value.clone())))
         .collect();
-    // A copy of a whole map: Java sizes it at once.
+    // Kafka copies the whole map, for which Java chooses the capacity at once.
     let buckets = (originals.len() * 4 / 3 + 1).next_power_of_two();
     beyond.sort_by_key(|(name, _)| java::hash_bucket(name, buckets as u32));
     // Kafka fills a `HashMap` in the order of its definitions.
@@ -303,7 +303,7 @@ fn entries<'a>(
 
 /// The configurations of a topic that was just created, sorted by name, as CreateTopics answers them from version 5 on.
 pub fn created_topic(config: &BrokerConfig, dynamic: DynamicConfigs<'_>, overrides: &Map) -> Vec<DescribedConfig> {
-    // The controller does not ask whether what is stored is valid.
+    // Kafka's controller does not check whether stored values are valid.
     let statics = static_originals(config);
     let layers = [
         (dynamic.broker, ConfigSource::DynamicBroker),
@@ -341,7 +341,7 @@ pub fn created_topic(config: &BrokerConfig, dynamic: DynamicConfigs<'_>, overrid
         .collect()
 }
 
-/// `ConfigSynonym`'s converters; what is no number is 0, as there.
+/// Converts a synonym's value to milliseconds (`ConfigSynonym`). A text that is no number gives 0, as in Kafka.
 fn to_ms(text: &str, unit: Unit) -> String {
     let scale = match unit {
         Unit::Same => return text.to_owned(),

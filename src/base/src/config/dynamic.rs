@@ -72,13 +72,13 @@ pub fn effective(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> Effectiv
     EffectiveBroker { originals, values: config.values, topic_defaults: config.topic_defaults }
 }
 
-/// What the start set, by key.
+/// The static configuration as texts, by key.
 pub(super) fn static_originals(config: &BrokerConfig) -> BTreeMap<String, String> {
     config.settings.iter().map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect()
 }
 
-/// `DynamicBrokerConfig.validateConfigs`: whether these keys may be changed dynamically, and to these values. The texts go
-/// with INVALID_REQUEST.
+/// `DynamicBrokerConfig.validateConfigs`: whether these keys may be changed dynamically, and to these values. The texts
+/// go with INVALID_REQUEST.
 pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> Result<(), ConfigError> {
     let names =
         |keep: &dyn Fn(&str) -> bool| -> Vec<&str> { props.keys().map(String::as_str).filter(|n| keep(n)).collect() };
@@ -105,7 +105,7 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
     // In the order of Kafka's definition: quotas come first.
     known.sort_by_key(|(def, _)| (table::find(Scope::Broker, def.name).is_some(), def.position));
     for (def, value) in known {
-        // A start takes the name of any class, with a warning; a running broker that of a class that it could know.
+        // A start accepts any class name, with a warning. A running broker accepts only a class that it could know.
         if let Some(Value::Class(class)) = parse_value(def, Some(Some(value)))?
             && !class.starts_with("org.apache.kafka.")
         {
@@ -153,14 +153,15 @@ pub fn validate_change(
     Ok(new)
 }
 
-/// What a client is told when a part of the broker refuses a change. Kafka hands the cause over where its exception takes a value.
+/// The error that a client gets when a part of the broker refuses a change. Kafka puts the cause where its exception
+/// expects a value, hence the odd text.
 pub fn refused_by_part(ConfigError(text): ConfigError) -> ConfigError {
     ConfigError(format!(
         "Invalid value org.apache.kafka.common.config.ConfigException: {text} for configuration Invalid dynamic configuration"
     ))
 }
 
-/// What a start with `originals` would make of them.
+/// The configuration that a start with `originals` would have.
 fn typed(config: &BrokerConfig, originals: &BTreeMap<String, String>) -> Result<BrokerConfig, ConfigError> {
     let mut settings = config.settings.clone();
     let absent: Vec<String> =
@@ -176,7 +177,8 @@ fn typed(config: &BrokerConfig, originals: &BTreeMap<String, String>) -> Result<
     BrokerConfig::new(settings.without_places())
 }
 
-/// A stored value that is not in force: it does not fit what the start set, or what else is set.
+/// A stored dynamic value that is not in force, because it conflicts with the static configuration or with other
+/// values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftOut {
     pub key: String,
@@ -184,13 +186,15 @@ pub struct LeftOut {
     pub why: ConfigError,
 }
 
-/// These say what may be deleted; with these values nothing is.
+/// The keys that decide what retention deletes, with values that keep every record.
 const KEEP_EVERYTHING: &[(&str, &str)] =
     &[("log.cleanup.policy", "delete"), ("log.retention.bytes", "-1"), ("log.retention.ms", "-1")];
 
-/// What is in force on a broker, typed, and what is not. A value that does not fit any more (the file has changed, or nobody asked this
-/// broker) is left out alone. If it says what may be deleted, nothing is, until somebody sets another one: the file's value might delete
-/// what the stored one was to keep.
+/// The configuration in force on a broker, and the dynamic values that were left out of it.
+///
+/// A value may have become invalid, for example because the file has changed. Only that value is left out. If it
+/// decides what retention deletes, nothing is deleted until it is replaced: the file's value might delete what the
+/// stored one was to keep.
 pub fn effective_config(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> (BrokerConfig, Vec<LeftOut>) {
     if dynamic.cluster.is_empty() && dynamic.broker.is_empty() {
         return (config.clone(), Vec::new());
@@ -211,7 +215,7 @@ pub fn effective_config(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> (
         left_out.extend(others);
         config
     });
-    // What this broker has of its own counts instead, whatever all have.
+    // An invalid default of all brokers does not matter if this broker has a value of its own.
     left_out.retain(|left| {
         left.resource == BrokerResource::Own || !competing(&left.key).iter().any(|name| stored.own.contains_key(*name))
     });
@@ -225,7 +229,7 @@ pub fn effective_config(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> (
     (in_force, left_out)
 }
 
-/// Dynamic values that are laid over what the start set.
+/// Dynamic values that are laid over the static configuration.
 #[derive(Clone, Debug, Default)]
 struct Stored {
     cluster: BTreeMap<String, String>,
@@ -248,8 +252,8 @@ impl Stored {
         typed(config, &originals)
     }
 
-    /// Those that fit together, what they make of `config`, and the others. Values of all brokers come first, as at a start of Kafka's;
-    /// one may need another that comes later.
+    /// The values that are valid together, the configuration that they make of `config`, and the values that are left
+    /// out. Defaults of all brokers come first, as in Kafka. A value may need another one that comes later.
     fn fitting(&self, config: &BrokerConfig) -> (Stored, BrokerConfig, Vec<LeftOut>) {
         let (mut fitting, mut in_force) = (Stored::default(), config.clone());
         let of = |resource, layer: &BTreeMap<String, String>| -> Vec<_> {

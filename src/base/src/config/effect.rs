@@ -1,21 +1,22 @@
-//! What setting a key does in this build. Hand-written, beside the generated table; moving a key from one list to another is
-//! the whole change when it gets an effect.
+//! What setting a key does in this build. Hand-written, beside the generated table; moving a key from one list to
+//! another is the whole change when it gets an effect.
 //!
-//! Rule of a look-up: [`EFFECTIVE`] first, then the first entry of [`REASONS`] whose pattern matches; what nothing matches
-//! has no effect yet, for the plain reason that nothing reads it.
+//! Rule of a look-up: [`EFFECTIVE`] first, then the first entry of [`REASONS`] whose pattern matches; what nothing
+//! matches has no effect yet, for the plain reason that nothing reads it.
 
 use super::def::{ConfigDef, Scope};
 
 /// What setting a key does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It does what Kafka's documentation says.
+    /// The key does what Kafka's documentation says.
     Effective,
-    /// It is accepted and shown; what it governs is not built yet.
+    /// The key is accepted and shown; what it governs is not built yet.
     NoEffectYet(&'static str),
-    /// It is accepted and shown; what it governs does not exist in this design.
+    /// The key is accepted and shown; what it governs does not exist in this design.
     NoMeaning(&'static str),
-    /// It names a Java class that is to do this, and cannot be left out unnoticed: a node that is given a value does not start.
+    /// The key names a Java class with this purpose, which must not be ignored: a node with a value for it does not
+    /// start.
     Refused(&'static str),
 }
 
@@ -395,7 +396,7 @@ const RETRIES: Effect =
     Effect::NoMeaning("the session of a broker that cannot reach the controller ends, and others lead");
 const PURGATORY: Effect = Effect::NoMeaning("waiting requests are removed at once, there is nothing to purge");
 
-/// Why the others have none. The first match holds.
+/// Why the other keys have no effect. The first match holds.
 const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Topic, "preallocate", GROWS),
     (

@@ -10,14 +10,14 @@ use super::properties;
 use super::table;
 use std::fmt;
 
-/// One key.
+/// One key with its value and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explained {
     pub key: String,
     /// `None` when it is null: nothing was set, and there is no default.
     pub value: Option<String>,
     pub origin: Origin,
-    /// What else there is to say.
+    /// A remark, such as why the key has no effect.
     pub note: Option<String>,
 }
 
@@ -42,7 +42,7 @@ pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
     let mut all: Vec<Explained> = beyond
         .map(|(key, setting)| {
             let def = listener_base_key(key);
-            // Of a key that nothing knows nobody can say that it is no secret.
+            // The value of an unknown key might be a secret.
             let hidden = def.is_none_or(ConfigDef::sensitive);
             Explained {
                 key: key.to_owned(),

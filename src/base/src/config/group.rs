@@ -8,7 +8,8 @@ use super::values::Values;
 use crate::pattern::Pattern;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// `GroupConfig.validate`: all of a group's overrides after the change, over the broker's defaults and within its bounds.
+/// `GroupConfig.validate`: all of a group's overrides after the change, over the broker's defaults and within its
+/// bounds.
 pub fn validate(overrides: &BTreeMap<String, String>, broker: &Values) -> Result<(), ConfigError> {
     if let Some(name) = overrides.keys().find(|name| table::find(Scope::Group, name).is_none()) {
         return Err(ConfigError(format!("Unknown group config name: {name}")));
@@ -68,7 +69,8 @@ pub fn defaults(broker: &Values) -> BTreeMap<&'static str, String> {
 
 const ASSIGNOR: &str = "streams.assignor.name";
 
-/// The names of the assignors that a broker has for groups of a protocol. Kafka's own may be given by their classes; no other can be loaded.
+/// The names of a broker's assignors for groups of `protocol`. Kafka's own assignors may be given by class name; no
+/// other class can be loaded.
 pub fn assignors(broker: &Values, protocol: &str) -> Result<Vec<&'static str>, ConfigError> {
     const BUILT_IN: [(&str, &str, &str); 4] = [
         ("consumer", "uniform", "assignor.UniformAssignor"),
@@ -104,7 +106,8 @@ pub(super) fn validate_tags(key: &str, text: &str) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Keys of groups that keys of the broker bound, in Kafka's order, which decides which of two errors is reported.
+/// The group keys that have bounds in the broker's configuration. The order is Kafka's, and decides which of two errors
+/// is reported.
 const BOUNDED: &[&str] = &[
     "consumer.heartbeat.interval.ms",
     "consumer.session.timeout.ms",
@@ -123,7 +126,8 @@ const BOUNDED: &[&str] = &[
     "streams.num.warmup.replicas",
 ];
 
-/// The broker's `min` or `max` for a key of groups, if it has one: `group.share.min.session.timeout.ms` for `share.session.timeout.ms`.
+/// The broker's `min` or `max` for a key of groups, if it has one: `group.share.min.session.timeout.ms` for
+/// `share.session.timeout.ms`.
 fn bound(broker: &Values, key: &str, side: &str) -> Option<i32> {
     let (protocol, what) = key.split_once('.')?;
     broker.opt_int(&format!("group.{protocol}.{side}.{}", what.trim_start_matches("num.")))

@@ -1,8 +1,8 @@
-//! Where a node's settings come from: Kafka's defaults < (without a file: [`SAMPLE`]) < the file < `KAFKA_*` variables <
-//! `--override` < `--port`.
+//! Where a node's settings come from: Kafka's defaults < (without a file: [`SAMPLE`]) < the file < `KAFKA_*` variables
+//! < `--override` < `--port`.
 //!
-//! Pure: the file's bytes, the environment and the overrides are handed in. Each setting keeps its [`Origin`], so that a
-//! refusal can say where the value was set.
+//! Pure: the file's bytes, the environment and the overrides are handed in. Each setting keeps its [`Origin`], so that
+//! a refusal can say where the value was set.
 
 use super::def::{ConfigDef, Scope};
 use super::properties::{self, Property};
@@ -13,7 +13,8 @@ use std::fmt;
 use std::path::PathBuf;
 
 /// What holds without a file, where it differs from Kafka's defaults: Kafka's sample `server.properties` without its
-/// controller listener (a quorum of one needs none). `log.dirs` is added by the caller, who knows the temporary directory.
+/// controller listener (a quorum of one needs none). `log.dirs` is added by the caller, who knows the temporary
+/// directory.
 pub const SAMPLE: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
     ("node.id", "1"),
@@ -44,19 +45,19 @@ pub const VOLUME_VARIABLE: &str = "OTTLA_VOLUME";
 /// Where a value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// Nowhere: the default of Kafka.
+    /// Not set: Kafka's default holds.
     Default,
-    /// Nowhere, and no file was given: [`SAMPLE`].
+    /// Not set, and no file was given: the value of [`SAMPLE`] holds.
     Sample,
     File {
         path: PathBuf,
         line: usize,
     },
-    /// The variable's own name.
+    /// An environment variable, by its name.
     Environment(String),
     /// A flag of the command line, as typed.
     Flag(String),
-    /// While the node ran.
+    /// Dynamic configuration.
     Dynamic,
 }
 
@@ -93,7 +94,7 @@ pub struct Setting {
     pub origin: Origin,
 }
 
-/// It does not know whether its value is a secret.
+/// Leaves the value out: a setting does not know whether it is a secret.
 impl fmt::Debug for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "set {}", self.origin.without_value())
@@ -108,9 +109,9 @@ pub struct Settings {
     pub has_file: bool,
     /// Variables that begin with `KAFKA_` and name no key.
     unread_variables: Vec<String>,
-    /// Keys to which the file gives two values, with the place of the one that does not hold.
+    /// Keys that the file sets twice, each with the place of the value that is overridden.
     superseded: Vec<(String, Origin)>,
-    /// Why the file may say something else than what one reads in it.
+    /// Why the file may not mean what its author sees, such as a byte order mark.
     pub(super) doubt: Option<String>,
     /// See [`Settings::without_places`].
     bare_texts: bool,
@@ -178,8 +179,8 @@ impl Settings {
         settings
     }
 
-    /// Errors about these settings are Kafka's texts alone, without what is allowed and where the value was set: what a
-    /// client is told.
+    /// Makes errors about these settings Kafka's bare texts, as clients get them: without what is allowed and where the
+    /// value was set.
     pub fn without_places(mut self) -> Settings {
         self.bare_texts = true;
         self.doubt = None;
@@ -221,7 +222,7 @@ impl Settings {
         self.entries.keys().map(String::as_str).filter(|key| !is_known(key)).collect()
     }
 
-    /// Keys to which the file gives two values, with the place of the one that does not hold.
+    /// Keys that the file sets twice, each with the place of the value that is overridden.
     pub fn superseded(&self) -> impl Iterator<Item = (&str, &Origin)> {
         self.superseded.iter().map(|(key, origin)| (key.as_str(), origin))
     }
@@ -244,10 +245,10 @@ impl Settings {
         Ok(())
     }
 
-    /// Sets a value of a higher layer. Without a file, what was set on purpose must not fight with the sample: a listener of
-    /// one's own makes the sample's advertised address and inter-broker listener meaningless, a retention in other units would
-    /// lose against the sample's hours only in appearance (Kafka prefers the finer unit), `log.dir` would lose to `log.dirs`.
-    /// The name of a class can be taken back by an empty one, which no class has.
+    /// Sets a value of a higher layer. An empty class name removes the class of a lower layer.
+    ///
+    /// Without a file, the sample's values give way to related keys that are set on purpose: for example its advertised
+    /// address to `listeners`, and its `log.dirs` to `log.dir`, which would otherwise lose.
     fn supersede(&mut self, key: &str, value: &str, origin: Origin) {
         let is_optional_class = |def: &def::ConfigDef| def.ty == def::Type::Class && def.default == def::Default::Null;
         if value.trim().is_empty() && table::find(Scope::Broker, key).is_some_and(is_optional_class) {
@@ -269,8 +270,9 @@ impl Settings {
         self.set(key, value, origin);
     }
 
-    /// The sample's listener is for this machine only. Who tells a container by `KAFKA_ADVERTISED_LISTENERS` alone where others find it gets
-    /// the same ports on every interface, as from Kafka's image (unless it is a controller only).
+    /// Listens on every interface, at the advertised ports, in a container that is given only
+    /// `KAFKA_ADVERTISED_LISTENERS`. Kafka's image does the same, except for a node that is only a controller. The
+    /// sample's listener would reach only this machine.
     fn listen_where_advertised(&mut self) {
         let Some(Setting { value, origin: origin @ Origin::Environment(_) }) = self.get("advertised.listeners") else {
             return;
@@ -299,8 +301,8 @@ impl Settings {
         let Some((rest, former)) = first.rsplit_once(':') else { return };
         let (name, former, moved) = (name_of(rest), former.to_owned(), format!("{rest}:{port}"));
         *first = moved;
-        // Where clients are told another port, somebody forwards it, unless the system chooses where to. Where they are told this one, nobody
-        // would listen there any more.
+        // An advertised port moves with the listener if it was the same port, or if the system chooses the new one.
+        // Another port stays: something forwards it.
         let advertise = |listener: String| match listener.rsplit_once(':') {
             Some((rest, advertised)) if name_of(rest) == name && (port == 0 || advertised == former) => {
                 format!("{rest}:{port}")
@@ -334,12 +336,13 @@ pub fn listener_base_key(key: &str) -> Option<&'static def::ConfigDef> {
     table::find(Scope::Broker, rest).or_else(|| table::find(Scope::Broker, rest.split_once('.')?.1))
 }
 
-/// The key that an environment variable sets, by the rule of Kafka's container image: `KAFKA_` is dropped, `___` is `-`,
-/// `__` is `_`, `_` is `.`. `None` when the result is no key, so that `KAFKA_HOME`, `KAFKA_OPTS` or Kubernetes' `KAFKA_PORT`
-/// do no harm.
+/// The key that an environment variable sets, by the rule of Kafka's container image: `KAFKA_` is dropped, `___` is
+/// `-`, `__` is `_`, `_` is `.`. `None` when the result is no key, so that `KAFKA_HOME`, `KAFKA_OPTS` or Kubernetes'
+/// `KAFKA_PORT` do no harm.
 pub fn environment_key(variable: &str) -> Option<String> {
     let first = variable.strip_prefix("KAFKA_")?;
-    // The image drops every "KAFKA_"; keys that hold the word themselves (kafka.metrics.reporters) need the second form.
+    // The image drops every "KAFKA_"; keys that hold the word themselves (kafka.metrics.reporters) need the second
+    // form.
     [variable.replace("KAFKA_", ""), first.to_owned()].into_iter().map(|name| dotted(&name)).find(|key| is_known(key))
 }
 

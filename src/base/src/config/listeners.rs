@@ -68,7 +68,7 @@ pub struct Endpoint {
     pub protocol: SecurityProtocol,
     /// `None`: every interface (bound), or this machine's own name (advertised).
     pub host: Option<String>,
-    /// 0: the system chooses.
+    /// The port; 0 lets the system choose.
     pub port: u16,
 }
 
@@ -78,9 +78,9 @@ pub type ProtocolMap = BTreeMap<String, SecurityProtocol>;
 /// Whether two listeners may share a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ports {
-    /// Bound listeners: no, unless one is an IPv4 and the other an IPv6 address.
+    /// Bound listeners may not, unless one has an IPv4 and the other an IPv6 address.
     Distinct,
-    /// Advertised listeners: yes.
+    /// Advertised listeners may.
     Any,
 }
 

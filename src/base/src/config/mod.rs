@@ -1,14 +1,16 @@
 //! Configuration: one table of every key of Apache Kafka 4.4.0, and what is made of it.
 //!
-//! Modules in reading order: [`def`] (the shape of the table), [`generated`] (the table itself), [`keys`] (its keys as constants),
-//! [`effect`] (what a key does
-//! in this build), [`value`] (parsing and validation with Kafka's texts), [`layers`] (file, environment, overrides), `properties` (the form of
-//! files), [`providers`] (values from other places),
-//! [`values`] (every key's parsed value), [`listeners`], [`topic`], [`group`], [`broker`] (the node's typed configuration) and its
-//! joint rules, [`notices`] (what a start says of it), [`dynamic`] (what changes while the node runs), [`reconfiguration`] (what a running node refuses), [`describe`]
-//! (DescribeConfigs), [`explain`] (`ottla config`).
+//! Each file uses only those before it in this list.
+//! - The table: [`def`] (its types), [`generated`] (its rows), [`table`] (look-ups), [`effect`] (what a key does here).
+//! - Values: [`value`] (parsing and validation with Kafka's texts), [`values`] (every key's parsed value), [`keys`]
+//!   (keys as constants), [`listeners`], [`topic`], [`group`].
+//! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
+//! - A node: [`broker`] (its typed configuration), `validate` (rules over several keys), `parse`, `unsupported` (what
+//!   stops a start), [`notices`] (what a start logs), [`explain`] (`ottla config`).
+//! - A running node: `reconfiguration` (what it refuses), [`dynamic`] (what changes), [`describe`] (DescribeConfigs).
 //!
-//! Pure: nothing here opens a file or reads the environment; both are handed in. Runs on whatever thread calls it.
+//! Pure: files and the environment are handed in. Runs on whatever thread calls it.
+//!
 //! Invariant: a text that a client can see is Kafka's own.
 
 pub mod broker;

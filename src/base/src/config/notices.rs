@@ -1,5 +1,5 @@
-//! What a start says of a configuration that it takes: names that nobody knows, keys without an effect, directories that hardly anybody
-//! can have meant.
+//! Warnings about a configuration that a node starts with: unknown keys, keys without an effect, directories that are
+//! probably mistakes.
 
 use super::broker::BrokerConfig;
 use super::def::{ConfigDef, Scope};
@@ -15,9 +15,9 @@ use std::fmt;
 /// One sentence for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// Something is not as whoever set it expects.
+    /// A setting does not do what its author probably expects.
     Warning(String),
-    /// It makes no difference, and is said for completeness.
+    /// A setting makes no difference, and is mentioned for completeness.
     Remark(String),
 }
 
@@ -75,11 +75,11 @@ fn unknown_keys(settings: &Settings) -> Vec<Notice> {
     notices
 }
 
-/// The key that somebody may have meant by a name that is none: one that differs in a letter or two, the only one that goes on where the
-/// name ends, or a topic's.
+/// The key that an unknown `name` probably means: the broker's key for a topic key, a key that differs in a letter or
+/// two, or the only key that begins with the name.
 fn meant(name: &str) -> Option<&'static str> {
     const LETTERS_MAX: usize = 2;
-    // Of a short name every other one is a neighbour.
+    // A short name is within two letters of too many keys.
     const LENGTH_MIN: usize = 8;
     if let Some(synonym) = table::find(Scope::Topic, name).and_then(|def| def.synonyms.first()) {
         return Some(synonym.name);
@@ -101,9 +101,9 @@ fn meant(name: &str) -> Option<&'static str> {
 
 /// Variables that begin with `KAFKA_` and set nothing.
 fn variables(settings: &Settings) -> Vec<Notice> {
-    /// Bitnami's image.
+    /// The prefix of the variables of Bitnami's image.
     const PREFIX: &str = "KAFKA_CFG_";
-    /// What other images set, and what does the same here.
+    /// Variables of other images, with advice for each.
     const FOREIGN: &[(&str, &str)] = &[
         ("KAFKA_ADVERTISED_HOST_NAME", "set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
         ("KAFKA_ADVERTISED_PORT", "set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
@@ -141,16 +141,16 @@ fn variables(settings: &Settings) -> Vec<Notice> {
     notices
 }
 
-/// Whether a variable (without `KAFKA_`) is one that Kafka's scripts read, or that Kubernetes sets for each service whose name begins
-/// with "kafka".
+/// Whether a variable (without `KAFKA_`) is one that Kafka's scripts read, or that Kubernetes sets for each service
+/// whose name begins with "kafka".
 fn is_for_others(name: &str) -> bool {
     ["HOME", "VERSION", "DEBUG", "MODE", "CLASSPATH", "PORT"].contains(&name)
         || ["OPTS", "SERVICE_HOST", "_PORT"].iter().any(|end| name.ends_with(end))
         || ["LOG4J", "JMX_", "PORT_"].iter().any(|part| name.contains(part))
 }
 
-/// Clients that are told a port where nobody listens. Whoever forwards one to the other says both in one place; here only where the node
-/// listens was changed.
+/// Warns of an advertised port where the node does not listen, if `listeners` was set in a higher layer than
+/// `advertised.listeners`. Who forwards ports on purpose sets both in one place.
 fn advertised_elsewhere(config: &BrokerConfig) -> Vec<Notice> {
     let layer = |key: &str| match config.settings.origin(key) {
         Origin::Default | Origin::Sample => 0,
@@ -178,7 +178,8 @@ fn advertised_elsewhere(config: &BrokerConfig) -> Vec<Notice> {
     config.broker_listeners().filter_map(elsewhere).map(notice).collect()
 }
 
-/// Nothing expands `~` or `$HOME`, and nothing ends a value but its line.
+/// Warns of relative or odd directory names. A properties file expands neither `~` nor `$HOME`, and has no comment
+/// behind a value.
 fn directories(config: &BrokerConfig) -> Vec<Notice> {
     let settings = &config.settings;
     let key = if settings.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
@@ -194,11 +195,11 @@ fn directories(config: &BrokerConfig) -> Vec<Notice> {
         .collect()
 }
 
-/// Keys that were set on purpose, by the reason why that changes nothing.
+/// Notices for keys that were set on purpose and have no effect, one for each reason.
 fn without_effect(settings: &Settings) -> Vec<Notice> {
     let mut not_yet: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     let mut never: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    // Nobody has chosen what Kafka's own file says.
+    // A value that equals that of Kafka's sample file was not chosen on purpose.
     let is_chosen = |key: &str, setting: &Setting| {
         !matches!(setting.origin, Origin::Sample | Origin::Default) && !SAMPLE.contains(&(key, setting.value.trim()))
     };
@@ -207,7 +208,7 @@ fn without_effect(settings: &Settings) -> Vec<Notice> {
         let (group, reason) = match def.map(ConfigDef::effect) {
             Some(Effect::NoEffectYet(reason)) => (&mut not_yet, reason),
             Some(Effect::NoMeaning(reason)) => (&mut never, reason),
-            // What is refused and starts all the same was set to guard nothing.
+            // A refused key stops the start, unless its value is empty.
             Some(Effect::Effective | Effect::Refused(_)) | None => continue,
         };
         group.entry(reason).or_default().push(place(key, &setting.origin));

@@ -36,7 +36,8 @@ impl BrokerConfig {
         )?;
         let mut config = BrokerConfig { has_broker_id, ..BrokerConfig::build(values, settings)? };
         validate::broker(&config)?;
-        // Only now: the rules above speak of the keys that were set, this one of topics' keys.
+        // Resolved after the validation, whose errors name the broker keys that were set. Errors from here name topic
+        // keys.
         config.topic_settings = TopicSettings::resolve(&BTreeMap::new(), &config.topic_defaults)?;
         Ok(config)
     }

@@ -1,17 +1,18 @@
-//! Properties files, read as `java.util.Properties` reads them: bytes are Latin-1, a comment is skipped before anything in it can be an
-//! escape, a line that ends in a backslash goes on in the next, and `\uXXXX` are UTF-16 units, two of which may be one character.
+//! Properties files, read as `java.util.Properties` reads them: bytes are Latin-1, a comment is skipped before anything
+//! in it can be an escape, a line that ends in a backslash goes on in the next, and `\uXXXX` are UTF-16 units, two of
+//! which may be one character.
 
 /// One setting of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
-    /// Where it begins, counted from 1.
+    /// The line where the setting begins, counted from 1.
     pub line: usize,
     pub key: String,
     pub value: String,
 }
 
-/// The settings of a file in their order; of a key that comes twice the last one counts. Fails, as Java does, on a `\u` without four
-/// hexadecimal digits outside of comments.
+/// The settings of a file in their order; of a key that comes twice the last one counts. Fails, as Java does, on a `\u`
+/// without four hexadecimal digits outside of comments.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, String> {
     parse_characters(&bytes.iter().map(|byte| char::from(*byte)).collect::<Vec<_>>())
 }
@@ -30,7 +31,8 @@ fn parse_characters(file: &[char]) -> Result<Vec<Property>, String> {
     logical_lines(file).into_iter().map(property).collect()
 }
 
-/// What a file begins with that its author does not see, and that Java takes for a part of its first key.
+/// Describes invisible bytes at the start of a file, such as a byte order mark, which Java takes for a part of the
+/// first key.
 pub fn doubt(bytes: &[u8]) -> Option<&'static str> {
     match bytes {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some("is UTF-16: save it as UTF-8"),

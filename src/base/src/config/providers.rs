@@ -1,8 +1,9 @@
 //! Values that stand in other places: `${provider:path:key}` in a setting (KIP-297, `ConfigTransformer`).
 //!
-//! The providers are those that come with Kafka: `FileConfigProvider` (a properties file), `DirectoryConfigProvider` (a file
-//! per key) and `EnvVarConfigProvider`. They are declared by `config.providers` and `config.providers.<name>.class`, and their
-//! parameters by `config.providers.<name>.param.*`: `allowed.paths`, `allowlist.pattern`.
+//! The providers are those that come with Kafka: `FileConfigProvider` (a properties file), `DirectoryConfigProvider` (a
+//! file per key) and `EnvVarConfigProvider`. They are declared by `config.providers` and
+//! `config.providers.<name>.class`, and their parameters by `config.providers.<name>.param.*`: `allowed.paths`,
+//! `allowlist.pattern`.
 //!
 //! What is outside is asked through [`Places`]. In a file, a variable that nobody knows is left as it stands.
 //! Deliberately absent: other providers (they are Java classes).
@@ -53,11 +54,11 @@ impl Places for Machine<'_> {
 
 /// Java's option that lists the classes which a client's properties, or dynamic values, may declare as providers.
 pub const AUTOMATIC: &str = "org.apache.kafka.automatic.config.providers";
-/// What the variables of one dynamic value may stand for together. It can have thousands of them.
+/// The most bytes that the variables of one dynamic value may expand to. A value can have thousands of variables.
 const FOUND_BYTES_MAX: usize = 32 << 20;
 
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
-    // A literal; a test runs it.
+    // The pattern is a literal, and a test compiles it.
     Regex::new(r"\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}").unwrap_or_else(|error| panic!("{error}"))
 });
 
@@ -115,11 +116,12 @@ impl std::fmt::Debug for Found {
     }
 }
 
-/// Replaces the variables of a value that was set while the node ran. One that stands for nothing is an error: its
-/// text is no secret, and must not become a password.
+/// Replaces the variables in a dynamic value. A variable that cannot be resolved is an error: its text is no secret,
+/// and must not become a password.
 ///
-/// Whoever may alter configurations must not choose what the node reads. So a provider of the node's `file` counts as
-/// it is declared there, and one that only the values `in_force` declare counts if `automatic` lists its class.
+/// A client that may alter configurations must not choose what the node reads. So a provider in the node's `file`
+/// counts as it is declared there. One that only the values `in_force` declare counts only if `automatic` lists its
+/// class.
 pub fn resolve_dynamic(
     value: &mut String,
     file: &Settings,
@@ -160,9 +162,9 @@ pub fn has_variable(value: &str) -> bool {
     value.contains("${") && variables(value).next().is_some()
 }
 
-/// Where they stand, with their providers, paths and keys.
+/// The variables in `value`: the place of each, with its provider, path and key.
 fn variables(value: &str) -> impl Iterator<Item = (Range<usize>, [&str; 3])> {
-    // A password may happen to have `${`, `:` and `}`, but hardly a name behind the first.
+    // A password may happen to contain `${`, `:` and `}`, but hardly with a name right after `${`.
     static NAMED: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"\$\{([A-Za-z0-9._-]+):(?:([^}]*?):)?([^}]*?)\}").unwrap_or_else(|error| panic!("{error}"))
     });
@@ -252,13 +254,13 @@ impl Provider {
                 Some(file) => {
                     let failed = || ConfigError(format!("Could not read properties from file {path}"));
                     let bytes = places.read(&file).map_err(|_| failed())?;
-                    // Unlike a broker's own file.
+                    // This provider reads UTF-8, whereas a broker's own file is Latin-1.
                     let properties = properties::parse_text(&String::from_utf8_lossy(&bytes)).map_err(|_| failed())?;
                     Ok(properties.into_iter().rfind(|property| property.key == key).map(|property| property.value))
                 }
             },
             Provider::Directory(allowed) => match allowed.path(path, places) {
-                // A key is the name of a file, not a way to one.
+                // The key must be a file's name, not a path.
                 Some(dir) if Path::new(key).components().count() == 1 && places.real_path(&dir.join(key)).is_some() => {
                     let file = dir.join(key);
                     let read = places.read(&file).ok().and_then(|bytes| String::from_utf8(bytes).ok());
@@ -301,7 +303,7 @@ impl Allowed {
     }
 }
 
-/// Without `.` and `..`, as far as that can be said from the text.
+/// `path` without `.` and `..`, as far as its text allows.
 fn normalised(path: &Path) -> PathBuf {
     let mut out = PathBuf::new();
     for component in path.components() {

@@ -1,7 +1,8 @@
-//! What the parts of a running broker refuse (`BrokerReconfigurable.validateReconfiguration` and its like): a part is asked
-//! when one of its keys changes, and looks at all of them.
+//! What the parts of a running broker refuse (`BrokerReconfigurable.validateReconfiguration` and its like): a part is
+//! asked when one of its keys changes, and looks at all of them.
 //!
-//! Pure. The texts are Kafka's; the caller wraps them as Kafka does. Deliberately different: no metrics reporter can be loaded.
+//! Pure. The texts are Kafka's; the caller wraps them as Kafka does. Deliberately different: no metrics reporter can be
+//! loaded.
 
 use super::broker::{BrokerConfig, EffectiveBroker};
 use super::def::Scope;
@@ -41,7 +42,8 @@ const REMOTE_THREADS: &[&str] = &[
 ];
 const JMX_REPORTER: &str = "org.apache.kafka.common.metrics.JmxReporter";
 
-/// Whether a broker with `now` (typed: `old`) in force takes `new`, whose texts are `originals`.
+/// Checks the change from `now` to `new` on a running broker. `old` is `now` in typed form, and `originals` are the
+/// texts of `new`.
 pub(super) fn validate(
     now: &EffectiveBroker,
     old: &BrokerConfig,
@@ -80,13 +82,13 @@ pub(super) fn validate(
 
 struct Change<'a> {
     now: &'a EffectiveBroker,
-    /// `now`, typed.
+    /// The configuration in force, in typed form.
     old: &'a BrokerConfig,
     new: &'a BrokerConfig,
     originals: &'a Map,
 }
 
-/// A broker's default for a topic's key (`DynamicLogConfig.RECONFIGURABLE_CONFIGS`).
+/// Whether `key` is a broker's default for a topic key (`DynamicLogConfig.RECONFIGURABLE_CONFIGS`).
 fn is_log_key(key: &str) -> bool {
     table::all(Scope::Topic).iter().any(|def| def.synonyms.iter().any(|s| s.name == key))
 }
@@ -196,7 +198,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// `DynamicLogConfig.validateReconfiguration`; what it says of directories is a rule of every start.
+    /// `DynamicLogConfig.validateReconfiguration`, without its rules for directories, which every start checks.
     fn local_retention(&self) -> Result<(), ConfigError> {
         let values = &self.new.values;
         let cases = [

@@ -5,7 +5,8 @@
 use super::def::{ConfigDef, Scope};
 use super::generated;
 
-/// The keys of a scope, sorted by name. For brokers: those of a file (see [`generated::BROKER_DYNAMIC_ONLY`] for the rest).
+/// The keys of a scope, sorted by name. For brokers: those of a file (see [`generated::BROKER_DYNAMIC_ONLY`] for the
+/// rest).
 pub fn all(scope: Scope) -> &'static [ConfigDef] {
     match scope {
         Scope::Broker => generated::BROKER,

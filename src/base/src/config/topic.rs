@@ -1,6 +1,7 @@
 //! A topic's configuration: the typed settings in force, and the checks of `LogConfig.validate` with Kafka's texts.
 //!
-//! Pure. [`TopicSettings`] is a snapshot; whoever holds one takes a new one when an override or a broker default changes.
+//! Pure. [`TopicSettings`] is a snapshot; whoever holds one takes a new one when an override or a broker default
+//! changes.
 
 use super::def::Scope;
 use super::table;
@@ -150,7 +151,7 @@ pub struct TopicDefaults {
 }
 
 impl TopicDefaults {
-    /// Extracts them from a broker's values.
+    /// Extracts the defaults from a broker's values.
     pub fn of(broker: &Values) -> TopicDefaults {
         let mut map = BTreeMap::new();
         for def in table::all(Scope::Topic) {
@@ -190,8 +191,8 @@ pub(crate) fn retention_ms(broker: &Values) -> i64 {
     ms.unwrap_or_else(|| 3_600_000 * broker.long("log.retention.hours")).max(-1)
 }
 
-/// `LogConfig.validate`, as the controller calls it for a creation or an alteration: all of a topic's overrides after the
-/// change, and those before it. `remote_storage_enabled` is `remote.log.storage.system.enable`. The texts go with
+/// `LogConfig.validate`, as the controller calls it for a creation or an alteration: all of a topic's overrides after
+/// the change, and those before it. `remote_storage_enabled` is `remote.log.storage.system.enable`. The texts go with
 /// INVALID_CONFIG.
 pub fn validate(
     existing: &TopicOverrides,
@@ -294,7 +295,8 @@ fn validate_remote(values: &Values, system_enabled: bool) -> Result<(), ConfigEr
     Ok(())
 }
 
-/// A segment is copied to remote storage before it leaves the local one. `prefix` is that of a broker's keys, or empty for a topic's.
+/// A segment is copied to remote storage before it leaves the local one. `prefix` is that of a broker's keys, or empty
+/// for a topic's.
 pub(super) fn validate_copy_lag(values: &Values, prefix: &str, unit: &str, retention: i64) -> Result<(), ConfigError> {
     let (lag_key, local_key) = (format!("{prefix}remote.copy.lag.{unit}"), format!("{prefix}local.retention.{unit}"));
     let (lag, local) = (values.long(&lag_key), values.long(&local_key));

@@ -12,8 +12,8 @@ const AUTHORIZER: &str = "authorizer.class.name";
 const SELECTOR: &str = "replica.selector.class";
 
 impl BrokerConfig {
-    /// Refuses what this build cannot do but must not ignore: Java classes that are to guard the cluster or to choose replicas, and
-    /// tiered storage.
+    /// Refuses what this build cannot do but must not ignore: Java classes that are to guard the cluster or to choose
+    /// replicas, and tiered storage.
     pub fn check_supported(&self) -> Result<(), ConfigError> {
         let tiering = super::keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE;
         if self.values.of(tiering) {

@@ -82,8 +82,8 @@ impl fmt::Display for Value {
     }
 }
 
-/// Parses and validates what was set for `def` (`ConfigDef.parseValue`): `None` when it was not set, `Some(None)` when it was
-/// set to null.
+/// Parses and validates what was set for `def` (`ConfigDef.parseValue`): `None` when it was not set, `Some(None)` when
+/// it was set to null.
 pub fn parse_value(def: &ConfigDef, set: Option<Option<&str>>) -> Result<Option<Value>, ConfigError> {
     let mut parsed = match (set, def.default) {
         (Some(text), _) => parse_type(def.name, text, def.ty)?,
@@ -380,8 +380,8 @@ pub fn parse_bootstrap_servers(entries: &[String]) -> Result<Vec<(String, u16)>,
     entries.iter().map(parse).collect()
 }
 
-/// `Utils.getHost` and `getPort`. `None` when the form is wrong; the inner error when the port is out of range (Kafka's own
-/// `InetSocketAddress` text).
+/// `Utils.getHost` and `getPort`. `None` when the form is wrong; the inner error when the port is out of range (Kafka's
+/// own `InetSocketAddress` text).
 pub fn parse_host_port(address: &str) -> Option<(String, Result<u16, ConfigError>)> {
     static HOST_PORT: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r"^(?:[0-9a-zA-Z\-%._]*://)?\[?([0-9a-zA-Z\-%._:]*)\]?:([0-9]+)$").ok());
@@ -393,7 +393,8 @@ pub fn parse_host_port(address: &str) -> Option<(String, Result<u16, ConfigError
     Some((captures[1].to_owned(), port))
 }
 
-/// A list's text, split as Kafka does: at commas, with the white space around them dropped. An empty text is an empty list.
+/// A list's text, split as Kafka does: at commas, with the white space around them dropped. An empty text is an empty
+/// list.
 pub fn split_list(trimmed: &str) -> Vec<String> {
     if trimmed.is_empty() {
         return Vec::new();

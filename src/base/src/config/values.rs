@@ -1,7 +1,8 @@
 //! The parsed values of every key of one scope (`AbstractConfig.values`), with typed getters.
 //!
-//! Other modules read by a [`Key`] of the table ([`super::keys`]), whose name and type the compiler checks. The getters by name are for the
-//! rules in this one: asked for a key of another name or type they panic, and the tests that build a node's configuration reach each.
+//! Other modules read by a [`Key`] of the table ([`super::keys`]), whose name and type the compiler checks. The getters
+//! by name are for the rules in this one: asked for a key of another name or type they panic, and the tests that build
+//! a node's configuration reach each.
 
 use super::def::{ConfigDef, Scope};
 use super::table;
@@ -78,7 +79,8 @@ impl Values {
         Values::parse_with(scope, set, &[], |_, error| error)
     }
 
-    /// [`Values::parse`], with a hook that may add to an error, and with keys that need not be set though Kafka requires them.
+    /// [`Values::parse`], with a hook that may add to an error, and with keys that need not be set though Kafka
+    /// requires them.
     pub(crate) fn parse_with<'a, E>(
         scope: Scope,
         set: impl Fn(&str) -> Option<&'a str>,

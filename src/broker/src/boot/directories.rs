@@ -135,7 +135,7 @@ fn refuse_zookeeper(
         // The controller would begin without topics, and all partitions would be set aside as strays.
         return Err(failed(format!(
             "{} was written by a Kafka with ZooKeeper, where its topics are. Migrate it to KRaft with Apache Kafka 3.9 first, or \
-                 start with an empty directory: --override log.dirs=DIRECTORY",
+             start with an empty directory: --override log.dirs=DIRECTORY",
             metadata_dir.display()
         )));
     }
@@ -151,7 +151,7 @@ fn check_may_format(config: &NodeConfig, expected_cluster_id: Option<&str>) -> R
         let or_given = if several { "" } else { ", or given the same CLUSTER_ID as the others" };
         return Err(failed(format!(
             "No readable meta.properties files found. A node whose cluster has other controllers is formatted before its \
-                     first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
+             first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
         )));
     }
     Ok(())

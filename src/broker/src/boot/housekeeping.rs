@@ -1,8 +1,8 @@
 //! Periodic work of a node: retention, flushes by time, checkpoints. Each interval is a configuration key of Kafka's.
-//! Also what follows an event: another look at a full disk, memory that closed connections have left.
+//! Also work that follows an event: probing a full disk, reporting directory assignments, returning memory.
 //!
-//! Runs on the control runtime; what touches disks goes to the blocking pool. What can only find something to do after
-//! something was written sleeps until then, so that an idle node does not wake up for it.
+//! Runs on the control runtime; disk work goes to the blocking pool. Work that has nothing to do until something is
+//! written sleeps until then, so that an idle node does not wake up.
 
 use crate::controller::Notice;
 use crate::limits::connection_limits::ConnectionCounts;
@@ -18,10 +18,10 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// How often it is looked whether a full log directory has room again, or the process what it lacked.
+/// The pause before a full log directory, or a log that could not be opened, is tried again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Tells the directories while the metadata log waits for room, until it is closed.
+/// Tells the log directories whether the metadata log is waiting for disk space. Ends when the metadata log is closed.
 pub(super) async fn watch_metadata_disk(node: Arc<Node>, mut is_disk_full: tokio::sync::watch::Receiver<bool>) {
     is_disk_full.mark_changed();
     while is_disk_full.changed().await.is_ok() {
@@ -30,8 +30,8 @@ pub(super) async fn watch_metadata_disk(node: Arc<Node>, mut is_disk_full: tokio
     }
 }
 
-/// Looks after what does not work for now, until dropped: directories that are full, logs that could not be opened for want of room,
-/// descriptors or memory. Tells `publisher` when such logs may be tried again.
+/// Probes full directories, and logs that could not be opened for lack of disk space, descriptors or memory. Tells
+/// `publisher` when such logs may be tried again. Runs until dropped.
 pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
     loop {
         node.replicas.wait_for_transient_failure().await;
@@ -44,8 +44,8 @@ pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
     }
 }
 
-/// Tells the controller in which directories replicas are, where it believes otherwise (KIP-858), until dropped. Below a certain
-/// `metadata.version` it does not want to know.
+/// Sends AssignReplicasToDirs for replicas that the controller believes to be elsewhere (KIP-858), once
+/// `metadata.version` supports it. Runs until dropped.
 pub async fn assignments(node: Arc<Node>) {
     const TIMEOUT_MS: i32 = 10_000;
     let mut applied = node.metadata.subscribe();
@@ -61,7 +61,7 @@ pub async fn assignments(node: Arc<Node>) {
         for ((topic, index), directory) in &taken {
             directories.entry(*directory).or_default().entry(*topic).or_default().push(*index);
         }
-        // More may have been added to both since.
+        // Logs that were recreated after the assignments were taken go with the next request.
         let recreated: BTreeSet<_> =
             node.replicas.recreated_logs().into_iter().filter(|key| taken.contains_key(key)).collect();
         let request = Request::AssignReplicasToDirs(AssignReplicasToDirs {
@@ -70,7 +70,7 @@ pub async fn assignments(node: Arc<Node>) {
             directories: directories.into_iter().map(|(id, topics)| (id, topics.into_iter().collect())).collect(),
             made_anew: Some(recreated.clone()),
         });
-        // Answers for single partitions are not looked at: what is refused is gone, or has been moved since.
+        // Errors of single partitions are ignored: such a replica has been deleted or moved since.
         let reported = match node.controller.request(request, TIMEOUT_MS).await {
             Ok(_) => {
                 node.replicas.assignments_reported(&taken);
@@ -89,8 +89,8 @@ pub async fn assignments(node: Arc<Node>) {
     }
 }
 
-/// Gives memory back when many connections have closed, until dropped. An allocator looks for what it can spare only while it is used, and only
-/// in the memory of the thread that uses it.
+/// Gives memory back when many connections have closed, until dropped. An allocator looks for what it can spare only
+/// while it is used, and only in the memory of the thread that uses it.
 pub(super) async fn memory(connections: Arc<ConnectionCounts>, data: Handle, release: fn()) {
     /// For the others that are closing.
     const PAUSE: Duration = Duration::from_secs(1);
@@ -120,7 +120,7 @@ pub(super) async fn memory(connections: Arc<ConnectionCounts>, data: Handle, rel
     }
 }
 
-/// Runs until dropped.
+/// Runs retention, expiry of producers, flushes and checkpoints, until dropped.
 pub async fn run(node: Arc<Node>) {
     let logs = node.config.logs.clone();
     let initial = millis(logs.initial_task_delay_ms);
@@ -156,7 +156,7 @@ async fn every(initial: Duration, interval: Duration, node: &Arc<Node>, work: fn
     }
 }
 
-/// At most once in each interval, and only if some log changed since the last time.
+/// Runs `work` at most once in each interval, and only if some log has changed since the last run.
 async fn after_writes(interval: Duration, node: &Arc<Node>, work: fn(&Node)) {
     let mut changes = node.replicas.changes();
     loop {
@@ -166,8 +166,8 @@ async fn after_writes(interval: Duration, node: &Arc<Node>, work: fn(&Node)) {
     }
 }
 
-/// Flushes when `flush.ms` of some log is over. `log.flush.scheduler.interval.ms`, where it is set, is the least time
-/// between two looks; Kafka's default (never) would leave a topic's `flush.ms` without effect and is not taken literally.
+/// Flushes when `flush.ms` of some log has passed. `log.flush.scheduler.interval.ms`, if set, is the least time between
+/// two checks. Kafka's default (never) would leave a topic's `flush.ms` without effect, and is not taken literally.
 async fn flushes(interval: Duration, node: &Arc<Node>) {
     let least = if interval == NEVER { Duration::ZERO } else { interval };
     loop {

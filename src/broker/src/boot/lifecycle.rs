@@ -1,5 +1,6 @@
-//! A broker's life at its controller: what [`BrokerLifecycle`](ottla_core::broker_lifecycle::BrokerLifecycle) wants to be asked is asked, and
-//! what happens is told to it.
+//! Registration, heartbeats and controlled shutdown of a broker (Kafka's `BrokerLifecycleManager`).
+//! [`BrokerLifecycle`](ottla_core::broker_lifecycle::BrokerLifecycle) decides; this file sends its requests and tells
+//! it what happens.
 //!
 //! Runs on the control runtime.
 
@@ -20,14 +21,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tracing::{info, warn};
 
-/// When no client has come for so long for what others lead now, they know.
+/// When no client has been redirected for this long, all are taken to know the new leaders.
 const REDIRECT_PAUSE: Duration = Duration::from_millis(100);
-/// How long they are answered at most.
+/// The longest time that a stopping broker goes on redirecting clients.
 const REDIRECT_TIME_MAX: Duration = Duration::from_millis(500);
-/// Between two lines of the log that say why a start waits.
+/// The time between two log lines that say why a start waits.
 const WAITING_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What the configuration says.
+/// The time-outs and intervals of the lifecycle, from the configuration.
 pub(super) fn limits(config: &NodeConfig) -> Limits {
     let ms = |value: i32| u64::try_from(value).unwrap_or(0);
     Limits {
@@ -37,9 +38,10 @@ pub(super) fn limits(config: &NodeConfig) -> Limits {
     }
 }
 
-/// Registers controller and broker. Returns when the broker is in service, and this node has applied that.
+/// Registers the node as controller and broker. Returns when the broker is unfenced, and this node has applied that.
 pub(super) async fn start(node: &Arc<Node>, registration: &Registration) -> Result<(), StartError> {
-    // A controller serves before there is a majority: it may be the one that makes it. `follow_metadata_version` registers it.
+    // A controller serves before there is a majority, because the majority may need it. `registration::keep_registered`
+    // registers it later.
     if !node.config.roles.broker {
         return Ok(());
     }
@@ -49,7 +51,7 @@ pub(super) async fn start(node: &Arc<Node>, registration: &Registration) -> Resu
     }
 }
 
-/// Logs now and then why the start goes no further, while the controllers are the cause.
+/// Logs at intervals why the start is stuck, as long as the controllers are the cause.
 async fn log_why_waiting(node: &Node) -> Infallible {
     loop {
         time::sleep(WAITING_LINE_INTERVAL).await;
@@ -76,7 +78,7 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
     if node.config.roles.controller {
         match node.controller.request(registration.of_controller(node), timeout_ms).await {
             Ok(_) => {}
-            // Told when the level is raised.
+            // `registration::keep_registered` registers the controller when `metadata.version` is raised.
             Err(error) if error.error == KafkaError::UnsupportedVersion => {
                 info!(target: "kafka.server.ControllerRegistrationManager", "[ControllerRegistrationManager id={id}] cannot register yet because the metadata.version does not support KIP-919 controller registration.")
             }
@@ -93,7 +95,7 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
     }
 }
 
-/// A question that is under way.
+/// A request to the controller that is under way.
 struct Asked {
     number: u64,
     is_heartbeat: bool,
@@ -117,7 +119,7 @@ async fn answer_to(asked: &mut Option<Asked>) -> Decided {
     }
 }
 
-/// Leads the broker's life until it is over.
+/// Drives the broker's lifecycle until it has ended.
 async fn run(node: Arc<Node>, registration: Registration) {
     let id = node.id;
     let mut applied = node.metadata.subscribe();
@@ -150,12 +152,14 @@ async fn run(node: Arc<Node>, registration: Registration) {
             _ = applied.changed() => {
                 let image = node.metadata.image();
                 if !image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported()) {
-                    // It does not want to know. When the level is raised, these logs are as good as any other.
+                    // At this `metadata.version` the controller takes no reports, so recreated logs count as ordinary
+                    // ones from now on.
                     if let Err(error) = node.replicas.recreated_logs_reported(&node.replicas.recreated_logs()) {
                         tracing::warn!("{error}: tried again with the next metadata");
                     }
                 }
-                // Looked up while nobody else can tell that the controller knows of them.
+                // The losses are looked up under the lifecycle's lock, so that a report that ends meanwhile is not
+                // overwritten.
                 node.lifecycle.with(|lifecycle| lifecycle.applied(&image, !node.replicas.are_losses_reported()));
             }
             _ = directories.changed() => {
@@ -176,11 +180,11 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided) {
         lifecycle.answered(asked.number, result, offset, node.clock.now());
         (lifecycle.phase(), lifecycle.epoch())
     });
-    // Followers tell it to their leaders.
+    // Followers send the broker epoch to their leaders.
     node.controller.set_broker_epoch(epoch);
     let id = node.id;
     match error {
-        // Whoever waits for the end says why it has come.
+        // During a shutdown nothing is logged here: `controlled_shutdown` says how it ended.
         Some(error) if asked.is_heartbeat && phase < Phase::PendingControlledShutdown => {
             warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Unable to send a heartbeat: {error}")
         }
@@ -191,7 +195,8 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided) {
     }
 }
 
-/// Asks the controller to let this broker go, until its partitions have other leaders and everybody knows them. It serves meanwhile.
+/// Asks the controller for a controlled shutdown, and waits until this broker's partitions have other leaders. The
+/// broker serves meanwhile.
 pub(super) async fn controlled_shutdown(node: &Node) -> Result<(), String> {
     node.lifecycle.notify(|lifecycle| lifecycle.stop(node.clock.now()));
     node.lifecycle.reaches(Phase::ShuttingDown).await;
@@ -206,8 +211,9 @@ pub(super) async fn controlled_shutdown(node: &Node) -> Result<(), String> {
     }
 }
 
-/// Answers clients that come for what this broker led, until none has done so for a while. They learn who leads instead; of a connection that
-/// is closed under their requests they would learn nothing, and try again after `retry.backoff.ms` at best.
+/// Keeps answering clients that ask for partitions this broker led, until none has done so for a while. The answers
+/// name the new leaders. A client whose connection is closed under a request learns nothing, and waits
+/// `retry.backoff.ms` at least.
 pub(super) async fn redirect_clients(node: &Node) {
     let deadline = time::Instant::now() + REDIRECT_TIME_MAX;
     loop {

@@ -25,51 +25,51 @@ use ottla_core::metadata::partition::LeaderRecoveryState;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-/// What is needed to act upon metadata.
+/// The parts of the node that follow the metadata.
 #[derive(Debug)]
 pub struct Publisher {
     pub node_id: i32,
-    /// Where handlers look.
+    /// The image that handlers see.
     pub metadata: Arc<MetadataCache>,
     /// Local replicas.
     pub replicas: Arc<ReplicaManager>,
-    /// Knows this broker's epoch.
+    /// Keeps this broker's epoch.
     pub controller: Arc<ControllerHandle>,
-    /// Followers fetch from their leaders.
+    /// The tasks with which followers fetch from their leaders.
     pub fetchers: Arc<Fetchers>,
     /// Group coordinators.
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
     pub share_coordinators: Arc<ShareCoordinators>,
-    /// The shards of all three.
+    /// The group, transaction and share coordinators, in the order in which they are loaded.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Limits on connections.
     pub connections: Arc<ConnectionCounts>,
-    /// The same for the listeners of controllers.
+    /// Limits on connections to controller listeners.
     pub controller_connections: Arc<ConnectionCounts>,
     /// Client quotas.
     pub quotas: Arc<Quotas>,
     pub metrics: Arc<Metrics>,
     /// Where connections are accepted.
     pub listeners: Arc<Listeners>,
-    /// What the start set; dynamic configuration is laid over it.
+    /// The static configuration. The dynamic one is laid over it.
     pub config: BrokerConfig,
     pub security: Arc<Security>,
-    /// This life of the node.
+    /// The id that this process registers with.
     pub incarnation_id: Uuid,
     /// Whether the first image has been applied.
     pub started: bool,
 }
 
 impl Publisher {
-    /// Applies what comes until the controller is gone.
+    /// Applies the notices that come in, until all senders are gone.
     pub fn run(mut self, incoming: &Receiver<Notice>) {
         let mut committed: Option<Published> = None;
-        // A controller has begun with the values of its own log, and the first image may have none any more.
+        // A controller has started with the security settings in its own log, which the first image may have removed.
         let mut may_have_new_security = self.config.roles.controller;
         while let Ok(first) = incoming.recv() {
             let mut retries_failed_logs = false;
-            // Several that wait are applied as one.
+            // Images that wait together are applied as one.
             for notice in std::iter::once(first).chain(incoming.try_iter()) {
                 may_have_new_security |= matches!(&notice, Notice::Committed(new) if is_broker_wide(&new.changes));
                 match (notice, &mut committed) {
@@ -83,7 +83,8 @@ impl Publisher {
                 }
             }
             if let Some(Published { image, .. }) = &committed {
-                // A controller's listener is open while the node catches up, so its guards do not wait for that.
+                // A controller's listener is open while the node catches up, so its security settings must not wait for
+                // that.
                 if (self.config.roles.controller || self.may_apply(image)) && std::mem::take(&mut may_have_new_security)
                 {
                     self.security.reconfigure(&self.config, DynamicMaps::of(self.node_id, image).configs());
@@ -101,9 +102,9 @@ impl Publisher {
         }
     }
 
-    /// What this node finds in its own metadata log at a start may lack the newest topics, or all of them, and what it says of this
-    /// broker is said of a life that is over: logs would be set aside as strays. Behind its registration in the log everything that was
-    /// committed before is there (Kafka's `MetadataLoader` waits for the high watermark).
+    /// Whether `image` is recent enough to be applied. The node's own metadata log may lack the newest topics at a
+    /// start, and their logs would be set aside as strays. An image with this process's registration has everything
+    /// that was committed before (Kafka's `MetadataLoader` waits for the high watermark instead).
     fn may_apply(&self, image: &MetadataImage) -> bool {
         self.started || !self.config.roles.broker || self.has_own_broker(image)
     }
@@ -112,7 +113,8 @@ impl Publisher {
         image.broker(self.node_id).is_some_and(|broker| broker.incarnation_id == self.incarnation_id)
     }
 
-    /// Whether an image has all that was committed before this life began. Where controllers do not register, that is not known of them.
+    /// Whether `image` has everything that was committed before this process started. At a `metadata.version` where
+    /// controllers do not register, a controller cannot tell, and takes any image as recent.
     fn is_recent(&self, image: &MetadataImage) -> bool {
         let cannot_know =
             image.metadata_version().is_some_and(|version| !version.is_controller_registration_supported());
@@ -125,18 +127,19 @@ impl Publisher {
     fn apply_local(&self, local: &LocalReplicaChanges, image: &MetadataImage) {
         self.replicas.apply(local, image);
         if !self.started && self.replicas.has_recovered() {
-            // One above the end of a log that has lost its tail would hold for whatever is appended instead.
+            // A checkpointed high watermark beyond the end of a recovered log would cover whatever is appended there
+            // next.
             self.replicas.checkpoint_high_watermarks();
         }
         for follower in &local.followers {
-            // Before its log takes over what others have written.
+            // A coordinator must be unloaded before its log takes records from another leader.
             self.unload(&follower.topic, follower.index);
         }
         self.fetchers.assign(local);
         for coordinators in &self.coordinators {
             let Some(topic_id) = image.topic_id(coordinators.topic()) else { continue };
             for (_, index) in local.elected_leaders.iter().filter(|(topic, _)| *topic == topic_id) {
-                // Somebody else may have led in between: what is in memory is read anew.
+                // Another broker may have led in between, so the state is loaded again.
                 coordinators.unload(*index);
             }
             let led = local.leaders.iter().filter(|l| l.topic_id == topic_id);
@@ -148,8 +151,8 @@ impl Publisher {
         self.coordinators.iter().filter(|of| of.topic() == topic).for_each(|coordinators| coordinators.unload(index));
     }
 
-    /// Takes over the dynamic configuration of this broker and of all (`DynamicBrokerConfig.updateCurrentConfig`). Topics
-    /// without values of their own follow when they are reconfigured.
+    /// Applies the dynamic configuration of this broker and of all brokers (`DynamicBrokerConfig.updateCurrentConfig`).
+    /// Topics get the changed defaults when the caller reconfigures them.
     fn reconfigure(&self, image: &MetadataImage) {
         let maps = DynamicMaps::of(self.node_id, image);
         let rate = |key: &str| {
@@ -225,7 +228,7 @@ impl Publisher {
         if !self.started
             && let Some(broker) = image.broker(self.node_id).filter(|_| self.config.roles.broker)
         {
-            // Followers tell it to their leaders.
+            // Followers send the broker epoch to their leaders.
             self.controller.set_broker_epoch(broker.epoch);
         }
         let unopened = self.replicas.unopened_after(changes, image);
@@ -243,7 +246,7 @@ impl Publisher {
             .values()
             .map(|t| DeletedTopic { name: t.name.to_string(), topic_id: t.id })
             .collect();
-        // Of what is merely missing, offsets are kept like records.
+        // A topic that is only missing from a snapshot keeps its offsets, as it keeps its records.
         if !deleted.is_empty() && !changes.is_compared {
             self.share_coordinators.forget_topics(changes.topics_deleted.keys().copied().collect());
             self.groups.topics_deleted(deleted);

@@ -1,5 +1,6 @@
-//! What this node says of itself to the controller (`BrokerLifecycleManager`, `ControllerRegistrationManager`), and saying it again
-//! when `metadata.version` is raised to a level that can store it (`BrokerRegistrationTracker`), or a running controller is unregistered.
+//! What this node registers at the controller (`BrokerLifecycleManager`, `ControllerRegistrationManager`). The
+//! registration is sent again when `metadata.version` is raised to a level that stores more of it
+//! (`BrokerRegistrationTracker`), and when a running controller has been unregistered.
 //!
 //! Runs on the control runtime.
 
@@ -15,22 +16,22 @@ use tracing::{info, warn};
 /// How long to wait after a registration that failed.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// One life of this node.
+/// What one process of this node registers.
 #[derive(Clone, Debug)]
 pub struct Registration {
-    /// Which life.
+    /// A random id of this process.
     pub incarnation_id: ottla_base::ids::Uuid,
     /// Listeners for clients.
     pub advertised: Vec<(String, Endpoint)>,
     /// Listeners for controllers.
     pub controller_endpoints: Vec<(String, Endpoint)>,
     pub log_dirs: Vec<ottla_base::ids::Uuid>,
-    /// Epoch of the life before, where that ended cleanly.
+    /// The broker epoch of the previous process, if that stopped cleanly.
     pub previous_epoch: i64,
 }
 
 impl Registration {
-    /// As a controller.
+    /// The request that registers this node as a controller.
     pub fn of_controller(&self, node: &Node) -> Request {
         Request::RegisterController(RegisterController {
             controller_id: node.id,
@@ -40,7 +41,7 @@ impl Registration {
         })
     }
 
-    /// As a broker.
+    /// The request that registers this node as a broker.
     pub fn of_broker(&self, node: &Node) -> Request {
         Request::RegisterBroker(RegisterBroker {
             broker_id: node.id,
@@ -56,7 +57,7 @@ impl Registration {
     }
 }
 
-/// What is still to be said at the level of `image`.
+/// The registration that `image` lacks although its `metadata.version` could store it.
 fn missing_registration(image: &MetadataImage, node: &Node, registration: &Registration) -> Option<Request> {
     let version = image.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
     let is_known = || image.controllers().any(|c| c.id == node.id && c.incarnation_id == registration.incarnation_id);
@@ -71,7 +72,7 @@ fn missing_registration(image: &MetadataImage, node: &Node, registration: &Regis
     None
 }
 
-/// Follows the metadata for as long as there may be something to say.
+/// Registers again whenever the metadata lacks a registration. Ends when that can no longer happen.
 pub async fn keep_registered(node: Arc<Node>, registration: Registration) {
     let timeout_ms = node.config.controller.initial_registration_timeout_ms;
     let mut is_registered = false;

@@ -18,7 +18,7 @@ pub struct MetadataCache {
 }
 
 impl MetadataCache {
-    /// Knows nothing yet.
+    /// A cache with the empty image.
     pub fn new() -> Arc<MetadataCache> {
         Arc::new(MetadataCache {
             image: ArcSwap::from_pointee(MetadataImage::empty()),
@@ -33,13 +33,13 @@ impl MetadataCache {
         self.image.load()
     }
 
-    /// The image in force, to be kept.
+    /// The image in force, for a caller that keeps it.
     pub fn image_full(&self) -> Arc<MetadataImage> {
         self.image.load_full()
     }
 
-    /// The image in force, or the next one, which this node is acting upon: replicas may have lost or won their leadership by it already.
-    /// For those who say who leads instead.
+    /// The image in force, or the next one while this node is applying it. Replicas may have changed their roles by
+    /// that one already, so answers that name a new leader use it.
     pub fn latest(&self) -> Guard<Arc<MetadataImage>> {
         self.latest.load()
     }
@@ -48,7 +48,7 @@ impl MetadataCache {
     pub async fn wait_for_latest(&self, wait: Duration) {
         let offset = self.latest().last_offset();
         if offset > self.applied() {
-            // Whoever asked finds out how it went.
+            // After a time-out the caller goes on with the image in force.
             let _ = time::timeout(wait, self.wait_applied(offset)).await;
         }
     }
@@ -63,7 +63,7 @@ impl MetadataCache {
         *self.applied.borrow()
     }
 
-    /// Hears of each record that this node has applied.
+    /// A channel with the offset of the last record that this node has applied.
     pub fn subscribe(&self) -> watch::Receiver<i64> {
         self.applied.subscribe()
     }
@@ -73,12 +73,12 @@ impl MetadataCache {
         self.applied.subscribe().wait_for(|applied| *applied >= offset).await.is_ok()
     }
 
-    /// This node begins to act upon an image.
+    /// Makes `image` the latest one: this node begins to apply it.
     pub(crate) fn announce(&self, image: Arc<MetadataImage>) {
         self.latest.store(image);
     }
 
-    /// Publishes an image that this node has acted upon.
+    /// Puts an image in force that this node has applied.
     pub(crate) fn publish(&self, image: Arc<MetadataImage>, kraft_version: i16) {
         let offset = image.last_offset();
         self.kraft_version.store(kraft_version, Ordering::Relaxed);

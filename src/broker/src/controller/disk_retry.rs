@@ -1,12 +1,13 @@
-//! The disk of the metadata log, which waits for room, and for file descriptors, instead of failing.
+//! The disk of the metadata log, which waits and retries when it is full or when the process has no file descriptors
+//! left.
 //!
-//! Elsewhere a full disk refuses what it has no room for; the metadata quorum cannot refuse what it has decided, and a
-//! controller that cannot write its log must not go on. So its thread, or that of a broker that follows the log, and nobody else,
-//! waits here until there is room, and the node serves on with the metadata that it has. The same where a file cannot be opened because
-//! clients have taken what the process may have of them. Any other error is passed on, and is fatal there.
+//! Elsewhere a full disk refuses a write. The quorum cannot refuse what it has decided, and a controller that cannot
+//! write its log must not go on. So the thread of the controller or observer waits here, while the node keeps serving
+//! with the metadata that it has. Any other error is passed on, and ends the process.
 //!
-//! Invariants: a write is repeated as a whole, at its own position; a failed sync is never repeated. Patience begins when the
-//! thread runs (a start on a full disk fails, and says why), and ends when the node stops.
+//! Invariants
+//! - A write is repeated as a whole, at its own position. A failed sync is never repeated.
+//! - Retries begin when the thread runs (a start on a full disk fails, and says why), and end when the node stops.
 
 use ottla_base::storage::{DirEntry, Failure, File, OpenMode, Storage};
 use std::io::{self, IoSlice};
@@ -17,10 +18,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tracing::{error, info};
 
-/// Between two attempts.
+/// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Whether to wait. Shared with whoever starts and stops the controller.
+/// The switch for retries, shared by the storage and the code that starts and stops its thread.
 #[derive(Clone, Debug, Default)]
 pub struct DiskRetry {
     is_enabled: Arc<AtomicBool>,
@@ -38,27 +39,28 @@ impl DiskRetry {
         self.is_enabled.store(false, Ordering::Release);
     }
 
-    /// Whether to wait.
+    /// Whether operations wait and are retried.
     pub fn is_enabled(&self) -> bool {
         self.is_enabled.load(Ordering::Acquire)
     }
 
-    /// Whether a write waits for room.
+    /// A channel that says whether a write is waiting for disk space.
     pub fn is_disk_full(&self) -> watch::Receiver<bool> {
         self.is_disk_full.subscribe()
     }
 
-    /// Carries out `attempt` until it does not fail for lack of room.
+    /// Repeats `attempt` while it fails for lack of disk space.
     fn retry_write<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         self.retry_while(|failure| failure == Failure::Room, path, attempt)
     }
 
-    /// As [`DiskRetry::retry_write`], for what opens a file first: a process without descriptors or memory has not begun with it.
+    /// Repeats an `attempt` that first opens a file, while it fails for lack of disk space, descriptors or memory.
     fn retry_open<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         self.retry_while(Failure::passes, path, attempt)
     }
 
-    /// For the sync of a directory, which is opened for it. Only that can fail for what the process lacks, so none has begun.
+    /// Repeats the sync of a directory while it fails for lack of descriptors or memory. Only opening the directory
+    /// fails that way, so no failed sync is repeated.
     fn retry_sync<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         self.retry_while(|failure| failure == Failure::Process, path, attempt)
     }
@@ -96,7 +98,7 @@ impl DiskRetry {
     }
 }
 
-/// See the module.
+/// A [`Storage`] whose operations are retried as a [`DiskRetry`] says.
 #[derive(Debug)]
 pub struct RetryingStorage {
     disk: Arc<dyn Storage>,
@@ -104,7 +106,7 @@ pub struct RetryingStorage {
 }
 
 impl RetryingStorage {
-    /// `disk`, with patience as `disk_retry` says.
+    /// Wraps `disk`. Nothing is retried until `disk_retry` is enabled.
     pub fn new(disk: Arc<dyn Storage>, disk_retry: DiskRetry) -> RetryingStorage {
         RetryingStorage { disk, disk_retry }
     }

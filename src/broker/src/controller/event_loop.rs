@@ -49,9 +49,9 @@ pub(super) struct EventLoop {
     pub transport: RaftTransport,
     pub leader: watch::Sender<QuorumLeader>,
     pub log: watch::Sender<Option<Arc<MetadataLogView>>>,
-    /// Told to those who read the log: this thread runs.
+    /// When this thread last ran. Readers of the log check it.
     pub last_poll: LastPoll,
-    /// When others may have elected another leader without it.
+    /// After this long without a poll, the other voters may have elected another leader.
     pub silence_ms_max: u64,
     /// The directory of the metadata log.
     pub log_dir: PathBuf,
@@ -64,7 +64,7 @@ pub(super) struct EventLoop {
     pub performance: Performance,
     pub quorum: QuorumParams,
     pub voter_changes: VoterChanges,
-    /// Whoever asked for the change that is under way.
+    /// The way to answer the change of the voters that is under way.
     pub voter_change_waiter: Option<oneshot::Sender<VoterChanged>>,
     pub discovery: watch::Sender<DiscoveryState>,
     pub identity: Identity,
@@ -95,10 +95,10 @@ impl EventLoop {
         if let Err(error) = self.serve(incoming) {
             tracing::error!(target: "kafka.server.ControllerServer", "The controller cannot go on: {error}");
             if !self.disk_retry.is_enabled() {
-                // The node stops already.
+                // The node is stopping already.
                 return;
             }
-            // What is in memory may be ahead of what is on the medium: nothing may be answered from here on.
+            // Memory may be ahead of the disk, so nothing may be answered from here on.
             crate::telemetry::lines::exit(1);
         }
     }
@@ -216,7 +216,7 @@ impl EventLoop {
         let offset = self.core.image().last_offset();
         for completed in outputs.completed {
             if let Some(sender) = self.waiting.remove(&completed.token) {
-                // Whoever gave up does not care.
+                // The sender of the request may have given up.
                 let _ = sender.send((completed.result, offset));
             }
         }
@@ -230,14 +230,14 @@ impl EventLoop {
         let (id, epoch) = (node.leader_id().unwrap_or(-1), node.epoch());
         let endpoints = match node.voters().get(id) {
             Some(voter) => voter.endpoints.clone(),
-            // Removed, and not yet followed by another.
+            // A leader that was removed from the voters leads until another one is elected.
             None if id == own => self.quorum.endpoints.clone(),
             None => Vec::new(),
         };
         QuorumLeader { id, epoch, endpoints }
     }
 
-    /// Tells who leads, if that has changed.
+    /// Publishes who leads. True if that has changed.
     fn publish_leader(&mut self) -> bool {
         let leader = self.known_leader();
         let is_new = *self.leader.borrow() != leader;
@@ -247,7 +247,7 @@ impl EventLoop {
         is_new
     }
 
-    /// Shows the metadata log to those who read it.
+    /// Publishes the present state of the metadata log to its readers.
     fn publish_log(&mut self) {
         let snapshot = self.core.snapshot_id();
         let is_active = self.core.is_active();

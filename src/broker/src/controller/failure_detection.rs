@@ -1,7 +1,8 @@
-//! Brokers whose process has ended are told to the controller at once, which need not wait for the end of their sessions then.
+//! Reports a broker whose process has ended to the controller, which then fences it without waiting for its session to
+//! expire.
 //!
-//! Whoever had a connection to such a broker, as its follower or its leader, sees it end and knocks again. Only a refusal
-//! counts: somebody is there, and nobody listens. A machine that is silent may just be out of reach.
+//! A follower or leader of such a broker sees its connection end, and connects again. Only a refused connection counts:
+//! the machine answers, and nothing listens. A silent machine may just be unreachable.
 //!
 //! Runs in the task that has lost its connection.
 
@@ -15,10 +16,11 @@ use std::time::Duration;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const REPORT_TIMEOUT_MS: i32 = 2_000;
 
-/// Between knocks: the system closes the sockets of a process one after the other, and the one that listens need not be the first.
+/// The pause before each probe. The system closes the sockets of a process in turn, so the listener may accept for a
+/// moment longer.
 const PROBE_PAUSES_MS: [u64; 4] = [0, 5, 50, 250];
 
-/// Knocks at `broker`, on the listener that brokers use among each other.
+/// Tries to connect to `broker` on the inter-broker `listener`, and reports it if the connection is refused.
 pub async fn probe_broker(broker: i32, listener: &str, metadata: &MetadataCache, controller: &ControllerHandle) {
     for pause in PROBE_PAUSES_MS {
         time::sleep(Duration::from_millis(pause)).await;
@@ -33,7 +35,7 @@ pub async fn probe_broker(broker: i32, listener: &str, metadata: &MetadataCache,
     }
 }
 
-/// A connection to `broker` could not be made.
+/// Reports `broker` to the controller, if `error` says that it refused a connection.
 pub async fn report_refusal(broker: i32, error: &io::Error, metadata: &MetadataCache, controller: &ControllerHandle) {
     let image = metadata.image_full();
     let Some(registration) = image.broker(broker).filter(|registration| !registration.fenced) else { return };

@@ -1,7 +1,7 @@
-//! Asking the controller. Handlers see this type only; it finds the active controller, in this process or on another node.
+//! Sends requests to the active controller, in this process or on another node. Handlers use only this type.
 //!
-//! Invariant: a question goes to one controller at a time, and to the next one only when the one before is not the active one, does not
-//! answer, or has lost its place to another. What it asks for may then have been done already, as with Kafka's brokers.
+//! Invariant: a request goes to one controller at a time. It goes to the next one only if the one before is not active,
+//! does not answer, or has been replaced. The request may then have been carried out already, as with Kafka's brokers.
 
 use super::cache::MetadataCache;
 use super::inbox::ControllerInbox;
@@ -28,38 +28,39 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 const CHANGE_VOTERS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to wait for news of another active controller before the same one is asked again.
 const RETRY: Duration = Duration::from_millis(20);
-/// The longest wait before a controller is asked again that closes the connection instead of answering.
+/// The longest pause between attempts at a controller that closes the connection instead of answering.
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// How long an answer may take to arrive once another controller leads. To ask again is to ask twice.
+/// How long an answer is still awaited once another controller leads. Sending the request again could carry it out
+/// twice.
 const GRACE: Duration = Duration::from_millis(200);
 
-/// Returns when a controller that was asked has lost its place to another one, and has had the time to say so. It may have fallen silent.
+/// Returns when the controller `asked` has been replaced as leader, and has had [`GRACE`] to answer.
 async fn replaced(mut leader: watch::Receiver<QuorumLeader>, asked: i32) {
     if leader.wait_for(|leader| leader.id >= 0 && leader.id != asked).await.is_err() {
-        // The node stops.
+        // The node is stopping.
         return std::future::pending().await;
     }
     time::sleep(GRACE).await;
 }
 
-/// The controller of this very node.
+/// The controller in this process.
 #[derive(Clone, Debug)]
 pub struct OwnController {
-    /// The way into its thread.
+    /// The way to send messages to the controller's thread.
     pub inbox: ControllerInbox,
-    /// What others read of its log.
+    /// The metadata log, for observers and for those who fetch a snapshot.
     pub log: MetadataLogReader,
-    /// Who does.
+    /// The brokers that follow the metadata log.
     pub observers: Arc<Observers>,
 }
 
-/// What handlers hold.
+/// The way to the active controller, wherever it is.
 #[derive(Debug)]
 pub struct ControllerHandle {
     node_id: i32,
     /// This node's own controller, active or not.
     own: Option<OwnController>,
-    /// The active one, as this node knows.
+    /// The active controller, as far as this node knows.
     leader: watch::Receiver<QuorumLeader>,
     questions: Questions,
     dialer: Arc<Dialer>,
@@ -68,7 +69,7 @@ pub struct ControllerHandle {
 }
 
 impl ControllerHandle {
-    /// For a node with a controller of its own, or one that is told who leads.
+    /// `own` is this node's controller, if it has one. `leader` says which controller is active.
     pub fn new(
         node_id: i32,
         cluster_id: &str,
@@ -126,8 +127,8 @@ impl ControllerHandle {
         self.decide(request, timeout_ms).await.0
     }
 
-    /// As [`ControllerHandle::request`], and waits until this node has applied the decision, if that does not take long: a client finds what it
-    /// has made.
+    /// As [`ControllerHandle::request`], and waits a limited time for this node to apply the decision, so that a client
+    /// finds what it has created.
     pub async fn request_and_apply(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
         let (result, offset) = self.decide(request, timeout_ms).await;
         // Applying is this node's own work, and the decision stands: no reason to report a failure.
@@ -135,8 +136,8 @@ impl ControllerHandle {
         result
     }
 
-    /// As [`ControllerHandle::request`], and waits until this node has applied the decision, however long that takes: its logs may have to be
-    /// recovered.
+    /// As [`ControllerHandle::request`], and waits without a limit for this node to apply the decision: it may have to
+    /// recover logs first.
     pub async fn request_until_applied(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
         let (result, offset) = self.decide(request, timeout_ms).await;
         self.metadata.wait_applied(offset).await;
@@ -145,7 +146,7 @@ impl ControllerHandle {
 
     /// As [`ControllerHandle::request`], with the offset of the metadata that the answer depends on.
     pub async fn decide(&self, request: Request, timeout_ms: i32) -> Decided {
-        // As in Kafka, whose controller drops an event that is late before it begins.
+        // Kafka's controller also drops a request whose time is over before it begins.
         if timeout_ms <= 0 {
             return (Err(ApiError::bare(KafkaError::RequestTimedOut)), -1);
         }
@@ -181,7 +182,7 @@ impl ControllerHandle {
                 Ok(Some(answer)) => return answer,
                 Err(error) => tracing::debug!(%error, "controller {} does not answer", active.id),
             }
-            // Fails only when the node stops.
+            // The channel fails only when the node stops.
             let _ = time::timeout(pause, leader.changed()).await;
         }
     }
@@ -194,7 +195,7 @@ impl ControllerHandle {
         self.questions.ask(host, *port, &question, deadline).await.map(Some)
     }
 
-    /// Has the leader change the voters, wherever it is.
+    /// Asks the active controller to change the voters.
     pub async fn change_voters(&self, request: VoterRequest) -> Result<(), ApiError> {
         let question = || Question::ChangeVoters(request.clone());
         match self.ask(question, CHANGE_VOTERS_TIMEOUT).await {

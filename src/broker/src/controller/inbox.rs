@@ -29,15 +29,15 @@ pub(super) enum Message {
     Greet(Greeting, oneshot::Sender<QuorumLeader>),
     /// Another controller has said who leads.
     LeaderFound(QuorumLeader),
-    /// Another voter says something.
+    /// A message of raft from another voter.
     Peer(PeerMessage),
-    /// Another voter did not take what was sent.
+    /// A message could not be delivered to this voter.
     Unreachable(i32),
     /// The process of another controller has ended.
     Gone(i32),
-    /// Another voter has taken a snapshot.
+    /// A snapshot was delivered to this voter.
     SnapshotSent(i32),
-    /// A sync has run.
+    /// The result of a sync that `syncer` has run.
     Synced(io::Result<NodeSync>),
     Stop,
 }
@@ -60,12 +60,12 @@ impl std::fmt::Debug for Message {
     }
 }
 
-/// What can be asked of the quorum about its voters.
+/// A step of a change of the voters.
 #[derive(Debug)]
 pub enum VoterChange {
-    /// AddRaftVoter, up to the moment where the voter has to be asked.
+    /// AddRaftVoter, before the new voter is asked for its versions.
     Add(AddVoter),
-    /// AddRaftVoter, from there on.
+    /// AddRaftVoter, with the ticket of the first step and the new voter's versions.
     Answered(u64, VoterVersions),
     /// RemoveRaftVoter.
     Remove(RemoveVoter),
@@ -73,14 +73,14 @@ pub enum VoterChange {
     Update(UpdateVoter),
 }
 
-/// The answer.
+/// The answer to a [`VoterChange`].
 #[derive(Debug)]
 pub enum VoterChanged {
-    /// The voter is to be asked.
+    /// The new voter is to be asked for its versions.
     Ask(AskVoter),
-    /// What has come of it.
+    /// The result of adding or removing a voter.
     Done(Result<(), ApiError>),
-    /// What has come of an update, and who leads.
+    /// The result of an update, and who leads.
     Updated(Result<(), KafkaError>, QuorumLeader),
 }
 
@@ -99,12 +99,12 @@ impl ControllerInbox {
         (ControllerInbox { sender, dialer }, receiver)
     }
 
-    /// The way to other controllers.
+    /// Opens connections to other controllers.
     pub fn dialer(&self) -> &Arc<Dialer> {
         &self.dialer
     }
 
-    /// Asks; `None` when the controller does not take it, or stops.
+    /// Asks this controller. `None` if its inbox is full, or it stops.
     pub async fn answer(&self, question: Question) -> Option<Answer> {
         match question {
             Question::Decide(request) => {
@@ -116,7 +116,7 @@ impl ControllerInbox {
         }
     }
 
-    /// Has this very controller change the voters. A new one is asked for its versions in between.
+    /// Asks this controller, active or not, to change the voters. A new voter is asked for its versions in between.
     pub async fn change_voters(&self, request: VoterRequest) -> Option<Result<(), ApiError>> {
         let mut change = match request {
             VoterRequest::Add(asked) => VoterChange::Add(asked),
@@ -137,7 +137,7 @@ impl ControllerInbox {
         }
     }
 
-    /// Has this very controller take over what a voter says of itself; and who leads.
+    /// Asks this controller, active or not, to update a voter's endpoints and versions. Also returns who leads.
     pub async fn update_voter(&self, asked: UpdateVoter) -> Option<(Result<(), KafkaError>, QuorumLeader)> {
         match self.ask(|sender| Message::ChangeVoters(VoterChange::Update(asked), sender)).await? {
             VoterChanged::Updated(result, leader) => Some((result, leader)),
@@ -145,34 +145,35 @@ impl ControllerInbox {
         }
     }
 
-    /// Tells who leads, to a controller that may not know of it.
+    /// Tells this controller who leads, which it may not know.
     pub fn leader_found(&self, leader: QuorumLeader) {
-        // It is told again.
+        // Leader discovery repeats what is dropped.
         let _ = self.sender.try_send(Box::new(Message::LeaderFound(leader)));
     }
 
-    /// Hands over what another voter says.
+    /// Hands over a message of raft from another voter.
     pub fn deliver(&self, message: PeerMessage) {
         // raft repeats what is lost.
         let _ = self.sender.try_send(Box::new(Message::Peer(message)));
     }
 
-    /// Another voter did not take what was sent.
+    /// Reports that a message could not be delivered to `peer`.
     pub fn unreachable(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::Unreachable(peer)));
     }
 
-    /// The process of another controller has ended.
+    /// Reports that the process of the controller `peer` has ended.
     pub fn gone(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::Gone(peer)));
     }
 
-    /// A sync has run. Waits for room: the controller cannot do without it. False when there is no controller any more.
+    /// Hands over the result of a sync. Blocks while the inbox is full, because this message must not be lost. False if
+    /// the controller has stopped.
     pub fn synced(&self, result: io::Result<NodeSync>) -> bool {
         self.sender.send(Box::new(Message::Synced(result))).is_ok()
     }
 
-    /// Another voter has taken a snapshot.
+    /// Reports that a snapshot was delivered to `peer`.
     pub fn snapshot_sent(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::SnapshotSent(peer)));
     }

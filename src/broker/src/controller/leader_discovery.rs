@@ -1,7 +1,8 @@
-//! How a controller without a vote, or without a leader, finds the others of its quorum: it says who it is, and hears who leads.
+//! How a controller without a vote, or without a leader, finds its quorum: it greets another controller with its own id
+//! and endpoints, and the answer says who leads.
 //!
-//! Owner: a task of the control runtime, for as long as the controller runs. In a static quorum all know each other, and only
-//! one that has lost its disk greets.
+//! Owner: a task of the control runtime, for as long as the controller runs. In a static quorum all voters know each
+//! other, and only one that has lost its disk greets.
 
 use super::inbox::ControllerInbox;
 use super::peers::Questions;
@@ -10,21 +11,21 @@ use ottla_core::controller::wire::{Answer, Greeting, Question, QuorumLeader};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Until the leader is told again: another one may lead, or the same one have started anew.
+/// The pause before the leader is greeted again. It may have been replaced or restarted meanwhile.
 const GREETING_INTERVAL: Duration = Duration::from_secs(1);
-/// Until somebody else is asked who leads.
+/// The pause before another controller is asked who leads.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Where a controller stands in its quorum, as far as it knows.
+/// What a controller's thread tells the task that looks for the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiscoveryState {
-    /// It has no vote, knows of no leader, or is known to listen elsewhere.
+    /// The controller has no vote, knows of no leader, or is recorded with other endpoints.
     pub is_needed: bool,
     /// Where other voters listen.
     pub others: Vec<(String, u16)>,
 }
 
-/// Greets whoever may lead whenever there is a reason to, and somebody else when there is no answer within `limit`.
+/// Greets the leader, or the other controllers in turn, for as long as discovery is needed. Each has `limit` to answer.
 pub async fn discover_leader(
     greeting: Greeting,
     bootstrap_servers: Vec<(String, u16)>,
@@ -35,7 +36,7 @@ pub async fn discover_leader(
 ) {
     let mut leader: Option<(String, u16)> = None;
     let mut next = 0;
-    // Ends with the controller's thread.
+    // The loop ends with the controller's thread.
     while discovery.wait_for(|discovery| discovery.is_needed).await.is_ok() {
         let others: Vec<_> = discovery.borrow().others.iter().chain(&bootstrap_servers).cloned().collect();
         let asked = leader.take().or_else(|| others.get(next % others.len().max(1)).cloned());

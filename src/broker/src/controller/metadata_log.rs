@@ -1,4 +1,5 @@
-//! The metadata log as this node's controller has it, for those who read it: observers, and whoever asks for a snapshot.
+//! The metadata log as this node's controller has it, for those who read it: observers, and whoever asks for a
+//! snapshot.
 //!
 //! Written by the controller thread after each step; read by connections.
 
@@ -13,11 +14,11 @@ use tokio::sync::watch;
 pub struct MetadataLogView {
     /// The log, and who leads.
     pub shown: ServedLog,
-    /// Where its files are.
+    /// The directory of the log's files.
     pub dir: PathBuf,
     /// Where the leader listens.
     pub leader: QuorumLeader,
 }
 
-/// Where readers look, and wait.
+/// A channel with the newest view of the metadata log.
 pub type MetadataLogReader = watch::Receiver<Option<Arc<MetadataLogView>>>;

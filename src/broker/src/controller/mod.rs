@@ -1,11 +1,14 @@
-//! The controller and this node's view of the cluster's metadata.
+//! The controller, and this node's view of the cluster's metadata.
 //!
-//! In reading order: [`cache`] (what handlers see), [`handle`] (asking the controller), [`peers`] (what nodes tell each other), [`thread`] (the controller's own
-//! thread), [`syncer`] (the one that waits for its disk), [`metadata_log`] (what others read of it), [`observer`] (the same for a node without one), [`observers`] (who does that), [`greeting`] (controllers find their quorum), [`disk_retry`] (its disk, when it is full), [`performance`] (how long it takes), [`notice`] (what they tell the rest of the node), [`producer_ids`], [`failure_detection`] (brokers that are gone).
+//! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`].
+//! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
+//!   them), [`syncer`], [`leader_discovery`], [`metadata_log`] and [`observers`] (its log, and who follows it),
+//!   [`performance`].
+//! - A node without a controller: [`observer`].
+//! - Both: [`peers`] (requests between nodes), [`notice`] (to the publisher), [`disk_retry`], [`failure_detection`].
 //!
-//! Who runs it: the controller thread runs the quorum and decides; the publisher thread opens logs, changes roles and
-//! loads coordinators, then publishes the image. Neither runs on the data runtime, where a
-//! write can take seconds.
+//! The controller's thread runs the quorum and decides. The publisher's thread opens logs, changes roles and loads
+//! coordinators, then publishes the image. Neither runs on the data runtime, where a write can take seconds.
 //!
 //! Invariant: an image is published after this node does what it asks, so a client that learns of a leader finds it.
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Published {
     pub image: Arc<MetadataImage>,
-    /// Relative to the image before.
+    /// What has changed since the previous image.
     pub changes: Changes,
     /// `kraft.version`.
     pub kraft_version: i16,
@@ -19,6 +19,6 @@ pub struct Published {
 pub enum Notice {
     /// Metadata was committed.
     Committed(Published),
-    /// Logs that could not be opened for lack of room, descriptors or memory may be tried again.
+    /// Logs that could not be opened for lack of disk space, descriptors or memory may be tried again.
     RetryFailedLogs,
 }

@@ -1,7 +1,7 @@
-//! A broker without a controller of its own follows the metadata log of those that have one (KRaft's observer).
+//! A broker without a controller of its own follows the metadata log of the quorum (KRaft's observer).
 //!
-//! Owner: one thread, which carries out what [`Following`] decides and hands images to the publisher. The thread has a runtime of its own:
-//! it goes on when the node's are stopped.
+//! Owner: one thread, which carries out what [`Following`] decides and hands images to the publisher. The thread has
+//! its own runtime, so it goes on when the node's runtimes have stopped.
 
 use super::config::{bootstrap_servers, deposed_ms, metadata_log_config};
 use super::disk_retry::{DiskRetry, RetryingStorage};
@@ -39,7 +39,7 @@ pub struct ObserverThread {
 }
 
 impl ObserverThread {
-    /// Follows the quorum from what the directory of the metadata log holds. On a full disk it waits until there is room.
+    /// Starts to follow the quorum from the end of the local metadata log. On a full disk the thread waits for space.
     #[expect(clippy::too_many_arguments, reason = "it is called once")]
     pub fn start(
         config: &BrokerConfig,
@@ -89,7 +89,7 @@ impl ObserverThread {
         self.leader.clone()
     }
 
-    /// Whether the metadata log waits for room.
+    /// A channel that says whether the metadata log is waiting for disk space.
     pub fn is_disk_full(&self) -> watch::Receiver<bool> {
         self.disk_retry.is_disk_full()
     }
@@ -109,7 +109,7 @@ struct Follower {
     /// The listener that controllers are reached at.
     listener: String,
     following: Following,
-    /// To whom it asked last.
+    /// The connection to the controller that was asked last.
     connection: Option<(Address, Connection)>,
     dialer: Arc<crate::client::Dialer>,
     leader: watch::Sender<QuorumLeader>,
@@ -119,7 +119,7 @@ struct Follower {
 
 impl Follower {
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
-        // What the log holds already.
+        // The local log may have an image already.
         self.publish();
         while !*stopped.borrow() {
             let followed = tokio::select! {
@@ -128,7 +128,7 @@ impl Follower {
             };
             if let Err(error) = followed {
                 if *stopped.borrow() {
-                    // It waited for room when the node was stopped.
+                    // The thread was waiting for disk space when the node was stopped.
                     break;
                 }
                 tracing::error!(target: "org.apache.kafka.raft.KafkaRaftClient", "The metadata log cannot be followed: {error}");
@@ -142,7 +142,7 @@ impl Follower {
         }
     }
 
-    /// Does what is to be done now.
+    /// Carries out the next step of [`Following`]: a pause, a fetch, or the download of a snapshot.
     async fn follow(&mut self) -> Result<(), ObserverError> {
         let failed = match self.following.next(self.clock.now()) {
             Step::Wait { ms } => {
@@ -200,12 +200,12 @@ impl Follower {
                     self.dialer.not_served(host, *port, &cause);
                 }
             }
-            // This ends no outage: Apache Kafka's controllers serve the log too, and yet take no questions of ours.
+            // An outage is not over yet: Apache Kafka's controllers serve the log too, but not Ottla's own requests.
             Ok(Ok(_)) => {}
         }
     }
 
-    /// A connection that is not used otherwise. One on which something fails is dropped.
+    /// Takes the kept connection to `address`, or opens one. The caller puts it back unless something fails on it.
     async fn connect(&mut self, address: &Address) -> io::Result<Connection> {
         match self.connection.take().filter(|(known, _)| known == address) {
             Some((_, connection)) => Ok(connection),

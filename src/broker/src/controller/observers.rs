@@ -1,6 +1,7 @@
 //! Brokers that follow the metadata log: how far they are, for DescribeQuorum (`LeaderState.observerStates`).
 //!
-//! Written by connections when they fetch, read by the controller's thread. Controllers without a vote are known to raft.
+//! Written by connections when they fetch, read by the controller's thread. Controllers without a vote are known to
+//! raft.
 
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
@@ -11,22 +12,22 @@ use std::collections::BTreeMap;
 
 /// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`.
 const SESSION_MS: u64 = 300_000;
-/// More are not shown. Kafka has no bound.
+/// The most observers that are remembered. Kafka has no bound.
 const OBSERVERS_MAX: usize = 10_000;
 
-/// See the module.
+/// The observers that have fetched from this controller, and how far each is.
 #[derive(Debug, Default)]
 pub struct Observers(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// What is known was told to the leader of this epoch.
+    /// The leader epoch in which these observers have fetched.
     epoch: i32,
     replicas: BTreeMap<(i32, Uuid), ReplicaState>,
 }
 
 impl Observers {
-    /// A node has everything below `offset`, while the log ends at `log_end`.
+    /// Notes a fetch of the node `id` at `offset`, while the log ends at `log_end`.
     pub fn fetched(&self, epoch: i32, id: i32, directory_id: Uuid, offset: i64, log_end: i64, now: Now) {
         let mut known = self.0.lock();
         if known.epoch != epoch {
@@ -41,7 +42,7 @@ impl Observers {
         replica.answered(Some(offset), log_end, now);
     }
 
-    /// Those who have fetched lately from the leader of `epoch`.
+    /// The observers that have fetched lately from the leader of `epoch`.
     pub fn list(&self, epoch: i32, now: Now) -> Vec<QuorumReplica> {
         let mut known = self.0.lock();
         known.replicas.retain(|_, replica| now.mono_ms.saturating_sub(replica.heard_ms) < SESSION_MS);

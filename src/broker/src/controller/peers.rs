@@ -1,10 +1,10 @@
-//! What controllers and brokers of ours tell each other: messages of raft, and questions to the active controller.
+//! What Ottla's nodes send each other: messages of raft, and questions to the active controller.
 //!
-//! They travel as requests of an API of our own ([`PEER`]) on controller listeners. A message of raft is not answered; one connection to
-//! each voter keeps them in order. A question is, on a connection that nobody else uses meanwhile.
+//! Both travel as requests of Ottla's own API ([`PEER`]) on controller listeners. Messages of raft are not answered,
+//! and one connection to each voter keeps them in order. A question has a connection to itself until it is answered.
 //!
-//! Invariant: nothing here waits for a peer on the controller's thread. What a peer does not take in time is dropped, and
-//! raft is told.
+//! Invariant: the controller's thread never waits for a peer. A message that a peer does not take in time is dropped,
+//! and raft is told.
 
 use super::inbox::ControllerInbox;
 use crate::client::connection::left_until;
@@ -27,13 +27,13 @@ use tokio::sync::mpsc;
 
 /// Messages that may wait for a peer.
 const QUEUE_CAPACITY: usize = 1024;
-/// Until a connection is tried again, at first and at most.
+/// The pause before a connection is tried again, at first and at most.
 const RECONNECT_MIN: Duration = Duration::from_millis(10);
 const RECONNECT_MAX: Duration = Duration::from_millis(500);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// A controller that closes a connection so soon after the first message does not take the messages.
+/// A controller that closes a connection this soon after the first message is taken to refuse the messages.
 const HANG_UP_TIME_MAX: Duration = Duration::from_secs(1);
-/// An answer of the active controller: a description of many topics, at the most.
+/// The largest answer of the active controller, such as the results for many topics.
 const ANSWER_BYTES_MAX: usize = 100 << 20;
 /// Controllers whose addresses are remembered, those of former directories included.
 const ADDRESSES_MAX: usize = 256;
@@ -46,9 +46,9 @@ const QUESTION: u8 = 1;
 /// A request of a peer.
 #[derive(Debug)]
 pub enum FromPeer {
-    /// Not answered.
+    /// A message of raft, which is not answered.
     Raft(PeerMessage),
-    /// Answered with an [`Answer`].
+    /// A question, which is answered with an [`Answer`].
     Question(Question),
 }
 
@@ -77,7 +77,7 @@ fn begin(kind: u8, cluster_id: &str) -> io::Result<BytesMut> {
     Ok(body)
 }
 
-/// The ways to the other controllers, for messages of raft. Owned by the controller thread.
+/// Sends messages of raft to the other controllers. Owned by the controller's thread.
 #[derive(Debug)]
 pub struct RaftTransport {
     node_id: i32,
@@ -86,11 +86,11 @@ pub struct RaftTransport {
     listener: String,
     runtime: Handle,
     controller: ControllerInbox,
-    /// By node and directory; zero where that is not known.
+    /// The peers by node id and directory id. The directory id is zero if it is not known.
     peers: HashMap<(i32, Uuid), Peer>,
-    /// Where each listens: voters, those that were, and who has said so.
+    /// The addresses of voters, of former voters, and of controllers that have greeted this one.
     addresses: HashMap<(i32, Uuid), (String, u16)>,
-    /// What the log said last of the voters among them.
+    /// The endpoints of each voter, as the metadata log had them last.
     written: HashMap<(i32, Uuid), Vec<(String, String, u16)>>,
 }
 
@@ -101,7 +101,7 @@ struct Peer {
 }
 
 impl RaftTransport {
-    /// To nobody yet. What cannot be delivered is told to `controller`.
+    /// A transport without peers. `controller` is told of messages that cannot be delivered.
     pub fn new(
         node_id: i32,
         cluster_id: &str,
@@ -121,17 +121,18 @@ impl RaftTransport {
         }
     }
 
-    /// Takes over where the voters listen.
+    /// Takes over the endpoints of `voters`, and starts a delivery task for each new address.
     pub fn set_voters(&mut self, voters: &VoterSet) {
         let mut known = std::mem::take(&mut self.peers);
         if self.addresses.len() >= ADDRESSES_MAX {
-            // Who is not known as a voter says again where it listens.
+            // Controllers that are no voters will greet again, with their addresses.
             self.addresses.clear();
             self.written.clear();
         }
-        // A leader that was removed still has to hear that the others know of it.
+        // Former voters keep their addresses: a leader that was removed still has to hear that the others know of it.
         for voter in voters.iter() {
-            // One that has moved says so before there is a leader who could write it down.
+            // Only a change in the log replaces an address: a voter that has moved greets before a leader can record
+            // that.
             let key = (voter.id, voter.directory_id);
             if self.written.get(&key) != Some(&voter.endpoints) {
                 self.written.insert(key, voter.endpoints.clone());
@@ -158,19 +159,19 @@ impl RaftTransport {
         }
     }
 
-    /// The listener that controllers talk to each other at.
+    /// The address of the listener on which controllers talk to each other.
     fn address_of(&self, endpoints: &[(String, String, u16)]) -> Option<(String, u16)> {
         let endpoint = endpoints.iter().find(|(name, ..)| name.eq_ignore_ascii_case(&self.listener));
         endpoint.or(endpoints.first()).map(|(_, host, port)| (host.clone(), *port))
     }
 
-    /// A controller has said where it listens. To be followed by [`RaftTransport::set_voters`].
+    /// Remembers where a controller listens. Takes effect with the next [`RaftTransport::set_voters`].
     pub fn set_address(&mut self, id: i32, directory_id: Uuid, endpoints: &[(String, String, u16)]) {
         let Some(address) = self.address_of(endpoints).filter(|_| id != self.node_id) else { return };
         self.addresses.insert((id, directory_id), address);
     }
 
-    /// Sends what raft has to say. False when it is dropped: the peer is not known, or has not taken what came before.
+    /// Queues a message of raft. False if it is dropped, because the peer is unknown or its queue is full.
     pub fn send(&self, message: PeerMessage) -> bool {
         let (id, directory_id) = (message.to, message.to_directory);
         let peer = self.peers.get(&(id, directory_id)).or_else(|| self.peers.get(&(id, Uuid::nil())));
@@ -217,7 +218,7 @@ async fn deliver(
                     next_try = Instant::now() + backoff;
                     match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
                         Ok(open) => connection = Some(open),
-                        // The machine answers, and nobody listens.
+                        // The machine answers, and nothing listens on the port.
                         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => controller.gone(peer),
                         Err(_) => {}
                     }
@@ -259,7 +260,7 @@ async fn deliver(
     }
 }
 
-/// Connections for questions, by address.
+/// Sends questions to controllers, and keeps their idle connections.
 #[derive(Debug)]
 pub struct Questions {
     cluster_id: String,
@@ -268,19 +269,20 @@ pub struct Questions {
 }
 
 impl Questions {
-    /// To controllers of one cluster.
+    /// Has no connections yet. Controllers of another cluster than `cluster_id` refuse the questions.
     pub fn new(cluster_id: &str, dialer: Arc<Dialer>) -> Questions {
         Questions { cluster_id: cluster_id.to_owned(), dialer, idle: Mutex::default() }
     }
 
-    /// Asks the controller at an address, which has until `deadline`. An error does not tell whether it has heard.
+    /// Asks the controller at an address, which has until `deadline`. After an error, the question may have been
+    /// received or not.
     pub async fn ask(&self, host: &str, port: u16, question: &Question, deadline: Instant) -> io::Result<Answer> {
         let mut body = begin(QUESTION, &self.cluster_id)?;
         question.encode(&mut body).map_err(io::Error::other)?;
         let address = (host.to_owned(), port);
         let kept = self.idle.lock().get_mut(&address).and_then(Vec::pop);
         if let Some(mut connection) = kept {
-            // The other side may have closed it, or ended, since.
+            // The controller may have closed the idle connection, or ended.
             match connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await {
                 Ok(answer) => return self.finish(address, connection, &answer),
                 Err(error) if is_hang_up(&error) => {}

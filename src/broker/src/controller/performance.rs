@@ -1,13 +1,13 @@
-//! How long the controller's decisions take (`EventPerformanceMonitor`): slow ones are logged at once, and all of a period
-//! in one line.
+//! Logs how long the controller's decisions take (`EventPerformanceMonitor`): a slow one at once, and a summary for
+//! each period.
 //!
-//! Owned by the controller thread. Deliberately different: a period in which nothing was decided is not told, so that an idle
+//! Owned by the controller's thread. Deliberately different: a period without decisions is not logged, so that an idle
 //! node stays silent.
 
 use ottla_core::controller::requests::Request;
 use std::time::Duration;
 
-/// See the module.
+/// The durations of the controller's events in the present period.
 #[derive(Debug)]
 pub struct Performance {
     /// `controller.performance.sample.period.ms`.
@@ -21,7 +21,7 @@ pub struct Performance {
 }
 
 impl Performance {
-    /// Nothing was decided yet.
+    /// Begins the first period at `now_ms`.
     pub fn new(period_ms: u64, threshold_ms: u64, now_ms: u64) -> Performance {
         Performance {
             period_ms,
@@ -33,7 +33,7 @@ impl Performance {
         }
     }
 
-    /// An event has been processed: what to say about it as an error.
+    /// Counts an event. Returns the line to log if it was too slow.
     pub fn observe(&mut self, event: &'static str, took: Duration) -> Option<String> {
         if self.slowest.is_none_or(|(_, slowest)| slowest < took) {
             self.slowest = Some((event, took));
@@ -44,7 +44,7 @@ impl Performance {
             .then(|| format!("Exceptionally slow controller event {event} took {} ms.", took.as_millis()))
     }
 
-    /// What to say about a period that is over.
+    /// The line to log for a period that is over, if it had events.
     pub fn summary(&mut self, now_ms: u64) -> Option<String> {
         if now_ms < self.period_end_ms {
             return None;

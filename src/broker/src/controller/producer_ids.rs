@@ -11,18 +11,18 @@ use ottla_core::errors::KafkaError;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// What is left of the block at hand.
+/// The ids that are left of the present block.
 #[derive(Debug)]
 pub struct ProducerIds {
     broker_id: i32,
     block: Mutex<std::ops::Range<i64>>,
 }
 
-/// How long an allocation may take, the wait for the one before included.
+/// How long an allocation may take, including the wait for an earlier one.
 const TIMEOUT_MS: i32 = 10_000;
 
 impl ProducerIds {
-    /// Has no block yet.
+    /// Starts without a block.
     pub fn new(broker_id: i32) -> ProducerIds {
         ProducerIds { broker_id, block: Mutex::new(0..0) }
     }

@@ -1,12 +1,12 @@
-//! The thread that syncs raft's file for the controller. Only where there are other voters: a controller that waited for its disk
-//! would be silent, and they would elect another one.
+//! The thread that syncs raft's file for the controller. It is needed only if there are other voters: a controller that
+//! waited for its disk would send no heartbeats, and they would elect another leader.
 
 use super::inbox::ControllerInbox;
 use ottla_core::raft::node::NodeSync;
 use std::io;
 use std::sync::mpsc::{Sender, channel};
 
-/// Owned by the controller's thread; the other one ends with it.
+/// The way to the sync thread. Owned by the controller's thread; the sync thread ends when this is dropped.
 #[derive(Debug)]
 pub struct Syncer {
     controller: ControllerInbox,
@@ -14,12 +14,12 @@ pub struct Syncer {
 }
 
 impl Syncer {
-    /// Without a thread yet. What becomes of syncs is told to `controller`.
+    /// The thread is started with the first sync. Results go to `controller`.
     pub fn new(controller: ControllerInbox) -> Syncer {
         Syncer { controller, syncs: None }
     }
 
-    /// Has a sync run.
+    /// Hands a sync to the thread.
     pub fn run(&mut self, sync: NodeSync) -> io::Result<()> {
         let syncs = match &self.syncs {
             Some(syncs) => syncs,

@@ -46,25 +46,23 @@ const NO_LEADER: QuorumLeader = QuorumLeader { id: -1, epoch: 0, endpoints: Vec:
 pub struct QuorumStart<'a> {
     /// The node's configuration.
     pub config: &'a BrokerConfig,
-    /// The disks.
     pub storage: Arc<dyn Storage>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// `cluster.id`.
     pub cluster_id: String,
     /// `metadata.log.dir`.
     pub metadata_dir: PathBuf,
-    /// Its `directory.id`.
+    /// The `directory.id` of `metadata_dir`.
     pub directory_id: Uuid,
     /// This node's controller listeners: (name, host, port).
     pub endpoints: Vec<(String, String, u16)>,
     /// Where committed images go.
     pub images: Sender<Notice>,
-    /// Where messages for other voters are sent.
+    /// The runtime of the tasks that talk to other controllers.
     pub runtime: Handle,
-    /// The way to other controllers.
+    /// Opens connections to other controllers.
     pub dialer: Arc<Dialer>,
-    /// For ids and placement.
+    /// Randomness for ids and the placement of replicas.
     pub rng: Rng,
 }
 
@@ -97,8 +95,8 @@ pub struct ControllerThread {
 }
 
 impl ControllerThread {
-    /// Formats a new metadata directory and every log directory: the bootstrap records, the sole voter of a dynamic quorum, then
-    /// `meta.properties`, which makes the directories formatted ones.
+    /// Formats a new metadata directory and every log directory: the bootstrap records, the sole voter of a dynamic
+    /// quorum, then `meta.properties`, which makes the directories formatted ones.
     pub fn format(
         config: &BrokerConfig,
         storage: &dyn Storage,
@@ -205,17 +203,17 @@ impl ControllerThread {
         self.log.clone()
     }
 
-    /// Who reads it.
+    /// The brokers that follow the metadata log.
     pub fn observers(&self) -> Arc<Observers> {
         Arc::clone(&self.observers)
     }
 
-    /// Whether the metadata log waits for room.
+    /// A channel that says whether the metadata log is waiting for disk space.
     pub fn is_disk_full(&self) -> watch::Receiver<bool> {
         self.disk_retry.is_disk_full()
     }
 
-    /// Stops it and closes the metadata log.
+    /// Stops the thread and closes the metadata log.
     pub fn stop(&mut self) {
         self.disk_retry.disable();
         self.inbox.stop();

@@ -1,5 +1,6 @@
-//! Whether all brokers have an API. What a coordinator records for it may move to any of them, and the first releases register feature levels
-//! that they do not serve, so each is asked.
+//! Finds out whether all brokers support an API, before a coordinator writes records that any of them may have to load.
+//! Feature levels do not tell: early releases register levels that they do not serve. So each broker is asked for its
+//! ApiVersions.
 
 use super::brokers::Brokers;
 use super::shards::Host;
@@ -9,25 +10,25 @@ use ottla_protocol::messages::ApiVersionsRequest;
 use parking_lot::Mutex;
 use std::time::Duration;
 
-/// How long another broker may take to say what it has.
+/// How long another broker may take to answer ApiVersions.
 const VERSIONS_WAIT: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// Asks the other brokers for their APIs, and remembers those that all support.
 #[derive(Debug)]
 pub struct ApiSupport {
     node_id: i32,
     host: Host,
     brokers: Brokers,
-    /// The keys of APIs that all have had once.
+    /// The keys of the APIs that all brokers supported when they were asked.
     supported: Mutex<Vec<i16>>,
 }
 
 /// Why an API is not to be used yet.
 #[derive(Clone, Copy, Debug)]
 pub enum Unsupported {
-    /// This broker does not have it.
+    /// The broker with this id lacks the API.
     Lacking(i32),
-    /// One that counts as alive does not answer.
+    /// A broker that counts as alive does not answer.
     Unknown,
 }
 
@@ -54,7 +55,7 @@ impl ApiSupport {
         result.inspect(|()| self.assume_supported(api_key))
     }
 
-    /// Nobody is asked for it any more.
+    /// Takes the API as supported from now on, without asking again.
     pub fn assume_supported(&self, api_key: i16) {
         let mut supported = self.supported.lock();
         if !supported.contains(&api_key) {

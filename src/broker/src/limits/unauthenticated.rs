@@ -1,9 +1,9 @@
-//! The connections of one listener of which it is not known yet whose they are.
+//! The connections of one listener that have not finished TLS and SASL yet.
 //!
 //! Invariants
-//! - Together they take a bounded amount of memory, which is none of the node's budget. When it is used up the oldest ones are turned out:
-//!   a client that means it is done in a moment.
-//! - Their handshakes leave half of the workers to those who are known.
+//! - Together they take a bounded amount of memory, apart from the node's budget. Beyond the bound the oldest ones are
+//!   closed: a real client authenticates in a moment.
+//! - Their handshakes leave half of the workers to authenticated connections.
 
 use super::budget::Budget;
 use crate::time;
@@ -18,11 +18,11 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
 const BYTES_MAX: usize = 64 << 20;
-/// What a connection is counted as once it has begun, beside its bytes.
+/// The memory that a connection counts for once it has sent anything, beside its bytes.
 const CONNECTION_BYTES: usize = 8 * 1024;
-/// Buffers grow by doubling.
+/// Received bytes count twice, because buffers grow by doubling.
 const GROWTH: usize = 2;
-/// For TLS and the login together.
+/// The time that a connection has for TLS and the login together.
 const TIME_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -30,18 +30,18 @@ pub struct UnauthenticatedPool {
     usage: Mutex<Usage>,
     next: AtomicU64,
     turns: Semaphore,
-    /// What their frames are reserved from. Nobody waits for it.
+    /// The budget that the frames of these connections are reserved from. It is large enough that none waits for it.
     pub budget: Arc<Budget>,
 }
 
 #[derive(Debug, Default)]
 struct Usage {
-    /// Those that have sent something, the oldest first.
+    /// The connections that have sent something, oldest first: the bytes of each, and the way to evict it.
     all: BTreeMap<u64, (usize, Arc<Notify>)>,
     bytes: usize,
 }
 
-/// One connection's place.
+/// One connection's place in an [`UnauthenticatedPool`].
 #[derive(Debug)]
 pub struct Unauthenticated {
     pub pool: Arc<UnauthenticatedPool>,
@@ -83,7 +83,7 @@ impl UnauthenticatedPool {
 }
 
 impl Unauthenticated {
-    /// So many more bytes have come.
+    /// Counts `count` received bytes, and evicts the oldest connections while the pool is over its bound.
     pub fn received(&self, count: usize) {
         let Usage { all, bytes } = &mut *self.pool.usage.lock();
         let (own, _) = all.entry(self.number).or_insert_with(|| (0, Arc::clone(&self.evicted)));
@@ -97,15 +97,16 @@ impl Unauthenticated {
         }
     }
 
-    /// It is known now, or gone.
+    /// Stops counting the connection: it has authenticated, or is closed.
     pub fn leave(&self) {
         let Usage { all, bytes } = &mut *self.pool.usage.lock();
         *bytes -= all.remove(&self.number).map_or(0, |(held, _)| held);
     }
 
-    /// Returns when it has to go, unless it is known by then.
+    /// Returns when the connection is evicted or its time is over. Unless it has authenticated, it is then to be
+    /// closed.
     pub async fn is_overdue(&self) {
-        // Either way.
+        // A time-out and an eviction mean the same.
         let _ = time::timeout(TIME_MAX, self.evicted.notified()).await;
     }
 }

@@ -1,10 +1,11 @@
-//! The broker's life at its controller, shared: one task leads it (`boot::lifecycle`), others tell it something, wait for it, or wish it to end.
+//! The broker's lifecycle, shared between tasks. One task drives it (`boot::lifecycle`); others change it, look at it,
+//! or wait for a phase.
 
 use ottla_core::broker_lifecycle::{BrokerLifecycle, Phase};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-/// See the module.
+/// A [`BrokerLifecycle`] behind a lock, with ways to wait for its changes.
 #[derive(Debug)]
 pub struct SharedLifecycle {
     state: Mutex<BrokerLifecycle>,
@@ -13,12 +14,12 @@ pub struct SharedLifecycle {
 }
 
 impl SharedLifecycle {
-    /// One that is to be led.
+    /// Takes over a lifecycle that has not started yet.
     pub fn new(state: BrokerLifecycle) -> SharedLifecycle {
         SharedLifecycle { phase: watch::Sender::new(state.phase()), state: Mutex::new(state), changed: Notify::new() }
     }
 
-    /// For the task that leads it, and for looking.
+    /// Runs `act` under the lock. Only the driving task may change the state this way; others use it to look.
     pub fn with<T>(&self, act: impl FnOnce(&mut BrokerLifecycle) -> T) -> T {
         let mut state = self.state.lock();
         let result = act(&mut state);
@@ -26,20 +27,20 @@ impl SharedLifecycle {
         result
     }
 
-    /// As [`SharedLifecycle::with`], for everybody else: the task looks what follows.
+    /// Changes the state from another task, and wakes the driving task to act on it.
     pub fn notify(&self, act: impl FnOnce(&mut BrokerLifecycle)) {
         self.with(act);
         self.changed.notify_one();
     }
 
-    /// Returns when somebody has told something.
+    /// Waits for the next call of [`SharedLifecycle::notify`].
     pub async fn notified(&self) {
         self.changed.notified().await;
     }
 
-    /// Returns when it has come so far, or further.
+    /// Waits until the lifecycle has reached `phase`, or a later one.
     pub async fn reaches(&self, phase: Phase) {
-        // The sender lives as long as this does.
+        // The sender lives as long as `self`.
         let _ = self.phase.subscribe().wait_for(|reached| *reached >= phase).await;
     }
 }

@@ -1,4 +1,5 @@
-//! Logs that were made in the place of lost ones are known as such until the controller is told, whatever process tells it.
+//! Remembers logs that were recreated empty in place of lost ones, until the controller has been told. The list is on
+//! disk, so a later process can still report them.
 
 use super::{FailedLog, KnownLog};
 use crate::log::StorageError;
@@ -8,11 +9,11 @@ use ottla_base::storage::Storage;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// Ours alone; Kafka looks at no file that it does not know.
+/// The file with the list, in the metadata directory. Kafka ignores it.
 const FILE_NAME: &str = "ottla-made-anew";
 
-/// Logs that were made although their partitions were not new. The controller takes such a log for the one that it knows of, and might have it
-/// lead and the others truncate to nothing, until it is told. A process that ends before that leaves it to the next one, which finds a log.
+/// Logs that were created although their partitions were not new. Until the controller is told, it takes such a log for
+/// the old one. It might elect it, and the other replicas would truncate everything.
 #[derive(Debug)]
 pub struct RecreatedLogs {
     dir: PathBuf,
@@ -22,7 +23,7 @@ pub struct RecreatedLogs {
 }
 
 impl RecreatedLogs {
-    /// What earlier processes have left to tell. `dir` is where the metadata is.
+    /// Reads what earlier processes have left to report. `dir` is the metadata directory.
     pub fn open(storage: &dyn Storage, dir: impl Into<PathBuf>) -> Result<RecreatedLogs, StorageError> {
         let dir = dir.into();
         let names = match checkpoints::read(storage, &dir, FILE_NAME) {
@@ -41,12 +42,12 @@ impl RecreatedLogs {
         })
     }
 
-    /// Whether the log of a partition was made so.
+    /// Whether the log of `partition` was recreated.
     pub fn contains(&self, partition: &(String, i32)) -> bool {
         self.names.contains(partition)
     }
 
-    /// Before logs are made. It is on the medium when this returns.
+    /// Adds partitions before their logs are created. The list is on disk when this returns.
     pub fn add(
         &mut self,
         storage: &dyn Storage,
@@ -62,13 +63,13 @@ impl RecreatedLogs {
         Ok(())
     }
 
-    /// One of them is in service from here on: the controller has to know of it before it has this node lead.
+    /// Notes that a recreated log is in service: the controller must know of it before it lets this node lead.
     pub fn must_report(&mut self, partition: (Uuid, i32)) {
         self.unreported.insert(partition);
     }
 
-    /// A log cannot be opened, and may turn out to be lost when it can: the controller has to know that it is out of service before it has this
-    /// node lead.
+    /// Notes a log that cannot be opened, and may turn out to be lost. The controller must know that it is out of
+    /// service before it lets this node lead.
     pub fn not_opened(&mut self, partition: (Uuid, i32), known: &KnownLog) {
         if known.was_missing {
             self.must_report(partition);
@@ -76,7 +77,7 @@ impl RecreatedLogs {
         self.unopened.insert(partition);
     }
 
-    /// The controller knows where these are, or that they are out of service.
+    /// Notes that the controller knows where these logs are, or that they are out of service.
     pub fn assignments_reported<'a>(&mut self, reported: impl IntoIterator<Item = &'a (Uuid, i32)>) {
         for partition in reported {
             self.unopened.remove(partition);
@@ -88,13 +89,15 @@ impl RecreatedLogs {
         self.unreported.is_empty() && self.unopened.is_empty()
     }
 
-    /// Those that the controller has not been told of yet.
+    /// The recreated logs that the controller has not been told of yet.
     pub fn unreported(&self) -> &BTreeSet<(Uuid, i32)> {
         &self.unreported
     }
 
-    /// The controller knows of these; `failed` are not served now, and still to be told. An error when the next process would tell it again:
-    /// they may have filled by then, so it has to be tried again before this node serves.
+    /// Notes that the controller knows of `reported`. Logs in `failed` are not served now, and stay on the list.
+    ///
+    /// After an error the call must be repeated before this node serves: otherwise the next process would report the
+    /// logs as empty again, when they may have records.
     pub fn reported<'a>(
         &mut self,
         storage: &dyn Storage,
@@ -111,7 +114,8 @@ impl RecreatedLogs {
         Ok(())
     }
 
-    /// The controller knows of all but these. From here on the others are as good as any log, also for the next process.
+    /// Keeps only the `unreported` logs on the list. The others are ordinary logs from now on, also for the next
+    /// process.
     fn retain(
         &mut self,
         storage: &dyn Storage,

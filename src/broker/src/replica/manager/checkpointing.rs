@@ -1,7 +1,7 @@
-//! What log directories say of their logs: checkpoints while the node runs, before logs are cut, and at a clean stop.
+//! Writes the checkpoints of log directories: while the node runs, before logs are truncated, and at a clean stop.
 //!
-//! `ottla_core::log_manager` decides what happens in which order; here are the locks, and the threads that cut and close many logs side by side. Runs
-//! on the blocking pool, and on the thread that stops the node.
+//! `ottla_core::log_manager` decides the order; this file has the locks, and the threads that truncate and close many
+//! logs in parallel. Runs on the blocking pool, and on the thread that stops the node.
 
 use super::ReplicaManager;
 use crate::replica::Replica;
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Logs that are closed or cut at once.
+/// Threads that close or truncate logs at once.
 const CLOSERS: usize = 16;
 
 impl ReplicaManager {
@@ -23,7 +23,7 @@ impl ReplicaManager {
         self.checkpoint(&[Checkpoint::HighWatermark]);
     }
 
-    /// Writes `recovery-point-offset-checkpoint` where it changed, and the starts that belong to it.
+    /// Writes `recovery-point-offset-checkpoint` where it changed, after `log-start-offset-checkpoint`.
     pub fn checkpoint_recovery_points(&self) {
         self.checkpoint(&[Checkpoint::LogStart, Checkpoint::RecoveryPoint]);
     }
@@ -38,7 +38,7 @@ impl ReplicaManager {
         failed.iter().for_each(|(directory, error)| self.checkpoint_failed(*directory, error));
     }
 
-    /// Writes the recovery points if the one of `replica` that was written last is below `offset`. False if it still is.
+    /// Makes sure that the checkpointed recovery point of `replica` has reached `offset`. False if it has not.
     pub(in crate::replica) fn checkpoint_recovery_point_of(&self, replica: &Replica, offset: i64) -> bool {
         let directory = self.directories.index_of(replica.directory());
         let is_written = || {
@@ -52,13 +52,15 @@ impl ReplicaManager {
         is_written()
     }
 
-    /// Cuts logs as [`Follow::Truncate`] said: many at once, because each waits for the disk. False when nothing may be cut yet.
+    /// Truncates the logs of followers, in parallel because each waits for the disk. False if nothing may be truncated
+    /// yet.
     pub(in crate::replica) fn truncate(self: &Arc<Self>, cuts: &[(Arc<Replica>, FetchPosition, i64)]) -> bool {
         let lower_cleaned = || {
             let lowered = self.lower_cleaned(cuts.iter().map(|(replica, _, offset)| (&**replica, *offset)));
             lowered.inspect_err(|error| tracing::warn!("logs are not cut yet, or may be taken for compacted: {error}"))
         };
-        // Until the logs are cut no checkpoint may say again what was taken back.
+        // The lock is held until the logs are truncated, so that no checkpoint brings back the offsets that were
+        // lowered.
         let logs = &mut *self.logs.lock();
         if lower_cleaned().is_err() {
             return false;
@@ -69,7 +71,7 @@ impl ReplicaManager {
             offsets.entry(directory).or_default().insert(name_of(replica), *offset);
         }
         if offsets.keys().any(|directory| self.directories.is_offline(*directory)) {
-            // Its replicas are leaving service.
+            // The replicas of an offline directory are about to leave service.
             return false;
         }
         let truncation = match logs.begin_truncation(&*self.storage, offsets) {
@@ -86,10 +88,11 @@ impl ReplicaManager {
                 unsynced.lock().insert(name_of(replica));
             }
         });
-        // A cleaning may have ended before its log was cut, and the cut may have gone back to the start of a batch.
+        // A compaction may have ended before its log was truncated, and a truncation may go back to the start of a
+        // batch.
         let _ = lower_cleaned();
         let mut unsynced = unsynced.into_inner();
-        // One after the other: the first one writes what all have in common.
+        // The logs are synced in turn: the first sync writes what all have in common.
         for (replica, ..) in cuts {
             if let Err(error) = replica.with_partition(|partition, _| partition.log_mut().sync_truncation()) {
                 tracing::error!(topic = %replica.topic, partition = replica.index, %error, "a truncation does not reach the disk");
@@ -103,7 +106,7 @@ impl ReplicaManager {
         true
     }
 
-    /// What a checkpoint is to say now, of the directories that are in service.
+    /// The offsets that `checkpoint` should have now, for each directory in service.
     fn offsets(&self, checkpoint: Checkpoint) -> ByDirectory<Offsets> {
         let in_service = (0..self.directories.all().len()).filter(|directory| !self.directories.is_offline(*directory));
         let mut out: ByDirectory<Offsets> = in_service.map(|directory| (directory, Offsets::new())).collect();
@@ -112,7 +115,7 @@ impl ReplicaManager {
                 offsets.insert(name, value);
             }
         };
-        // What is known of a log must not be forgotten because it is not open, or not yet.
+        // Logs that are not open keep their entries.
         for (name, known) in self.found.lock().iter() {
             say(known.directory, name.clone(), known.says(checkpoint));
         }
@@ -120,7 +123,7 @@ impl ReplicaManager {
             say(failed.known.directory, (failed.topic.to_string(), *index), failed.known.says(checkpoint));
         }
         for replica in self.all() {
-            // What is published needs no owner.
+            // The published view can be read without locking the partition.
             let value = match checkpoint {
                 Checkpoint::LogStart => replica.view().log.log_start_offset,
                 Checkpoint::HighWatermark => replica.view().log.high_watermark,
@@ -134,13 +137,13 @@ impl ReplicaManager {
     fn checkpoint_failed(&self, directory: usize, error: &StorageError) {
         tracing::warn!("a checkpoint cannot be written: {error}");
         if error.damage() == Damage::None {
-            // As if something had been written since: it is tried again when the time has come.
+            // Marking a change makes the periodic work try the checkpoint again.
             self.effects.changes.mark();
         }
         self.directory_failed(directory, error);
     }
 
-    /// Stops cleanly: everything on the medium, checkpoints and the markers of a clean stop written.
+    /// Stops cleanly: syncs and closes all logs, then writes the checkpoints and the markers of a clean stop.
     pub fn shut_down(&self, broker_epoch: i64) {
         self.stop_cleaning();
         let mut unclean: BTreeSet<usize> = self.stop_moving().into_iter().collect();
@@ -182,7 +185,7 @@ impl Logs for Closing<'_> {
     }
 }
 
-/// Each waits for the disk, and the disk serves several waits at once.
+/// Runs `act` on all items, on up to [`CLOSERS`] threads. A disk serves several syncs at once.
 fn side_by_side<T: Sync>(all: &[T], act: impl Fn(&T) + Sync) {
     std::thread::scope(|scope| {
         for share in all.chunks(all.len().div_ceil(CLOSERS).max(1)) {

@@ -12,7 +12,7 @@ use ottla_core::metadata::image::{ConfigResource, MetadataImage};
 use std::collections::BTreeSet;
 
 impl ReplicaManager {
-    /// Before a log is opened.
+    /// Refuses a log that must not be opened: that of a tiered topic, or one whose directory belongs to another topic.
     pub(super) fn check_servable(
         &self,
         change: &LocalPartition,
@@ -22,7 +22,8 @@ impl ReplicaManager {
         let topic = &change.topic;
         let tiering = image.topic_configs(topic).and_then(|configs| configs.get(keys::topic::REMOTE_STORAGE_ENABLE));
         if tiering.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-            // The log would begin at its first local segment, and Kafka would then delete everything below from the remote store.
+            // The log would begin at its first local segment, and Kafka would then delete everything below from the
+            // remote store.
             return Err(LogError::Refused(format!(
                 "{topic} has remote.storage.enable=true, and this broker has no tiered storage. The log is left as it is, for Apache \
                  Kafka to serve. To serve the local records here, and give up for good those that are only in the remote store, set \
@@ -47,15 +48,16 @@ impl ReplicaManager {
         read_topic_id(&*self.storage, &dir).filter(|id| *id != topic_id)
     }
 
-    /// Whether a name that was found at the start now leads to the open log of another topic, as it does on a file system
-    /// that ignores the case of names.
+    /// Whether a name that was found at the start now leads to the open log of another topic, as it does on a file
+    /// system that ignores the case of names.
     pub(super) fn is_open_in_other_case(&self, topic: &str, index: i32, directory: usize) -> bool {
         let dir = self.directories.path(directory).join(log_dir_name(topic, index));
         let replica = read_topic_id(&*self.storage, &dir).and_then(|id| self.get(id, index));
         replica.is_some_and(|replica| replica.topic.eq_ignore_ascii_case(topic))
     }
 
-    /// Unopened logs whose refusal `changes` may have ended: their topic has another configuration, or one of nearly its name is gone.
+    /// The unopened logs that `changes` may allow now: their topic's configuration has changed, or a topic whose name
+    /// differs only in case was deleted.
     pub fn unopened_after(&self, changes: &Changes, image: &MetadataImage) -> LocalReplicaChanges {
         let configured = changes.configs.iter().filter(|resource| resource.resource_type == ConfigResource::TOPIC);
         let names =
