@@ -7,9 +7,7 @@ use super::generated;
 use super::listeners::{PER_LISTENER_ONLY, listener_suffix};
 use super::reconfiguration;
 use super::table;
-use super::topic::TopicDefaults;
 use super::value::{ConfigError, Value, parse_value};
-use super::values::Values;
 use crate::java;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@
 //! Pure: the file's bytes, the environment and the overrides are handed in. Each setting keeps its [`Origin`], so that
 //! a refusal can say where the value was set.
 
-use super::def::{ConfigDef, Scope};
+use super::def::{self, ConfigDef, Scope, Type};
 use super::properties::{self, Property};
 use super::table;
 use super::value::ConfigError;
@@ -250,7 +250,7 @@ impl Settings {
     /// Without a file, the sample's values give way to related keys that are set on purpose: for example its advertised
     /// address to `listeners`, and its `log.dirs` to `log.dir`, which would otherwise lose.
     fn supersede(&mut self, key: &str, value: &str, origin: Origin) {
-        let is_optional_class = |def: &def::ConfigDef| def.ty == def::Type::Class && def.default == def::Default::Null;
+        let is_optional_class = |def: &ConfigDef| def.ty == Type::Class && def.default == def::Default::Null;
         if value.trim().is_empty() && table::find(Scope::Broker, key).is_some_and(is_optional_class) {
             self.remove(key);
             return;
@@ -331,7 +331,7 @@ pub fn is_known(key: &str) -> bool {
 }
 
 /// The key of the table that `listener.name.<listener>.[<mechanism>.]<key>` sets for one listener.
-pub fn listener_base_key(key: &str) -> Option<&'static def::ConfigDef> {
+pub fn listener_base_key(key: &str) -> Option<&'static ConfigDef> {
     let (_, rest) = key.strip_prefix("listener.name.")?.split_once('.')?;
     table::find(Scope::Broker, rest).or_else(|| table::find(Scope::Broker, rest.split_once('.')?.1))
 }
