@@ -5,7 +5,7 @@ use ottla_core::coordinator::group::consumer::assignor::{Assignor, Subscriber};
 use ottla_core::coordinator::group::modern::Partitions;
 use ottla_core::coordinator::group::share;
 use ottla_core::coordinator::group::streams::api::TaskOffset;
-use ottla_core::coordinator::group::streams::assignor::{Extent, Runner, assign};
+use ottla_core::coordinator::group::streams::assignor::{AssignmentMemberSpec, ConfiguredSubtopology, assign};
 use ottla_core::coordinator::group::streams::tasks::{Role, Task, Tasks};
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
@@ -110,7 +110,7 @@ fn our_task_assignor_assigns_as_kafkas() {
     for line in text.lines() {
         match line.split('\t').collect::<Vec<_>>()[..] {
             ["subtopology", id, tasks, is_stateful] => {
-                parts.push(Extent {
+                parts.push(ConfiguredSubtopology {
                     id: id.to_owned(),
                     tasks: tasks.parse().unwrap(),
                     is_stateful: is_stateful == "true",
@@ -120,7 +120,7 @@ fn our_task_assignor_assigns_as_kafkas() {
                 members.push((id, process_id, tasks(active, standby), task_offsets(offsets), tasks(to_run, to_copy)));
             }
             ["assign", standbys] => {
-                let runners = members.iter().map(|(id, process_id, assigned, offsets, _)| Runner {
+                let runners = members.iter().map(|(id, process_id, assigned, offsets, _)| AssignmentMemberSpec {
                     id,
                     process_id,
                     assigned,

@@ -62,3 +62,42 @@ fn no_module_of_the_broker_uses_one_above_it() {
     assert!(seen > 100, "only {seen} uses were found");
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
+
+/// The words of a file's code, without its comments.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let code = text.lines().map(|line| line.split("//").next().unwrap_or_default());
+    code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'))
+}
+
+#[test]
+fn no_kind_of_group_uses_the_dispatcher_and_the_frame_uses_no_kind() {
+    const DISPATCHER: &[&str] = &["shard", "GroupCoordinator", "GroupShard"];
+    const ALL_GROUPS: &[&str] = &["registry", "GroupRegistry", "OffsetStore", "OffsetMetadataManager"];
+    const CONSUMER: &[&str] = &["ConsumerGroup", "ConsumerResult", "ConsumerConfig"];
+    const SHARE: &[&str] = &["ShareGroup", "ShareResult", "ShareConfig"];
+    const STREAMS: &[&str] = &["StreamsGroup", "StreamsResult", "StreamsConfig"];
+    let folders: [(&str, &[&[&str]]); 6] = [
+        ("offsets", &[DISPATCHER]),
+        ("consumer", &[DISPATCHER, ALL_GROUPS, SHARE, STREAMS, &["streams"]]),
+        ("share", &[DISPATCHER, ALL_GROUPS, CONSUMER, STREAMS, &["consumer", "streams"]]),
+        ("streams", &[DISPATCHER, ALL_GROUPS, CONSUMER, SHARE, &["consumer"]]),
+        ("modern", &[DISPATCHER, ALL_GROUPS, CONSUMER, SHARE, STREAMS, &["consumer", "share", "streams"]]),
+        ("classic", &[DISPATCHER, ALL_GROUPS, CONSUMER, SHARE, STREAMS, &["modern"]]),
+    ];
+    assert!(words("use super::shard::X; // GroupShard").filter(|word| DISPATCHER.contains(word)).eq(["shard"]));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/core/src/coordinator/group");
+    let mut wrong = Vec::new();
+    for (folder, forbidden) in folders {
+        let (forbidden, mut paths) = (forbidden.concat(), vec![root.join(folder)]);
+        while let Some(path) = paths.pop() {
+            if path.is_dir() {
+                paths.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+                continue;
+            }
+            let text = std::fs::read_to_string(&path).unwrap();
+            let used = words(&text).filter(|word| forbidden.contains(word));
+            wrong.extend(used.map(|word| format!("{} uses {word}", path.display())));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}

@@ -13,7 +13,7 @@ use ottla_core::coordinator::entries::{Entries, Record};
 use ottla_core::coordinator::group::api::*;
 use ottla_core::coordinator::group::offsets::View;
 use ottla_core::coordinator::group::{
-    ClassicGroup, ClassicState, CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard, records,
+    ClassicGroup, ClassicGroupState, CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard, records,
 };
 use ottla_core::coordinator::loading::Loading;
 use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
@@ -315,6 +315,7 @@ impl World {
                 }
             }
         });
+        ensure!(shard.breach().is_none(), "an invariant is broken: {:?}", shard.breach());
         if let Some(node) = &mut self.node {
             node.shard = Some(shard);
         }
@@ -721,10 +722,10 @@ impl World {
         }
         let (now, then) = (live.state().classic_group(GROUP), replayed.state().classic_group(GROUP));
         match (now, then) {
-            (Some(now), Some(then)) if now.state == ClassicState::Stable => {
+            (Some(now), Some(then)) if now.state == ClassicGroupState::Stable => {
                 ensure!(recorded(now) == recorded(then), "memory has {now:?}, the log {then:?}");
             }
-            (Some(now), Some(then)) if now.state == ClassicState::Empty && !self.groups.unrecorded => {
+            (Some(now), Some(then)) if now.state == ClassicGroupState::Empty && !self.groups.unrecorded => {
                 ensure!(then.members.is_empty(), "members of an empty group are in the log: {then:?}");
                 ensure!(now.generation_id == then.generation_id, "memory has {now:?}, the log {then:?}");
             }
@@ -760,7 +761,7 @@ impl World {
             return violation("no coordinator".into());
         };
         let Some(group) = shard.state().classic_group(GROUP) else { return violation("no group".into()) };
-        ensure!(group.state == ClassicState::Stable, "the group does not settle: {group:?}");
+        ensure!(group.state == ClassicGroupState::Stable, "the group does not settle: {group:?}");
         let living: Vec<&Member> = self.groups.members.iter().filter(|m| m.doing != Doing::Nothing).collect();
         for member in &living {
             let settled = member.doing == Doing::Stable && member.generation == group.generation_id;

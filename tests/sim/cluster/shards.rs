@@ -122,6 +122,9 @@ impl World {
             })
         });
         result?;
+        if let Some(breach) = coordinator.shard.breach() {
+            return Err(format!("an invariant is broken in {breach}").into());
+        }
         *S::of(self.process(id)?) = Some(coordinator);
         replies.into_iter().try_for_each(|(token, response)| S::answered(self, id, key, token, response))?;
         S::settled(self, id)

@@ -9,7 +9,7 @@ use ottla_core::coordinator::group::api::{
     DeletedTopic, DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
 use ottla_core::coordinator::group::consumer::ConsumerConfig;
-use ottla_core::coordinator::group::consumer::api::Matches;
+use ottla_core::coordinator::group::consumer::api::ResolvedRegexes;
 use ottla_core::coordinator::group::consumer::assignor::Assignor;
 use ottla_core::coordinator::group::meters::{Census, GroupMeters};
 use ottla_core::coordinator::group::modern::{Bounded, MembershipConfig, Partitions, Undescribed};
@@ -127,9 +127,9 @@ impl GroupCoordinators {
         self.kind.matching.acquire().await.ok()
     }
 
-    pub fn take_matches(&self, matches: Matches) {
+    pub fn on_regexes_resolved(&self, matches: ResolvedRegexes) {
         if let Some(index) = self.partition_for(&matches.group_id) {
-            self.tell(index, GroupRequest::Matches(matches));
+            self.tell(index, GroupRequest::ResolvedRegexes(matches));
         }
     }
 

@@ -136,7 +136,7 @@ enum Slot<S: StateMachine> {
         told: Vec<S::Request>,
     },
     Active(Arc<ShardHandle<S>>),
-    /// The partition cannot be read; the reason is in the log.
+    /// The partition cannot be read, or its shard has broken an invariant; the reason is in the log.
     Failed,
 }
 
@@ -522,6 +522,29 @@ impl<K: Kind> Shards<K> {
         state.send(replies);
         for call in state.shard.take_calls() {
             self.kind.call(handle.replica.index, call);
+        }
+        if let Some(breach) = state.shard.breach() {
+            self.take_offline(handle, breach);
+            // The requests that wait are told NOT_COORDINATOR.
+            state.waiting.clear();
+        }
+    }
+
+    /// Leaves a shard that has broken an invariant as one whose load has failed.
+    fn take_offline(&self, handle: &ShardHandle<K::Machine>, breach: &str) {
+        let index = handle.replica.index;
+        tracing::error!(
+            partition = index,
+            "the {} coordinator of {}-{index} is offline, because an invariant is broken in {breach}. This is a bug in \
+             Ottla. Restart the node, or move the partition's leader, to load the coordinator again.",
+            K::NAME,
+            K::TOPIC
+        );
+        *handle.is_unloaded.lock() = true;
+        if let Some(slot) = self.shards.write().get_mut(&index)
+            && matches!(slot, Slot::Active(active) if std::ptr::eq(Arc::as_ptr(active), handle))
+        {
+            *slot = Slot::Failed;
         }
     }
 

@@ -13,6 +13,8 @@
 //! - Records change the state only after the log has taken them, so a refused append leaves nothing to undo.
 //! - A reply that depends on a write leaves when the high watermark has passed that write, with the machine's error
 //!   when that takes longer than `write_timeout_ms` (`offsets.commit.timeout.ms`), or with NOT_COORDINATOR at unload.
+//! - An operation that reports a breach of an invariant writes and answers nothing, and neither does any later one. The
+//!   shell looks at [`Shard::breach`] after each call, and takes such a shard offline.
 //! - Every timer is set again by the replay, or by [`StateMachine::on_loaded`].
 
 use super::entries::{Entries, Record};
@@ -220,6 +222,7 @@ pub struct Cx<'a, S: StateMachine> {
     after_writes: Vec<(RequestToken, S::Response)>,
     writes: Vec<PlannedWrite<S>>,
     calls: &'a mut Vec<S::Call>,
+    breach: &'a mut Option<String>,
 }
 
 impl<S: StateMachine> Cx<'_, S> {
@@ -248,6 +251,11 @@ impl<S: StateMachine> Cx<'_, S> {
     /// Has the shell ask somebody, whatever is still uncommitted.
     pub fn call(&mut self, call: S::Call) {
         self.calls.push(call);
+    }
+
+    /// Stops the shard, because its state breaks an invariant. `what` names the invariant and its owner, for the log.
+    pub fn report_breach(&mut self, what: String) {
+        self.breach.get_or_insert(what);
     }
 
     /// Whether this operation appends something.
@@ -281,6 +289,7 @@ pub struct Shard<S: StateMachine> {
     end_offset: i64,
     high_watermark: i64,
     write_timeout_ms: u64,
+    breach: Option<String>,
 }
 
 impl<S: StateMachine> Shard<S> {
@@ -296,6 +305,7 @@ impl<S: StateMachine> Shard<S> {
             end_offset: 0,
             high_watermark: 0,
             write_timeout_ms,
+            breach: None,
         }
     }
 
@@ -307,6 +317,11 @@ impl<S: StateMachine> Shard<S> {
     /// The state, for a change of its configuration. Whatever is recorded must go through [`Shard::handle`].
     pub fn state_mut(&mut self) -> &mut S {
         &mut self.state
+    }
+
+    /// The broken invariant that has stopped this shard, if any. Requests that wait in it are never answered.
+    pub fn breach(&self) -> Option<&str> {
+        self.breach.as_deref()
     }
 
     /// One past the last record that this shard knows to be in the log.
@@ -522,6 +537,9 @@ impl<S: StateMachine> Shard<S> {
     }
 
     fn run(&mut self, now: Now, operation: impl FnOnce(&mut S, &mut Cx<'_, S>)) -> Outcome<S> {
+        if self.breach.is_some() {
+            return Outcome::empty();
+        }
         let mut cx = Cx {
             now,
             rng: &mut self.rng,
@@ -530,9 +548,16 @@ impl<S: StateMachine> Shard<S> {
             after_writes: Vec::new(),
             writes: Vec::new(),
             calls: &mut self.calls,
+            breach: &mut self.breach,
         };
         operation(&mut self.state, &mut cx);
         let Cx { mut replies, after_writes, mut writes, .. } = cx;
+        if self.breach.is_some() {
+            self.pending.clear();
+            self.timers.clear();
+            self.calls.clear();
+            return Outcome::empty();
+        }
         if let Some(last) = writes.last_mut() {
             last.waits.replies.extend(after_writes);
         } else if self.end_offset > self.high_watermark && !after_writes.is_empty() {

@@ -44,7 +44,7 @@ fn census(page: &mut Page<'_>, node: &Node) -> fmt::Result {
             page.gauge(&format!("{CLASSIC}:NumGroups"), count)?;
         }
         for state in states {
-            let count = groups().filter(|group| group.1 == *state).count() as f64;
+            let count = groups().filter(|group| group.1.name() == *state).count() as f64;
             page.gauge(&format!("{GROUPS}:state={state}:{protocol}-group-count"), count)?;
             if kind == GroupType::Classic {
                 page.gauge(&format!("{CLASSIC}:NumGroups{state}"), count)?;

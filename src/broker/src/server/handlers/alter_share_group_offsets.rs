@@ -12,7 +12,7 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use ottla_base::ids::ZERO_UUID;
 use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::coordinator::group::share::api::{Answer, Operation, Start};
+use ottla_core::coordinator::group::share::api::{Operation, OperationResult, Start};
 use ottla_core::errors::{ApiError, KafkaError};
 use std::collections::BTreeMap;
 
@@ -87,7 +87,7 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
 async fn set(context: &RequestContext, group_id: &str, starts: &[Start]) -> Result<Vec<Option<ApiError>>, ApiError> {
     let node = context.node();
     share_groups::check_cluster(node).await?;
-    let Answer::StateEpoch(epoch) =
+    let OperationResult::StateEpoch(epoch) =
         share_groups::ask(node, group_id, Operation::Alter(Start::partitions(starts))).await?
     else {
         return Err(ApiError::bare(KafkaError::UnknownServerError));

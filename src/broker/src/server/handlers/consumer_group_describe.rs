@@ -28,7 +28,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) 
                     (group.error_code, group.error_message) = (error.code(), message.map(text))
                 }
                 Ok(described) => {
-                    group.group_state = text(described.state);
+                    group.group_state = text(described.state.name());
                     (group.group_epoch, group.assignment_epoch) = (described.group_epoch, described.assignment_epoch);
                     group.assignor_name = text(described.assignor);
                     group.members = described.members.into_iter().map(|it| member(it, context.version())).collect();

@@ -14,7 +14,7 @@ use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, To
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::consumer::api::{Heartbeat, Matches, Standing};
+use ottla_core::coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
 use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
 use ottla_core::errors::{ApiError, KafkaError};
 use std::sync::Arc;
@@ -28,15 +28,15 @@ async fn handle(context: RequestContext, request: ConsumerGroupHeartbeatRequest)
         Err(ApiError { error, message }) => {
             (response.error_code, response.error_message) = (error.code(), message.map(text))
         }
-        Ok(Standing { member_id, member_epoch, heartbeat_interval_ms, assignment, to_match }) => {
+        Ok(HeartbeatResult { member_id, member_epoch, heartbeat_interval_ms, assignment, regexes_to_resolve }) => {
             response.member_id = Some(text(member_id));
             (response.member_epoch, response.heartbeat_interval_ms) = (member_epoch, heartbeat_interval_ms);
             response.assignment = assignment.map(|topics| {
                 let topic = |(id, partitions)| TopicPartitions::default().with_topic_id(id).with_partitions(partitions);
                 Assignment::default().with_topic_partitions(topics.into_iter().map(topic).collect())
             });
-            if !to_match.is_empty() {
-                tokio::spawn(match_patterns(context, group_id, to_match));
+            if !regexes_to_resolve.is_empty() {
+                tokio::spawn(match_patterns(context, group_id, regexes_to_resolve));
             }
         }
     }
@@ -47,7 +47,7 @@ async fn ask(
     context: &RequestContext,
     group_id: &str,
     request: ConsumerGroupHeartbeatRequest,
-) -> Result<Standing, ApiError> {
+) -> Result<HeartbeatResult, ApiError> {
     let node = context.node();
     if !node.groups.has_consumer_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
@@ -115,10 +115,14 @@ async fn match_patterns(mut context: RequestContext, group_id: String, patterns:
             let names = names.filter(|name| context.may(Operation::Describe, Resource::Topic(name)));
             (pattern, names.map(str::to_owned).collect())
         };
-        Matches { group_id, metadata_offset: image.last_offset(), topics: patterns.into_iter().map(matched).collect() }
+        ResolvedRegexes {
+            group_id,
+            metadata_offset: image.last_offset(),
+            topics: patterns.into_iter().map(matched).collect(),
+        }
     });
     if let Ok(matches) = matching.await {
-        node.groups.take_matches(matches);
+        node.groups.on_regexes_resolved(matches);
     }
     drop(turn);
 }

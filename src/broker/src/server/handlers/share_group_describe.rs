@@ -32,7 +32,7 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
                     (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text))
                 }
                 Ok(Described { state, group_epoch, assignment_epoch, assignor, members }) => {
-                    (group.group_state, group.assignor_name) = (text(state), text(assignor));
+                    (group.group_state, group.assignor_name) = (text(state.name()), text(assignor));
                     (group.group_epoch, group.assignment_epoch) = (group_epoch, assignment_epoch);
                     group.members = members.into_iter().map(member).collect();
                     if request.include_authorized_operations {

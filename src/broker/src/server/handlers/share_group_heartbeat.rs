@@ -15,7 +15,7 @@ use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, Topic
 use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_core::acl::{Operation as Right, Resource};
 use ottla_core::coordinator::group::modern::Assigned;
-use ottla_core::coordinator::group::share::api::{Answer, Heartbeat, Operation, Standing, Start};
+use ottla_core::coordinator::group::share::api::{Heartbeat, HeartbeatResult, Operation, OperationResult, Start};
 use ottla_core::coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
 use ottla_core::errors::{ApiError, KafkaError};
 use std::sync::Arc;
@@ -28,28 +28,28 @@ async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) ->
         Err(failure) => {
             (response.error_code, response.error_message) = (failure.error.code(), failure.message.map(text))
         }
-        Ok(standing) => {
+        Ok(heartbeat_result) => {
             let topic = |(id, partitions)| TopicPartitions::default().with_topic_id(id).with_partitions(partitions);
             let assignment =
                 |topics: Vec<_>| Assignment::default().with_topic_partitions(topics.into_iter().map(topic).collect());
-            response.assignment = standing.assignment.map(assignment);
-            response.member_id = Some(text(standing.member_id));
-            response.member_epoch = standing.member_epoch;
-            response.heartbeat_interval_ms = standing.heartbeat_interval_ms;
-            if standing.checks_states {
+            response.assignment = heartbeat_result.assignment.map(assignment);
+            response.member_id = Some(text(heartbeat_result.member_id));
+            response.member_epoch = heartbeat_result.member_epoch;
+            response.heartbeat_interval_ms = heartbeat_result.heartbeat_interval_ms;
+            if heartbeat_result.checks_states {
                 let (node, group_id) = (Arc::clone(context.node()), request.group_id.to_string());
-                tokio::spawn(restore_lost_states(node, group_id, standing.state_epoch));
+                tokio::spawn(restore_lost_states(node, group_id, heartbeat_result.state_epoch));
             }
-            if !standing.to_initialize.is_empty() {
+            if !heartbeat_result.to_initialize.is_empty() {
                 let (node, group_id) = (Arc::clone(context.node()), request.group_id.to_string());
-                tokio::spawn(initialize(node, group_id, standing.state_epoch, standing.to_initialize));
+                tokio::spawn(initialize(node, group_id, heartbeat_result.state_epoch, heartbeat_result.to_initialize));
             }
         }
     }
     response
 }
 
-async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> Result<Standing, ApiError> {
+async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> Result<HeartbeatResult, ApiError> {
     share_groups::admit(context, Right::Read, &request.group_id).map_err(ApiError::bare)?;
     if !share_groups::is_member_id(&request.member_id) {
         return Err(ApiError::bare(KafkaError::InvalidRequest));
@@ -69,7 +69,7 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
         topic_names: names.map(|names| names.iter().map(|name| name.to_string()).collect()),
     };
     match share_groups::ask(context.node(), &request.group_id, Operation::Heartbeat(heartbeat)).await? {
-        Answer::Standing(standing) => Ok(standing),
+        OperationResult::Heartbeat(heartbeat_result) => Ok(heartbeat_result),
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
 }

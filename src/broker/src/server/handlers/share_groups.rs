@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::server::context::RequestContext;
 use ottla_base::ids::Uuid;
 use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::coordinator::group::share::api::{Answer, Operation, Request, Start};
+use ottla_core::coordinator::group::share::api::{Operation, OperationResult, Request, Start};
 use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
 use ottla_core::coordinator::share_state::{SharePartitionKey, StateSummary};
 use ottla_core::errors::{ApiError, KafkaError};
@@ -42,7 +42,7 @@ pub(super) fn with_text(error: ApiError) -> ApiError {
     if error.message.is_some() { error } else { with_own_text(error.error) }
 }
 
-pub(super) async fn ask(node: &Node, group_id: &str, operation: Operation) -> Result<Answer, ApiError> {
+pub(super) async fn ask(node: &Node, group_id: &str, operation: Operation) -> Result<OperationResult, ApiError> {
     let request = GroupRequest::Share(Box::new(Request { group_id: group_id.to_owned(), operation }));
     match Box::pin(node.groups.request(group_id, request)).await {
         Ok(GroupResponse::Share(answer)) => answer,
@@ -117,7 +117,7 @@ pub(super) async fn delete(
     group_id: &str,
     topics: Option<Vec<Uuid>>,
 ) -> Result<Option<Vec<(Uuid, KafkaError)>>, ApiError> {
-    let Answer::ToDelete(Some(partitions)) = ask(node, group_id, Operation::Delete(topics)).await? else {
+    let OperationResult::ToDelete(Some(partitions)) = ask(node, group_id, Operation::Delete(topics)).await? else {
         return Ok(None);
     };
     let topics = partitions.list();

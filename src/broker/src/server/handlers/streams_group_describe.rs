@@ -15,7 +15,7 @@ use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::streams::api::TaskOffset;
 use ottla_core::coordinator::group::streams::tasks::Tasks;
 use ottla_core::coordinator::group::streams::topology::{InternalTopic, Subtopology, topic_names};
-use ottla_core::coordinator::group::streams::{Configured, Member, StreamsGroup, assignor};
+use ottla_core::coordinator::group::streams::{ConfiguredTopology, StreamsGroup, StreamsGroupMember, assignor};
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_protocol::messages::streams_group_describe_response::{self as told, DescribedGroup};
 use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
@@ -88,9 +88,9 @@ fn described(group: &StreamsGroup) -> DescribedGroup {
         told::Topology { epoch: topology.epoch, subtopologies: Some(parts.collect()) }
     });
     DescribedGroup {
-        group_state: text(group.state()),
+        group_state: text(group.state().name()),
         group_epoch: group.epoch,
-        assignment_epoch: group.target_epoch,
+        assignment_epoch: group.assignment_epoch,
         topology,
         members: group.members.values().map(|it| member(group, it)).collect(),
         assignor_name: Some(text(assignor::NAME)),
@@ -105,7 +105,7 @@ fn order(names: Vec<&str>) -> impl Iterator<Item = usize> {
     places.into_iter().map(|(_, at)| at)
 }
 
-fn subtopology(part: &Subtopology, configured: Option<&Configured>) -> told::Subtopology {
+fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> told::Subtopology {
     let names = |names: &[String]| {
         let mut names: Vec<StrBytes> =
             order(names.iter().map(String::as_str).collect()).map(|at| text(&names[at])).collect();
@@ -138,8 +138,8 @@ fn subtopology(part: &Subtopology, configured: Option<&Configured>) -> told::Sub
     }
 }
 
-fn member(group: &StreamsGroup, member: &Member) -> told::Member {
-    let (profile, reported) = (&member.profile, group.reported(&member.id));
+fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> told::Member {
+    let (profile, reported) = (&member.metadata, group.task_offsets(&member.id));
     let mut client_tags: Vec<_> = profile.client_tags.iter().map(|tag| pair(&tag.key, &tag.value)).collect();
     java::hash_order(&mut client_tags, key_hash);
     told::Member {

@@ -16,7 +16,7 @@ use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::coordinator::group::streams::api::{
-    Endpoint, Heartbeat, KeyValue, Served, Standing, StatusCode, TaskOffset,
+    Endpoint, EndpointToPartitions, Heartbeat, HeartbeatResult, KeyValue, StatusCode, TaskOffset,
 };
 use ottla_core::coordinator::group::streams::topology::{
     CopartitionGroup, InternalTopic, Subtopology, TopicConfig, Topology, topic_names,
@@ -44,19 +44,22 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
             error_message: message.map(text),
             ..Default::default()
         },
-        Ok(mut standing) => {
-            let topics = std::mem::take(&mut standing.to_create);
-            if let Some(status) = standing.status.iter_mut().find(|it| it.code == StatusCode::MissingInternalTopics) {
-                let pause = 2 * Duration::from_millis(standing.heartbeat_interval_ms.unsigned_abs().into());
+        Ok(mut heartbeat_result) => {
+            let topics = std::mem::take(&mut heartbeat_result.to_create);
+            if let Some(status) =
+                heartbeat_result.status.iter_mut().find(|it| it.code == StatusCode::MissingInternalTopics)
+            {
+                let pause = 2 * Duration::from_millis(heartbeat_result.heartbeat_interval_ms.unsigned_abs().into());
                 status.detail.extend(begin_to_create(context.clone(), topics, pause));
             }
-            let steps = standing.endpoints.iter().flatten().map(|it| 1 + it.active.len() + it.standby.len()).sum();
-            context.node().groups.make_answer(steps, || response(*standing)).await
+            let steps =
+                heartbeat_result.endpoints.iter().flatten().map(|it| 1 + it.active.len() + it.standby.len()).sum();
+            context.node().groups.make_answer(steps, || response(*heartbeat_result)).await
         }
     }
 }
 
-async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Standing>, ApiError> {
+async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<HeartbeatResult>, ApiError> {
     let (node, group_id) = (context.node(), heartbeat.group_id.clone());
     if !node.groups.has_streams_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
@@ -195,33 +198,36 @@ fn subtopology(part: &said::Subtopology) -> Subtopology {
     }
 }
 
-fn response(standing: Standing) -> StreamsGroupHeartbeatResponse {
+fn response(heartbeat_result: HeartbeatResult) -> StreamsGroupHeartbeatResponse {
     let tasks = |(id, partitions): (String, _)| told::TaskIds { subtopology_id: text(id), partitions };
-    let [active_tasks, standby_tasks, warmup_tasks] =
-        standing.tasks.map(|lists| lists.map(|list| Some(list.into_iter().map(tasks).collect()))).unwrap_or_default();
+    let [active_tasks, standby_tasks, warmup_tasks] = heartbeat_result
+        .tasks
+        .map(|lists| lists.map(|list| Some(list.into_iter().map(tasks).collect())))
+        .unwrap_or_default();
     let topic = |(name, partitions): &(String, Vec<i32>)| told::TopicPartition {
         topic: text(name),
         partitions: partitions.clone(),
     };
-    let served = |Served { endpoint, active, standby }: &Served| told::EndpointToPartitions {
-        user_endpoint: told::Endpoint { host: text(&endpoint.host), port: endpoint.port },
-        active_partitions: active.iter().map(topic).collect(),
-        standby_partitions: standby.iter().map(topic).collect(),
-    };
-    let status = standing.status.into_iter();
+    let served =
+        |EndpointToPartitions { endpoint, active, standby }: &EndpointToPartitions| told::EndpointToPartitions {
+            user_endpoint: told::Endpoint { host: text(&endpoint.host), port: endpoint.port },
+            active_partitions: active.iter().map(topic).collect(),
+            standby_partitions: standby.iter().map(topic).collect(),
+        };
+    let status = heartbeat_result.status.into_iter();
     let status = status.map(|it| told::Status { status_code: it.code as i8, status_detail: text(it.detail) });
     StreamsGroupHeartbeatResponse {
-        member_id: text(standing.member_id),
-        member_epoch: standing.member_epoch,
-        heartbeat_interval_ms: standing.heartbeat_interval_ms,
-        task_offset_interval_ms: standing.task_offset_interval_ms,
-        acceptable_recovery_lag: standing.acceptable_recovery_lag,
+        member_id: text(heartbeat_result.member_id),
+        member_epoch: heartbeat_result.member_epoch,
+        heartbeat_interval_ms: heartbeat_result.heartbeat_interval_ms,
+        task_offset_interval_ms: heartbeat_result.task_offset_interval_ms,
+        acceptable_recovery_lag: heartbeat_result.acceptable_recovery_lag,
         status: Some(status.collect()),
         active_tasks,
         standby_tasks,
         warmup_tasks,
-        endpoint_information_epoch: standing.endpoint_epoch,
-        partitions_by_user_endpoint: standing.endpoints.map(|all| all.iter().map(|it| served(it)).collect()),
+        endpoint_information_epoch: heartbeat_result.endpoint_epoch,
+        partitions_by_user_endpoint: heartbeat_result.endpoints.map(|all| all.iter().map(|it| served(it)).collect()),
         ..Default::default()
     }
 }

@@ -38,36 +38,33 @@ pub enum GroupRequest {
     JoinGroup(Requester, JoinGroupRequest),
     /// SyncGroup; may be answered much later.
     SyncGroup(SyncGroupRequest),
-    /// Heartbeat.
     Heartbeat(HeartbeatRequest),
-    /// LeaveGroup.
     LeaveGroup(LeaveGroupRequest),
     /// An operation on a share group.
     Share(Box<share::Request>),
     /// ConsumerGroupHeartbeat.
     ConsumerHeartbeat(Requester, Box<consumer::Heartbeat>),
-    /// What the answer to one has asked for.
-    Matches(consumer::Matches),
+    /// The topics of a consumer group's regular expressions, which the result of a heartbeat has asked for.
+    ResolvedRegexes(consumer::ResolvedRegexes),
     /// StreamsGroupHeartbeat.
     StreamsHeartbeat(Requester, Box<streams::Heartbeat>),
-    /// OffsetCommit.
     OffsetCommit(Requester, OffsetCommitRequest),
-    /// Answered like an OffsetCommit. The offsets count once the transaction commits.
+    /// TxnOffsetCommit, answered like an OffsetCommit. The offsets count once the transaction commits.
     TxnOffsetCommit(Requester, OffsetCommitRequest, Producer, TxnCheck),
     /// WriteTxnMarkers for this partition.
     CompleteTransaction(Marker),
     /// OffsetFetch that requires stable offsets (others are pure reads: `GroupCoordinator::offset_fetch`).
     OffsetFetchStable(OffsetFetchRequest),
-    /// OffsetDelete.
     OffsetDelete(OffsetDeleteRequest),
-    /// DeleteGroups: those whose partition this shard is.
+    /// DeleteGroups, for the groups that this shard coordinates.
     DeleteGroups(Vec<String>),
-    /// Topics are gone from the metadata image: their offsets go too. Sent to every shard; its answer says only that it is done.
+    /// Topics are gone from the metadata image, so their offsets go too. Every shard gets this request.
     TopicsDeleted(Vec<DeletedTopic>),
 }
 
 impl GroupRequest {
-    /// The answer to what no coordinator would take, whatever groups it has: it needs none (`GroupCoordinatorService`).
+    /// The refusal of a request that is invalid whatever groups exist, so that it needs no shard
+    /// (`GroupCoordinatorService`).
     pub fn refusal(&self, config: &GroupConfig) -> Option<GroupResponse> {
         let error = KafkaError::InvalidGroupId;
         match self {
@@ -107,40 +104,30 @@ impl GroupRequest {
 /// The answer to a [`GroupRequest`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum GroupResponse {
-    /// To JoinGroup.
     JoinGroup(JoinGroupResponse),
-    /// To SyncGroup.
     SyncGroup(SyncGroupResponse),
-    /// To Heartbeat.
     Heartbeat(KafkaError),
-    /// To LeaveGroup.
     LeaveGroup(LeaveGroupResponse),
-    /// To StreamsHeartbeat.
-    StreamsHeartbeat(Result<Box<streams::Standing>, ApiError>),
-    /// To OffsetCommit.
+    StreamsHeartbeat(Result<Box<streams::HeartbeatResult>, ApiError>),
     OffsetCommit(OffsetCommitResponse),
-    /// To OffsetFetchStable.
     OffsetFetch(OffsetFetchResponse),
-    /// To OffsetDelete.
     OffsetDelete(OffsetDeleteResponse),
-    /// To DeleteGroups, one for each distinct group.
+    /// The result for each distinct group.
     DeleteGroups(Vec<(String, KafkaError)>),
-    /// To Share.
-    Share(Result<share::Answer, ApiError>),
-    /// To ConsumerHeartbeat.
-    ConsumerHeartbeat(Result<consumer::Standing, ApiError>),
-    /// To TopicsDeleted and Matches.
+    Share(Result<share::OperationResult, ApiError>),
+    ConsumerHeartbeat(Result<consumer::HeartbeatResult, ApiError>),
+    /// The response to TopicsDeleted and ResolvedRegexes.
     Done(KafkaError),
-    /// The error as the log said it.
+    /// The error is the log's own, not mapped for a client.
     CompleteTransaction(KafkaError),
 }
 
-/// One way of assigning that a member can do.
+/// An assignment protocol that a member supports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinGroupProtocol {
-    /// `range`, `cooperative-sticky`, …
+    /// The name of the protocol: `range`, `cooperative-sticky`, …
     pub name: String,
-    /// Opaque to a classic group; for type `consumer` a subscription.
+    /// The metadata is opaque to a classic group. For the protocol type `consumer` it is a subscription.
     pub metadata: Bytes,
 }
 
@@ -148,19 +135,18 @@ pub struct JoinGroupProtocol {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinGroupRequest {
     pub group_id: String,
-    /// Milliseconds.
     pub session_timeout_ms: i32,
-    /// Milliseconds; taken from the session timeout in version 0.
+    /// Version 0 has no rebalance timeout, and takes the session timeout.
     pub rebalance_timeout_ms: i32,
-    /// Empty when not known.
+    /// The member id is empty in a member's first join.
     pub member_id: String,
     /// `group.instance.id` of a static member.
     pub group_instance_id: Option<String>,
-    /// `consumer`, `connect`, …
+    /// The protocol type: `consumer`, `connect`, …
     pub protocol_type: String,
-    /// In the order of preference.
+    /// The member's protocols, in the order of its preference.
     pub protocols: Vec<JoinGroupProtocol>,
-    /// For the log only.
+    /// The client's reason is only logged.
     pub reason: Option<String>,
 }
 
@@ -168,20 +154,18 @@ pub struct JoinGroupRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinGroupMember {
     pub member_id: String,
-    /// Of a static member.
     pub group_instance_id: Option<String>,
-    /// Of the selected protocol.
+    /// The member's metadata for the selected protocol.
     pub metadata: Bytes,
 }
 
 /// The answer to JoinGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinGroupResponse {
-    /// Result.
     pub error: KafkaError,
-    /// -1 with an error.
+    /// The generation is -1 with an error.
     pub generation_id: i32,
-    /// The group's, from version 7.
+    /// The group's protocol type, from version 7.
     pub protocol_type: Option<String>,
     /// The selected protocol; versions before 7 write an empty string for `None`.
     pub protocol_name: Option<String>,
@@ -189,9 +173,9 @@ pub struct JoinGroupResponse {
     pub leader: String,
     /// The leader is not to assign (version 9).
     pub skip_assignment: bool,
-    /// The id to go on with.
+    /// The member id that the sender is to go on with.
     pub member_id: String,
-    /// For the leader only.
+    /// Only the leader is told the members.
     pub members: Vec<JoinGroupMember>,
 }
 
@@ -215,27 +199,22 @@ impl JoinGroupResponse {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SyncGroupRequest {
     pub group_id: String,
-    /// Generation from the join.
     pub generation_id: i32,
     pub member_id: String,
-    /// Of a static member.
     pub group_instance_id: Option<String>,
-    /// From version 5; checked when given.
+    /// The protocol type is checked if the request has one (from version 5).
     pub protocol_type: Option<String>,
-    /// From version 5; checked when given.
+    /// The protocol name is checked if the request has one (from version 5).
     pub protocol_name: Option<String>,
-    /// From the leader: (member id, assignment).
+    /// Only the leader sends assignments: (member id, assignment).
     pub assignments: Vec<(String, Bytes)>,
 }
 
 /// The answer to SyncGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncGroupResponse {
-    /// Result.
     pub error: KafkaError,
-    /// The group's.
     pub protocol_type: Option<String>,
-    /// The group's.
     pub protocol_name: Option<String>,
     /// What this member owns.
     pub assignment: Bytes,
@@ -252,10 +231,8 @@ impl SyncGroupResponse {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HeartbeatRequest {
     pub group_id: String,
-    /// Generation from the join.
     pub generation_id: i32,
     pub member_id: String,
-    /// Of a static member.
     pub group_instance_id: Option<String>,
 }
 
@@ -263,64 +240,57 @@ pub struct HeartbeatRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaveGroupRequest {
     pub group_id: String,
-    /// Who leaves.
     pub members: Vec<LeavingMember>,
 }
 
-/// One of those who leave.
+/// A member in a LeaveGroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeavingMember {
-    /// Empty when an administrator removes a static member.
+    /// The member id is empty when an administrator removes a static member.
     pub member_id: String,
-    /// Of a static member.
     pub group_instance_id: Option<String>,
-    /// For the log only.
+    /// The client's reason is only logged.
     pub reason: Option<String>,
 }
 
 /// The answer to LeaveGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaveGroupResponse {
-    /// Of the request as a whole.
+    /// The error of the request as a whole.
     pub error: KafkaError,
-    /// Per member, as they were asked for. Versions before 3 write the error of the only one at the top.
+    /// The results in the order of the request. Versions before 3 write the error of their only member at the top.
     pub members: Vec<LeftMember>,
 }
 
-/// The result for one member.
+/// The result for one member, named as the request named it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftMember {
-    /// As asked.
     pub member_id: String,
-    /// As asked.
     pub group_instance_id: Option<String>,
-    /// Result.
     pub error: KafkaError,
 }
 
 /// OffsetCommit, for topics that exist and that the sender may read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitRequest {
-    /// Group; empty is allowed.
+    /// The group id may be empty.
     pub group_id: String,
-    /// Generation, or -1 from outside a group.
+    /// The generation or member epoch; -1 from outside a group.
     pub generation_id: i32,
-    /// Member, or empty.
+    /// The member id is empty from outside a group.
     pub member_id: String,
-    /// Of a static member.
     pub group_instance_id: Option<String>,
-    /// [`DEFAULT_RETENTION_TIME_MS`] except in versions 2 to 4.
+    /// The retention is [`DEFAULT_RETENTION_TIME_MS`] except in versions 2 to 4.
     pub retention_time_ms: i64,
-    /// What to commit.
     pub topics: Vec<OffsetCommitTopic>,
 }
 
 /// A topic of an OffsetCommit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitTopic {
-    /// Name, resolved from the id in version 10.
+    /// In version 10 the broker resolves the name from the id.
     pub name: String,
-    /// Id, resolved from the name before version 10; stored with the offset (4.3 does, in value version 4).
+    /// Before version 10 the broker resolves the id from the name. It is stored with the offset, as in Kafka 4.3.
     pub topic_id: Uuid,
     pub partitions: Vec<OffsetCommitPartition>,
 }
@@ -331,16 +301,16 @@ pub struct OffsetCommitPartition {
     pub partition: i32,
     /// The next offset to be consumed.
     pub offset: i64,
-    /// -1 when unknown.
+    /// The leader epoch is -1 when unknown.
     pub leader_epoch: i32,
-    /// Anything; bounded by `offset.metadata.max.bytes`.
+    /// The client's own text, bounded by `offset.metadata.max.bytes`.
     pub metadata: Option<String>,
 }
 
 /// The answer to OffsetCommit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitResponse {
-    /// In the order of the request.
+    /// The topics in the order of the request.
     pub topics: Vec<TopicResult>,
 }
 
@@ -356,22 +326,23 @@ pub struct TopicResult {
 /// OffsetFetch of one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OffsetFetchRequest {
-    /// Group; empty is allowed.
+    /// The group id may be empty.
     pub group_id: String,
-    /// From version 9.
+    /// The member id, from version 9.
     pub member_id: Option<String>,
-    /// From version 9; -1 otherwise.
+    /// The member epoch, from version 9; -1 otherwise.
     pub member_epoch: i32,
-    /// `None`: all that the group has committed.
+    /// The topics to fetch; `None` asks for all that the group has committed.
     pub topics: Option<Vec<OffsetFetchTopic>>,
 }
 
 /// A topic of an OffsetFetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OffsetFetchTopic {
-    /// Name, resolved from the id in version 10.
+    /// In version 10 the broker resolves the name from the id.
     pub name: String,
-    /// Id, resolved from the name before version 10. Zero, for a topic that is not there, takes whatever was committed under its name.
+    /// Before version 10 the broker resolves the id from the name. The id of a missing topic is zero, which matches
+    /// whatever was committed under the name.
     pub topic_id: Uuid,
     pub partitions: Vec<i32>,
 }
@@ -380,10 +351,10 @@ pub struct OffsetFetchTopic {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetFetchResponse {
     pub group_id: String,
-    /// Of the group as a whole; `topics` is empty then.
+    /// The error of the group as a whole. With an error, `topics` is empty.
     pub error: KafkaError,
-    /// In the order of the request. When all were asked for: by name, and a topic of which there are offsets from before it was made
-    /// anew is there several times.
+    /// The topics in the order of the request. If all were asked for they are sorted by name, and a recreated topic
+    /// with offsets from before appears once for each id.
     pub topics: Vec<FetchedTopic>,
 }
 
@@ -391,7 +362,7 @@ pub struct OffsetFetchResponse {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedTopic {
     pub name: String,
-    /// As asked; when all were asked for, of the topic that the offsets were committed for.
+    /// The id in the request; if all topics were asked for, the id that the offsets were committed with.
     pub topic_id: Uuid,
     pub partitions: Vec<FetchedOffset>,
 }
@@ -400,13 +371,12 @@ pub struct FetchedTopic {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedOffset {
     pub partition: i32,
-    /// [`INVALID_OFFSET`] when nothing is committed.
+    /// The offset is [`INVALID_OFFSET`] when nothing is committed.
     pub offset: i64,
-    /// -1 when unknown.
+    /// The leader epoch is -1 when unknown.
     pub leader_epoch: i32,
-    /// Empty when nothing is committed.
+    /// The metadata is empty when nothing is committed.
     pub metadata: String,
-    /// Result.
     pub error: KafkaError,
 }
 
@@ -421,13 +391,13 @@ pub struct OffsetDeleteRequest {
 /// The answer to OffsetDelete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetDeleteResponse {
-    /// Of the request as a whole; `topics` is empty then.
+    /// The error of the request as a whole. With an error, `topics` is empty.
     pub error: KafkaError,
     /// (topic, [(partition, result)]).
     pub topics: Vec<(String, Vec<(i32, KafkaError)>)>,
 }
 
-/// A topic that is no more.
+/// A topic that has been deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeletedTopic {
     pub name: String,
@@ -438,25 +408,25 @@ pub struct DeletedTopic {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedGroup {
     pub group_id: String,
-    /// `consumer` and the like; empty for a simple group.
+    /// The protocol type: `consumer` and the like; empty for a simple group.
     pub protocol_type: String,
-    /// `Empty`, `Stable`, …
+    /// The name of the group's [`GroupState`](super::GroupState).
     pub group_state: &'static str,
-    /// `classic`, `consumer`, `share`, `streams`.
+    /// The name of the group's [`GroupType`](super::GroupType).
     pub group_type: &'static str,
 }
 
 /// A group in DescribeGroups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedGroup {
-    /// Result; GROUP_ID_NOT_FOUND from version 6 only.
+    /// A missing group has GROUP_ID_NOT_FOUND from version 6 on, and no error before.
     pub error: KafkaError,
-    /// Written from version 6 only.
+    /// The message is written from version 6 on.
     pub error_message: Option<String>,
     pub group_id: String,
-    /// `Dead` when there is none.
+    /// The name of the group's state; `Dead` for a missing group.
     pub group_state: &'static str,
-    /// Empty when unknown.
+    /// The protocol type is empty when unknown.
     pub protocol_type: String,
     /// The selected protocol of a stable group, else empty.
     pub protocol_data: String,
@@ -467,14 +437,11 @@ pub struct DescribedGroup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedMember {
     pub member_id: String,
-    /// Of a static member.
     pub group_instance_id: Option<String>,
-    /// From the join.
     pub client_id: String,
-    /// From the join, as in [`Requester::client_host`].
+    /// The member's address, in the form of [`Requester::client_host`].
     pub client_host: String,
-    /// Of the selected protocol, in a stable group only.
+    /// The member's metadata for the selected protocol; empty unless the group is stable.
     pub metadata: Bytes,
-    /// Current assignment.
     pub assignment: Bytes,
 }

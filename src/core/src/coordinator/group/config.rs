@@ -1,6 +1,7 @@
 //! What the group coordinator reads from the broker's configuration. Kafka's defaults.
 //!
-//! Plain data, but for the memory and the meters that all shards share; the shell hands a new one to each shard when a dynamic key changes.
+//! Plain data, but for the memory and the meters that all shards share. The shell hands new settings to each shard when
+//! a dynamic key changes.
 
 use super::consumer::ConsumerConfig;
 use super::meters::GroupMeters;
@@ -9,7 +10,8 @@ use super::streams::StreamsConfig;
 use crate::coordinator::memory::Memory;
 use std::sync::Arc;
 
-/// Far more than groups that can be recorded have together: a generation with all its members is one record of `__consumer_offsets`.
+/// The bound on the memory of all members. Groups that can be recorded take far less, because a generation with all its
+/// members is one record of `__consumer_offsets`.
 const MEMBERS_BYTES_MAX: usize = 256 << 20;
 
 /// Settings of the group coordinator.

@@ -1,6 +1,6 @@
 //! What the group coordinator tells the metrics (`GroupCoordinatorMetrics`).
 
-use super::{Group, GroupCoordinator, GroupType};
+use super::{GroupState, GroupType};
 use crate::coordinator::meter::Meter;
 
 /// Events of all shards of a node. As in Kafka they count when they are decided, whatever the log makes of them.
@@ -8,36 +8,20 @@ use crate::coordinator::meter::Meter;
 pub struct GroupMeters {
     pub offset_commits: Meter,
     pub offset_expirations: Meter,
-    /// By OffsetDelete.
+    /// Offsets that OffsetDelete has deleted.
     pub offset_deletions: Meter,
     /// Generations that became stable.
     pub classic_rebalances: Meter,
-    /// New epochs of groups, here and below. As in Kafka, one that begins because a member goes does not count.
+    /// New group epochs, here and in the two meters below. As in Kafka, an epoch for a member that goes does not count.
     pub consumer_rebalances: Meter,
     pub share_rebalances: Meter,
     pub streams_rebalances: Meter,
 }
 
-/// What one shard has.
+/// The groups and offsets of one shard, counted for the metrics.
 #[derive(Debug, Default)]
 pub struct Census {
     /// The type and the state of each group, at the high watermark.
-    pub groups: Vec<(GroupType, &'static str)>,
+    pub groups: Vec<(GroupType, GroupState)>,
     pub offsets: usize,
-}
-
-impl GroupCoordinator {
-    pub fn census(&self) -> Census {
-        let mut census = Census::default();
-        for (group_id, group) in self.groups.iter_committed() {
-            census.offsets += self.offsets.count_of_group(group_id);
-            census.groups.push(match group {
-                Group::Classic(group) => (GroupType::Classic, group.state.name()),
-                Group::Share(group) => (GroupType::Share, group.state()),
-                Group::Consumer(group) => (GroupType::Consumer, group.state()),
-                Group::Streams(group) => (GroupType::Streams, group.state()),
-            });
-        }
-        census
-    }
 }

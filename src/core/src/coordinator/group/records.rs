@@ -1,8 +1,9 @@
-//! The records of `__consumer_offsets` that the classic coordinator writes, and reading any of them.
+//! A record of `__consumer_offsets`, and the records of offsets and classic groups. Other kinds make their own.
 //!
 //! Pure functions. Versions written are those of Kafka 4.3.1 (`GroupCoordinatorRecordHelpers`): OffsetCommitValue 4, or
 //! 1 when the request gave a retention of its own; GroupMetadataValue 3.
 
+use super::GroupType;
 use super::offsets::OffsetAndMetadata;
 use crate::coordinator::entries::Record;
 use bytes::Bytes;
@@ -20,7 +21,6 @@ const GROUP_METADATA_VALUE_VERSION: i16 = 3;
 /// A record of `__consumer_offsets`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CoordinatorRecord {
-    /// What it is about.
     pub key: CoordinatorRecordKey,
     /// The value with its version; `None` is a tombstone.
     pub value: Option<(CoordinatorRecordValue, i16)>,
@@ -39,37 +39,41 @@ impl Record for CoordinatorRecord {
     }
 
     fn owner(&self) -> String {
-        use CoordinatorRecordKey as Key;
-        let group_id = match &self.key {
-            Key::LegacyOffsetCommit(key) => &key.group,
-            Key::OffsetCommit(key) => &key.group,
-            Key::GroupMetadata(key) => &key.group,
-            Key::ConsumerGroupMetadata(key) => &key.group_id,
-            Key::ConsumerGroupPartitionMetadata(key) => &key.group_id,
-            Key::ConsumerGroupMemberMetadata(key) => &key.group_id,
-            Key::ConsumerGroupTargetAssignmentMetadata(key) => &key.group_id,
-            Key::ConsumerGroupTargetAssignmentMember(key) => &key.group_id,
-            Key::ConsumerGroupCurrentMemberAssignment(key) => &key.group_id,
-            Key::ConsumerGroupRegularExpression(key) => &key.group_id,
-            Key::ShareGroupMemberMetadata(key) => &key.group_id,
-            Key::ShareGroupMetadata(key) => &key.group_id,
-            Key::ShareGroupTargetAssignmentMetadata(key) => &key.group_id,
-            Key::ShareGroupTargetAssignmentMember(key) => &key.group_id,
-            Key::ShareGroupCurrentMemberAssignment(key) => &key.group_id,
-            Key::ShareGroupStatePartitionMetadata(key) => &key.group_id,
-            Key::StreamsGroupMetadata(key) => &key.group_id,
-            Key::StreamsGroupMemberMetadata(key) => &key.group_id,
-            Key::StreamsGroupTargetAssignmentMetadata(key) => &key.group_id,
-            Key::StreamsGroupTargetAssignmentMember(key) => &key.group_id,
-            Key::StreamsGroupCurrentMemberAssignment(key) => &key.group_id,
-            Key::StreamsGroupTopology(key) => &key.group_id,
-        };
-        format!("group {group_id:?}")
+        format!("group {:?}", self.group().1)
     }
 }
 
 impl CoordinatorRecord {
-    /// About how many bytes it takes in the log.
+    /// The type and the id of the group that the record is about. An offset counts as a record of a classic group.
+    pub(super) fn group(&self) -> (GroupType, &str) {
+        use CoordinatorRecordKey as Key;
+        match &self.key {
+            Key::LegacyOffsetCommit(key) => (GroupType::Classic, &key.group),
+            Key::OffsetCommit(key) => (GroupType::Classic, &key.group),
+            Key::GroupMetadata(key) => (GroupType::Classic, &key.group),
+            Key::ConsumerGroupMetadata(key) => (GroupType::Consumer, &key.group_id),
+            Key::ConsumerGroupPartitionMetadata(key) => (GroupType::Consumer, &key.group_id),
+            Key::ConsumerGroupMemberMetadata(key) => (GroupType::Consumer, &key.group_id),
+            Key::ConsumerGroupTargetAssignmentMetadata(key) => (GroupType::Consumer, &key.group_id),
+            Key::ConsumerGroupTargetAssignmentMember(key) => (GroupType::Consumer, &key.group_id),
+            Key::ConsumerGroupCurrentMemberAssignment(key) => (GroupType::Consumer, &key.group_id),
+            Key::ConsumerGroupRegularExpression(key) => (GroupType::Consumer, &key.group_id),
+            Key::ShareGroupMemberMetadata(key) => (GroupType::Share, &key.group_id),
+            Key::ShareGroupMetadata(key) => (GroupType::Share, &key.group_id),
+            Key::ShareGroupTargetAssignmentMetadata(key) => (GroupType::Share, &key.group_id),
+            Key::ShareGroupTargetAssignmentMember(key) => (GroupType::Share, &key.group_id),
+            Key::ShareGroupCurrentMemberAssignment(key) => (GroupType::Share, &key.group_id),
+            Key::ShareGroupStatePartitionMetadata(key) => (GroupType::Share, &key.group_id),
+            Key::StreamsGroupMetadata(key) => (GroupType::Streams, &key.group_id),
+            Key::StreamsGroupMemberMetadata(key) => (GroupType::Streams, &key.group_id),
+            Key::StreamsGroupTargetAssignmentMetadata(key) => (GroupType::Streams, &key.group_id),
+            Key::StreamsGroupTargetAssignmentMember(key) => (GroupType::Streams, &key.group_id),
+            Key::StreamsGroupCurrentMemberAssignment(key) => (GroupType::Streams, &key.group_id),
+            Key::StreamsGroupTopology(key) => (GroupType::Streams, &key.group_id),
+        }
+    }
+
+    /// About how many bytes the record takes in the log.
     pub fn estimated_size(&self) -> usize {
         const FRAME: usize = 32;
         let key = match &self.key {
@@ -91,7 +95,7 @@ impl CoordinatorRecord {
     }
 }
 
-/// A committed offset.
+/// The record of a committed offset.
 pub fn offset_commit(group: &str, topic: &str, partition: i32, offset: &OffsetAndMetadata) -> CoordinatorRecord {
     let version = match offset.expire_timestamp_ms {
         Some(_) => OFFSET_COMMIT_VALUE_VERSION_WITH_EXPIRY,
@@ -108,12 +112,12 @@ pub fn offset_commit(group: &str, topic: &str, partition: i32, offset: &OffsetAn
     CoordinatorRecord { key: offset_key(group, topic, partition), value: Some((value.into(), version)) }
 }
 
-/// The end of a committed offset.
+/// The record that deletes a committed offset.
 pub fn offset_commit_tombstone(group: &str, topic: &str, partition: i32) -> CoordinatorRecord {
     CoordinatorRecord { key: offset_key(group, topic, partition), value: None }
 }
 
-/// A generation of a classic group.
+/// The record of a generation of a classic group.
 pub fn group_metadata(group: &str, value: GroupMetadataValue) -> CoordinatorRecord {
     CoordinatorRecord {
         key: GroupMetadataKey { group: group.to_owned() }.into(),
@@ -121,7 +125,7 @@ pub fn group_metadata(group: &str, value: GroupMetadataValue) -> CoordinatorReco
     }
 }
 
-/// A classic group that has just been made.
+/// The first record of a new classic group.
 pub fn empty_group_metadata(group: &str, current_state_timestamp_ms: i64) -> CoordinatorRecord {
     let value = GroupMetadataValue {
         protocol: None,
@@ -132,7 +136,7 @@ pub fn empty_group_metadata(group: &str, current_state_timestamp_ms: i64) -> Coo
     group_metadata(group, value)
 }
 
-/// The end of a classic group.
+/// The record that deletes a classic group.
 pub fn group_metadata_tombstone(group: &str) -> CoordinatorRecord {
     CoordinatorRecord { key: GroupMetadataKey { group: group.to_owned() }.into(), value: None }
 }

@@ -1,15 +1,110 @@
 //! The groups of a shard: the latest ones for decisions, those at the high watermark for pure reads.
 //!
-//! Only *existence* has two views. What a classic group is made of is soft state and has one, as in Kafka.
-//!
-//! Part of [`super::GroupCoordinator`].
+//! A classic group has two views of its existence, and one of its members and state, as in Kafka.
 
-use super::Group;
-use super::classic::ClassicGroup;
+use super::classic::{ClassicGroup, ClassicGroupState};
+use super::consumer::{Consumer, ConsumerGroup};
+use super::modern::{Existing, GroupKind, ModernGroup, group_not_found};
+use super::records::group_metadata_tombstone;
+use super::share::{Share, ShareGroup};
+use super::streams::{Streams, StreamsGroup};
+use super::{CoordinatorRecord, GroupState, GroupType};
+use crate::errors::ApiError;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// A change whose record has not been appended yet.
+/// A group of any type.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Group {
+    /// Joined by JoinGroup, or created by commits alone.
+    Classic(Box<ClassicGroup>),
+    /// Joined by ShareGroupHeartbeat.
+    Share(Box<ShareGroup>),
+    /// Joined by ConsumerGroupHeartbeat.
+    Consumer(Box<ConsumerGroup>),
+    /// Joined by StreamsGroupHeartbeat.
+    Streams(Box<StreamsGroup>),
+}
+
+/// Evaluates one expression for a classic group, and another for a group of any other kind.
+macro_rules! match_group {
+    ($group:expr, $classic:pat => $if_classic:expr, $modern:ident => $if_modern:expr) => {
+        match $group {
+            Group::Classic($classic) => $if_classic,
+            Group::Consumer($modern) => $if_modern,
+            Group::Share($modern) => $if_modern,
+            Group::Streams($modern) => $if_modern,
+        }
+    };
+}
+pub(super) use match_group;
+
+impl Group {
+    pub fn group_type(&self) -> GroupType {
+        match self {
+            Group::Classic(_) => GroupType::Classic,
+            Group::Share(_) => GroupType::Share,
+            Group::Consumer(_) => GroupType::Consumer,
+            Group::Streams(_) => GroupType::Streams,
+        }
+    }
+
+    pub fn state(&self) -> GroupState {
+        match_group!(self, group => group.state.into(), group => group.state())
+    }
+
+    /// Whether the group may be deleted: it has no members, and no share states.
+    pub fn is_empty(&self) -> bool {
+        match self {
+            Group::Classic(group) => group.state == ClassicGroupState::Empty,
+            Group::Share(group) => group.may_be_deleted(),
+            Group::Consumer(group) => group.members.is_empty(),
+            Group::Streams(group) => group.members.is_empty(),
+        }
+    }
+
+    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+        match self {
+            Group::Classic(group) => group.is_subscribed_to(topic),
+            Group::Share(_) => true,
+            Group::Consumer(group) => group.is_subscribed_to(topic),
+            Group::Streams(group) => group.is_subscribed_to(topic),
+        }
+    }
+
+    /// The records that delete the group.
+    pub fn tombstones(&self) -> Vec<CoordinatorRecord> {
+        match_group!(self, group => vec![group_metadata_tombstone(&group.group_id)], group => group.tombstones())
+    }
+}
+
+/// A kind of group with its variant of [`Group`].
+pub trait Registered: GroupKind {
+    fn of(group: &Group) -> Option<&ModernGroup<Self>>;
+    fn of_mut(group: &mut Group) -> Option<&mut ModernGroup<Self>>;
+    fn wrap(group: ModernGroup<Self>) -> Group;
+}
+
+macro_rules! register {
+    ($($kind:ident),*) => {$(
+        impl Registered for $kind {
+            fn of(group: &Group) -> Option<&ModernGroup<Self>> {
+                if let Group::$kind(group) = group { Some(group) } else { None }
+            }
+
+            fn of_mut(group: &mut Group) -> Option<&mut ModernGroup<Self>> {
+                if let Group::$kind(group) = group { Some(group) } else { None }
+            }
+
+            fn wrap(group: ModernGroup<Self>) -> Group {
+                Group::$kind(Box::new(group))
+            }
+        }
+    )*};
+}
+register!(Consumer, Share, Streams);
+
+/// The offset of a change whose record has not been appended yet.
 const UNWRITTEN: i64 = i64::MAX;
 
 #[derive(Debug)]
@@ -44,6 +139,26 @@ impl GroupRegistry {
     /// The group at the high watermark.
     pub fn committed(&self, group_id: &str) -> Option<&Group> {
         self.committed_of(self.slots.get(group_id)?)
+    }
+
+    /// The group at the end of the log, if it is of the kind `K`.
+    pub fn latest_of<K: Registered>(&self, group_id: &str) -> Option<&ModernGroup<K>> {
+        K::of(self.latest(group_id)?)
+    }
+
+    /// The group at the high watermark, which must be of the kind `K`.
+    pub fn committed_as<K: Registered>(&self, group_id: &str) -> Result<&ModernGroup<K>, ApiError> {
+        let group = self.committed(group_id);
+        group.and_then(K::of).ok_or_else(|| group_not_found::<K>(group_id, group.is_some()))
+    }
+
+    /// The group at the end of the log, for an operation of the kind `K`.
+    pub fn existing<K: Registered>(&mut self, group_id: &str) -> Existing<'_, K> {
+        match self.latest_mut(group_id) {
+            None => Existing::Missing,
+            Some(Group::Classic(group)) => Existing::Classic(group),
+            Some(group) => K::of_mut(group).map_or(Existing::OtherKind, Existing::Own),
+        }
     }
 
     /// All groups at the end of the log.
@@ -94,7 +209,7 @@ impl GroupRegistry {
         group
     }
 
-    /// A record at `offset` says that a group is this, or no more.
+    /// The record at `offset` replaces the group with `group`, or deletes it.
     pub fn put(&mut self, group_id: &str, group: Option<Group>, offset: i64) {
         if group.is_none() && self.latest(group_id).is_none() {
             return;
@@ -108,7 +223,7 @@ impl GroupRegistry {
         }
     }
 
-    /// An offset was committed at `offset`: without a group of that name there is a simple one now.
+    /// Creates a simple group for a commit at `offset`, unless a group with this id exists.
     pub fn ensure_exists(&mut self, group_id: &str, offset: i64, wall_ms: i64) {
         if self.latest(group_id).is_none() {
             let group = ClassicGroup::new(Arc::from(group_id), wall_ms);

@@ -1,8 +1,9 @@
 //! Requests and responses of consumer groups, free of wire versions.
 
 use super::ConsumerConfig;
-pub use crate::coordinator::group::modern::PAUSE_EPOCH;
-use crate::coordinator::group::modern::{LEAVE_EPOCH, TopicPartitions, is_blank};
+use crate::coordinator::group::modern::{
+    LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, TopicPartitions, is_blank,
+};
 use crate::errors::{ApiError, KafkaError};
 
 /// ConsumerGroupHeartbeat. `None` and −1 mean "as before".
@@ -10,7 +11,7 @@ use crate::errors::{ApiError, KafkaError};
 pub struct Heartbeat {
     pub group_id: String,
     pub member_id: String,
-    /// 0 to join.
+    /// The member epoch is 0 to join, and negative to leave.
     pub member_epoch: i32,
     pub instance_id: Option<String>,
     pub rack_id: Option<String>,
@@ -20,15 +21,15 @@ pub struct Heartbeat {
     /// What is wrong with `topic_regex`, in the words of RE2J.
     pub regex_fault: Option<&'static str>,
     pub assignor: Option<String>,
-    /// What the member has now.
+    /// The partitions that the member owns now.
     pub owned: Option<TopicPartitions>,
 }
 
 impl Heartbeat {
-    /// What no coordinator would take, whatever groups it has.
-    pub(in crate::coordinator::group) fn refusal(&self, api_version: i16, config: &ConsumerConfig) -> Option<ApiError> {
+    /// The error for a request that is invalid whatever groups exist.
+    pub(crate) fn refusal(&self, api_version: i16, config: &ConsumerConfig) -> Option<ApiError> {
         let (epoch, joins) = (self.member_epoch, self.member_epoch == 0);
-        let needs_id = api_version >= 1 || epoch > 0 || epoch == LEAVE_EPOCH;
+        let needs_id = api_version >= 1 || epoch > 0 || epoch == LEAVE_GROUP_MEMBER_EPOCH;
         let faults = [
             (needs_id && is_blank(&self.member_id), "MemberId can't be empty."),
             (is_blank(&self.group_id), "GroupId can't be empty."),
@@ -43,8 +44,8 @@ impl Heartbeat {
                 joins && self.topic_names.is_none() && self.topic_regex.is_none(),
                 "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
             ),
-            (epoch == PAUSE_EPOCH && self.instance_id.is_none(), "InstanceId can't be null."),
-            (epoch < PAUSE_EPOCH, "MemberEpoch is invalid."),
+            (epoch == LEAVE_GROUP_STATIC_MEMBER_EPOCH && self.instance_id.is_none(), "InstanceId can't be null."),
+            (epoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH, "MemberEpoch is invalid."),
         ];
         if let Some((_, text)) = faults.into_iter().find(|(holds, _)| *holds) {
             return Some(ApiError::new(KafkaError::InvalidRequest, text));
@@ -57,24 +58,25 @@ impl Heartbeat {
     }
 }
 
-/// The answer to a [`Heartbeat`] that was taken.
+/// The result of a [`Heartbeat`] that was accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct HeartbeatResult {
     pub member_id: String,
     pub member_epoch: i32,
     pub heartbeat_interval_ms: i32,
-    /// If the member may not know it.
+    /// The member's assignment, if it may not know that.
     pub assignment: Option<TopicPartitions>,
-    /// Patterns of the group that are to be matched with the topics that this member may see. The answer is [`Matches`].
-    pub to_match: Vec<String>,
+    /// The group's regular expressions, if the broker is to match them with the topics that this member may see. The
+    /// topics come back as [`ResolvedRegexes`].
+    pub regexes_to_resolve: Vec<String>,
 }
 
-/// The topics that a group's patterns match.
+/// The topics that a group's regular expressions match.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Matches {
+pub struct ResolvedRegexes {
     pub group_id: String,
     /// The offset of the image that was looked at.
     pub metadata_offset: i64,
-    /// (pattern, names).
+    /// Each regular expression, with the names of the topics that it matches.
     pub topics: Vec<(String, Vec<String>)>,
 }

@@ -4,13 +4,14 @@ use super::assignor::Assignor;
 use crate::coordinator::group::GroupType;
 use crate::coordinator::group::modern::MembershipConfig;
 
-/// See the module.
+/// The broker's settings for consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerConfig {
     pub membership: MembershipConfig,
-    /// The first is the default.
+    /// The assignors that members may ask for. The first is the default.
     pub assignors: Vec<Assignor>,
-    /// `group.consumer.migration.policy`: whether a classic group that has members may become a consumer group, and the other way round.
+    /// `group.consumer.migration.policy` lets a classic group with members become a consumer group (`upgrades`), and
+    /// the other way round (`downgrades`).
     pub upgrades: bool,
     pub downgrades: bool,
     pub regex_refresh_interval_ms: i64,

@@ -11,7 +11,7 @@ use ottla_record::generated::consumer_protocol::{
 use ottla_record::generated::group::{ClassicMemberMetadata, ClassicProtocol};
 use std::collections::BTreeSet;
 
-/// Later versions only add to the end.
+/// The version and the body of a message. A version that is too new is read as the highest known one, which it extends.
 fn versioned(bytes: &[u8]) -> Option<(i16, Reader<'_>)> {
     let (version, body) = bytes.split_first_chunk::<2>()?;
     Some((i16::from_be_bytes(*version).min(ConsumerProtocolSubscription::HIGHEST_VERSION), Reader::new(body)))
@@ -23,7 +23,7 @@ pub(super) fn subscription(bytes: &[u8]) -> Option<ConsumerProtocolSubscription>
     Some(ConsumerProtocolSubscription { rack_id: subscription.rack_id.filter(|rack| !rack.is_empty()), ..subscription })
 }
 
-/// A member that has had none yet has no bytes.
+/// Decodes an assignment. A member that has had none yet has no bytes.
 pub(super) fn assignment(bytes: &[u8]) -> Option<ConsumerProtocolAssignment> {
     if bytes.is_empty() {
         return Some(ConsumerProtocolAssignment::default());
@@ -32,7 +32,7 @@ pub(super) fn assignment(bytes: &[u8]) -> Option<ConsumerProtocolAssignment> {
     ConsumerProtocolAssignment::decode(version, &mut body).ok()
 }
 
-/// In the version of the member's `subscription`.
+/// Encodes an assignment, in the version of the member's `subscription`.
 pub(super) fn write_assignment(partitions: &Partitions, subscription: &[u8], image: &MetadataImage) -> Bytes {
     let version = versioned(subscription).map_or(0, |(version, _)| version.max(0));
     let topics = partitions.named(image).into_iter();
@@ -45,7 +45,7 @@ pub(super) fn write_assignment(partitions: &Partitions, subscription: &[u8], ima
     written.map(|()| out.freeze()).unwrap_or_default()
 }
 
-/// Those whose topics exist.
+/// The partitions whose topics exist, by topic id.
 pub(super) fn by_id(topics: impl Iterator<Item = (String, Vec<i32>)>, image: &MetadataImage) -> TopicPartitions {
     topics.filter_map(|(name, partitions)| Some((image.topic_id(&name)?, partitions))).collect()
 }

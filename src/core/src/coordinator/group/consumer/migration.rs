@@ -1,15 +1,18 @@
-//! A group changes its type while its members go on: at the first member of the new protocol, and when the last one has gone.
+//! A group changes its type while its members go on: when the first member of the consumer protocol joins, and when the
+//! last one has gone.
 //!
-//! Invariant: the end of the one group and the records of the other are one batch, so its offsets are never without a group.
+//! Invariant: the tombstones of one group and the records of the other are one batch, so offsets never lack a group.
 
-use super::draft::Draft;
-use super::embedded;
-use super::member::{Current, Member, State, Subscription};
-use super::records::Change;
+use super::group::{ConsumerGroup, ConsumerGroupMember, MemberMetadata};
+use super::{ConsumerResult, embedded};
 use crate::coordinator::group::api::JoinGroupProtocol;
-use crate::coordinator::group::modern::{Partitions, Plan, sorted_names};
+use crate::coordinator::group::modern::{
+    Assignment, Change, CurrentAssignment, Env, GroupMetadata, Partitions, sorted_names,
+};
 use crate::coordinator::group::records::group_metadata_tombstone;
-use crate::coordinator::group::{self, CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicState, Followup};
+use crate::coordinator::group::{
+    AppendCompletion, CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupMember, ClassicGroupState,
+};
 use crate::coordinator::memory::Held;
 use crate::errors::{ApiError, KafkaError};
 use bytes::Bytes;
@@ -17,18 +20,19 @@ use std::sync::Arc;
 
 const MALFORMED: &str = "the embedded consumer protocol is malformed.";
 
-impl Draft<'_> {
-    /// Makes a new group of `classic`.
-    pub(super) fn upgraded(mut self, classic: &ClassicGroup) -> Result<Self, ApiError> {
-        self.records.push(group_metadata_tombstone(&classic.group_id));
-        if classic.state != ClassicState::Empty {
-            self.take_over(classic).map_err(|why| {
+impl<'a> ConsumerResult<'a> {
+    /// Begins an operation that replaces `classic` with a consumer group.
+    pub(super) fn upgrade(classic: &ClassicGroup, env: &Env<'a, '_>) -> Result<Self, ApiError> {
+        let mut result = Self::new(ConsumerGroup::new(&classic.group_id), env);
+        result.records.push(group_metadata_tombstone(&classic.group_id));
+        if classic.state != ClassicGroupState::Empty {
+            result.take_over(classic).map_err(|why| {
                 let text = format!("Cannot upgrade classic group {} to consumer group because {why}", classic.group_id);
                 tracing::info!("{text}");
                 ApiError::new(KafkaError::GroupIdNotFound, text)
             })?;
         }
-        Ok(self)
+        Ok(result)
     }
 
     fn take_over(&mut self, classic: &ClassicGroup) -> Result<(), &'static str> {
@@ -41,87 +45,90 @@ impl Draft<'_> {
         }
         let (epoch, mut members) = (classic.generation_id, Vec::new());
         for member in classic.members.values() {
-            let (subscription, assigned) = self.converted(member, classic.protocol_name.as_deref())?;
-            self.change(Change::Member(Arc::clone(&member.member_id), Some(Arc::new(subscription))));
+            let (metadata, assigned) = self.converted(member, classic.protocol_name.as_deref())?;
+            self.record(Change::MemberMetadata(Arc::clone(&member.member_id), Some(Arc::new(metadata))));
             members.push((&member.member_id, assigned));
         }
-        self.change(Change::Epoch(Some((epoch, self.topics.hash(&self.group.subscribed_topics())))));
+        let metadata_hash = self.topics.hash(&self.group.subscribed_topics());
+        self.record(Change::GroupMetadata(Some(GroupMetadata { epoch, metadata_hash, details: () })));
         for (id, assigned) in &members {
-            self.change(Change::Target(Arc::clone(id), Some(assigned.clone())));
+            self.record(Change::TargetAssignment(Arc::clone(id), Some(assigned.clone())));
         }
-        self.change(Change::TargetEpoch(Some((epoch, 0))));
+        self.record_assignment_epoch(0);
         for (id, assigned) in members {
-            let (assigned, revoking) = (assigned.at_epoch(epoch), Partitions::EMPTY);
-            let current = Current { epoch, previous_epoch: epoch, state: State::Stable, assigned, revoking };
-            self.change(Change::Current(Arc::clone(id), Some(current)));
+            let assigned = assigned.at_epoch(epoch);
+            let current = CurrentAssignment { epoch, previous_epoch: epoch, assigned, ..CurrentAssignment::default() };
+            self.record(Change::CurrentAssignment(Arc::clone(id), Some(current)));
         }
         Ok(())
     }
 
     fn converted(
         &self,
-        member: &group::Member,
+        member: &ClassicGroupMember,
         protocol: Option<&str>,
-    ) -> Result<(Subscription, Partitions), &'static str> {
+    ) -> Result<(MemberMetadata, Partitions), &'static str> {
         let assignment = embedded::assignment(&member.assignment).ok_or(MALFORMED)?;
         if assignment.user_data.is_some_and(|data| !data.is_empty()) {
-            return Err(
-                "an unsupported custom assignor is in use. Please refer to the documentation or switch to a default assignor \
-                        before re-attempting the upgrade.",
-            );
+            return Err("an unsupported custom assignor is in use. Please refer to the documentation or switch to a \
+                 default assignor before re-attempting the upgrade.");
         }
-        // None is chosen before the first generation.
+        // No protocol is selected before the first generation.
         let metadata =
             protocol.and_then(|name| member.metadata(name)).or(member.protocols.first().map(|it| &it.metadata));
-        let said = metadata.and_then(|metadata| embedded::subscription(metadata)).ok_or(MALFORMED)?;
-        let subscription = Subscription {
+        let subscription = metadata.and_then(|metadata| embedded::subscription(metadata)).ok_or(MALFORMED)?;
+        let metadata = MemberMetadata {
             instance_id: member.group_instance_id.as_deref().map(str::to_owned),
-            rack_id: said.rack_id,
+            rack_id: subscription.rack_id,
             client_id: member.client_id.to_string(),
             client_host: member.client_host.to_string(),
-            subscribed_topic_names: sorted_names(said.topics),
+            subscribed_topic_names: sorted_names(subscription.topics),
             subscribed_topic_regex: Some(String::new()),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
             server_assignor: None,
             classic_member_metadata: Some(embedded::classic_metadata(member.session_timeout_ms, &member.protocols)),
         };
         let assigned = assignment.assigned_partitions.into_iter().map(|it| (it.topic, it.partitions));
-        Ok((subscription, Partitions::listed(&embedded::by_id(assigned, &self.topics.image), 0)))
+        Ok((metadata, Partitions::listed(&embedded::by_id(assigned, &self.topics.image), 0)))
     }
 
-    /// The plan by which `members` go. Precondition: each is there, and is named once.
-    pub(super) fn without(mut self, members: &[Arc<Member>], why: &str) -> Plan {
+    /// Removes `members`, each of which is in the group and is named once. If only members of the classic protocol are
+    /// left, the group becomes a classic group.
+    pub(super) fn fence_or_downgrade(&mut self, members: &[Arc<ConsumerGroupMember>], why: &str) {
+        if members.is_empty() {
+            return;
+        }
         let mut rest = self.group.clone();
         for member in members {
             tracing::info!("[GroupId {}] Member {} is fenced from the group because {why}.", self.group.id, member.id);
-            rest.apply(Change::Member(Arc::clone(&member.id), None), &self.config.memory);
+            rest.apply(Change::MemberMetadata(Arc::clone(&member.id), None), &self.config.memory);
         }
-        if !members.is_empty() && self.may_downgrade(rest.members.len(), rest.classic_members) {
-            let (staying, epoch) = (rest.members.values().cloned().collect::<Vec<_>>(), self.group.epoch);
-            return self.downgraded(&staying, epoch, true);
-        } else if !members.is_empty() {
-            self.fence(members);
+        if self.may_downgrade(rest.members.len(), rest.kind.classic_members) {
+            let staying: Vec<_> = rest.members.values().cloned().collect();
+            self.downgrade(&staying, self.group.epoch, true);
+        } else {
+            self.remove_consumers(members);
         }
-        self.into_plan()
     }
 
-    /// With so many members left.
+    /// Whether the group becomes a classic group if it has so many members, and so many of the classic protocol.
     pub(super) fn may_downgrade(&self, members: usize, classic_members: usize) -> bool {
         self.config.consumer.downgrades && members == classic_members && (1..=self.config.max_size).contains(&members)
     }
 
-    /// The plan by which the group ends, and `members` go on in a classic one, with their targets.
-    pub(super) fn downgraded(mut self, members: &[Arc<Member>], generation_id: i32, rebalances: bool) -> Plan {
+    /// Replaces the group with a classic group of `members`, which have their target assignments there.
+    pub(super) fn downgrade(&mut self, members: &[Arc<ConsumerGroupMember>], generation_id: i32, rebalances: bool) {
         let mut classic = ClassicGroup::new(Arc::clone(&self.group.id), self.now.wall_ms);
-        (classic.generation_id, classic.protocol_type) = (generation_id, Some(CONSUMER_PROTOCOL_TYPE.to_owned()));
+        classic.generation_id = generation_id;
+        classic.protocol_type = Some(CONSUMER_PROTOCOL_TYPE.to_owned());
         for (member, metadata) in members.iter().filter_map(|member| Some((member, member.classic()?))) {
             let protocols = metadata.supported_protocols.iter();
-            classic.insert(group::Member {
+            classic.insert(ClassicGroupMember {
                 member_id: Arc::clone(&member.id),
-                group_instance_id: member.subscription.instance_id.as_deref().map(Arc::from),
-                client_id: member.subscription.client_id.as_str().into(),
-                client_host: member.subscription.client_host.as_str().into(),
-                rebalance_timeout_ms: member.subscription.rebalance_timeout_ms,
+                group_instance_id: member.metadata.instance_id.as_deref().map(Arc::from),
+                client_id: member.metadata.client_id.as_str().into(),
+                client_host: member.metadata.client_host.as_str().into(),
+                rebalance_timeout_ms: member.metadata.rebalance_timeout_ms,
                 session_timeout_ms: metadata.session_timeout_ms,
                 protocols: protocols
                     .map(|it| JoinGroupProtocol { name: it.name.clone(), metadata: it.metadata.clone() })
@@ -142,7 +149,6 @@ impl Draft<'_> {
         tracing::info!("[GroupId {}] Converted the consumer group to a classic group.", self.group.id);
         self.records.extend(self.group.tombstones());
         self.records.push(record);
-        let followup = Followup::Downgraded { group_id: classic.group_id, generation_id, rebalances };
-        Plan { followup: Some(followup), ..self.into_plan() }
+        self.completion = Some(AppendCompletion::Downgraded { group_id: classic.group_id, generation_id, rebalances });
     }
 }

@@ -1,4 +1,4 @@
-//! `group.<type>.*` of the broker, and `<type>.*` of a group over them. Kafka's defaults.
+//! The broker's `group.<type>.*` settings, and a group's own `<type>.*` settings over them. Defaults are Kafka's.
 
 use crate::coordinator::group::GroupType;
 use crate::errors::{ApiError, KafkaError};
@@ -13,12 +13,12 @@ pub struct Bounded {
 }
 
 impl Bounded {
-    /// What holds for a group that sets it with `key`.
+    /// The value for a group, which may have set its own with `key`.
     pub fn of_group(self, image: &MetadataImage, group_id: &str, key: &str) -> i32 {
         self.or_set(group_setting(image, group_id, key).and_then(|text| text.parse().ok()))
     }
 
-    /// The bounds may have been others when it was set.
+    /// The value that is `set`, or the default. It is clamped, because the bounds may have changed since it was set.
     fn or_set(self, set: Option<i32>) -> i32 {
         set.map_or(self.default, |set| set.max(self.min).min(self.max))
     }
@@ -36,9 +36,9 @@ fn configs_of<'a>(image: &'a MetadataImage, group_id: &str) -> Option<&'a Config
 /// The settings that each type of group has. Times are milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembershipConfig {
-    /// Its name is part of each key.
+    /// The type of group, whose name is part of each key.
     pub kind: GroupType,
-    /// Whose dynamic configuration counts.
+    /// The node whose dynamic configuration counts.
     pub node_id: i32,
     pub session_timeout: Bounded,
     pub heartbeat_interval: Bounded,
@@ -74,7 +74,7 @@ impl MembershipConfig {
         self.assignment_interval.or_set(set)
     }
 
-    /// Whether a group of so many members takes another.
+    /// Refuses another member for a group that has so many.
     pub fn check_size(&self, members: usize) -> Result<(), ApiError> {
         if members < self.max_size {
             return Ok(());

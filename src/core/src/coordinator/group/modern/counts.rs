@@ -3,7 +3,7 @@
 use imbl::OrdMap;
 use std::borrow::Borrow;
 
-/// A copy is cheap. Invariant: no count is 0.
+/// A count for each key, cheap to copy. Invariant: no count is 0.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Counts<K: Ord + Clone>(OrdMap<K, usize>);
 
@@ -21,7 +21,7 @@ impl<K: Ord + Clone> Counts<K> {
         self.0.get(key).copied().unwrap_or(0)
     }
 
-    /// One more, or one less.
+    /// Adds `by` to the count of `key`.
     pub fn change(&mut self, key: K, by: isize) {
         match self.of(&key).saturating_add_signed(by) {
             0 => self.0.remove(&key),
@@ -29,7 +29,7 @@ impl<K: Ord + Clone> Counts<K> {
         };
     }
 
-    /// In the order of the keys.
+    /// The counts in the order of their keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, usize)> {
         self.0.iter().map(|(key, count)| (key, *count))
     }

@@ -1,38 +1,45 @@
-//! What groups have in common whose work the coordinator assigns itself: consumer, share and streams groups.
+//! The frame of consumer, share and streams groups: all that these kinds of group do in the same way.
 //!
-//! Modules in reading order: `config`, `group` (the state), `plan` (a decision on it), `deadlines`, `identity`, `offsets`; `counts`,
-//! `described`, `order`, `partitions`, `topics`.
+//! A kind implements [`GroupKind`], and keeps its records, its assignor and its `CurrentAssignmentBuilder`.
+//!
+//! Modules in reading order: `kind`, `group` and `member` (the state), `result` (the steps of an operation),
+//! `invariants`, `deadlines` (timers and replay), `offsets`; then `config`, `counts`, `described`, `partitions` and
+//! `topics`.
+//!
+//! Invariants
+//! - What is recorded of a group changes only by replay. An operation works on a copy, which is cheap.
+//! - The records of an operation are one batch. A target assignment that is too large for that is written in parts.
+//! - Records may be replayed in any order that compaction leaves.
+//! - A member's session runs from the replay of its metadata to the replay of that record's tombstone.
 
 mod config;
 mod counts;
 mod deadlines;
 mod described;
 mod group;
-mod identity;
+mod invariants;
+mod kind;
+mod member;
 mod offsets;
 mod partitions;
-mod plan;
+mod result;
 mod topics;
 
 pub use config::{Bounded, MembershipConfig, group_setting};
 pub(super) use counts::Counts;
-pub use deadlines::Deadline;
+pub(super) use deadlines::Deadlines;
 pub use described::{Described, DescribedMember, Undescribed};
 pub use group::ModernGroup;
-pub(super) use group::{Part, Soft};
-pub use identity::PAUSE_EPOCH;
-pub(super) use identity::{Instances, check_epoch};
-pub(super) use offsets::{Committer, validate_commit, validate_fetch};
+pub(super) use kind::value_as;
+pub use kind::{Assignment, Change, GroupKind, GroupMetadata, TargetAssignmentMetadata};
+pub use member::{CurrentAssignment, LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, Member, MemberState};
 pub(super) use ottla_base::java::{copy_capacity as copied, hash_order_of_indexes as java_order};
 pub(super) use partitions::uuid_hash;
 pub use partitions::{Assigned, NamedPartitions, Partitions, TopicPartitions};
-pub(super) use plan::{Plan, check_memory};
+pub(super) use result::{CoordinatorResult, Env, Existing, Joined, Protocol, group_not_found};
 pub(super) use topics::{Topics, is_among, sorted_names};
 
-/// The epoch with which a member leaves.
-pub const LEAVE_EPOCH: i32 = -1;
-
-/// As Java trims.
+/// Whether Java's `String.trim` leaves nothing of `text`.
 pub(super) fn is_blank(text: &str) -> bool {
     text.bytes().all(|byte| byte <= b' ')
 }

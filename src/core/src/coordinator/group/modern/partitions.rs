@@ -1,5 +1,6 @@
 //! The partitions that a member has, or is to have.
 
+use super::Assignment;
 use crate::metadata::MetadataImage;
 use ottla_base::ids::{Uuid, hash_order};
 
@@ -14,7 +15,7 @@ pub struct NamedPartitions {
     pub partitions: Vec<i32>,
 }
 
-/// One of [`Partitions`].
+/// One partition in [`Partitions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Assigned {
     pub topic_id: Uuid,
@@ -23,7 +24,7 @@ pub struct Assigned {
     pub epoch: i32,
 }
 
-/// Invariant: sorted, and each partition once.
+/// A set of partitions. Invariant: they are sorted, and each is there once.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partitions(Vec<Assigned>);
 
@@ -37,7 +38,7 @@ impl Partitions {
         Partitions(all)
     }
 
-    /// All with the same epoch.
+    /// The partitions of a list, all with the same epoch.
     pub fn listed(topics: &[(Uuid, Vec<i32>)], epoch: i32) -> Partitions {
         let mut all = Vec::new();
         for (topic_id, partitions) in topics {
@@ -46,7 +47,7 @@ impl Partitions {
         Partitions::new(all)
     }
 
-    /// With epoch 0.
+    /// The given partitions, with epoch 0.
     pub fn of(all: &mut dyn Iterator<Item = (Uuid, i32)>) -> Partitions {
         Partitions::new(all.map(|(topic_id, partition)| Assigned { topic_id, partition, epoch: 0 }).collect())
     }
@@ -56,12 +57,12 @@ impl Partitions {
         &from[..from.partition_point(|one| one.topic_id == topic_id)]
     }
 
-    pub fn all(&self) -> &[Assigned] {
-        &self.0
-    }
-
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub fn all(&self) -> &[Assigned] {
+        &self.0
     }
 
     pub fn get(&self, topic_id: Uuid, partition: i32) -> Option<&Assigned> {
@@ -69,7 +70,7 @@ impl Partitions {
         self.0.get(at.ok()?)
     }
 
-    /// Whatever its epoch.
+    /// Whether the set has the partition, at any epoch.
     pub fn has(&self, one: &Assigned) -> bool {
         self.get(one.topic_id, one.partition).is_some()
     }
@@ -78,7 +79,7 @@ impl Partitions {
         self.0.binary_search_by_key(&topic_id, |one| one.topic_id).is_ok()
     }
 
-    /// Those that pass, and the others.
+    /// The partitions that pass, and the others.
     pub fn split(&self, passes: &dyn Fn(&Assigned) -> bool) -> (Partitions, Partitions) {
         let (passed, others) = self.0.iter().partition(|one| passes(one));
         (Partitions(passed), Partitions(others))
@@ -88,11 +89,8 @@ impl Partitions {
         Partitions::new([&self.0, more].concat())
     }
 
-    pub fn at_epoch(&self, epoch: i32) -> Partitions {
-        Partitions(self.0.iter().map(|one| Assigned { epoch, ..*one }).collect())
-    }
-
-    /// Topics, and the partitions of each, in the order of Java's hash maps. That is the order of Kafka's records and answers.
+    /// Topics, and the partitions of each, in the order of Java's hash maps. That is the order of Kafka's records and
+    /// answers.
     pub fn by_topic(&self) -> Vec<(Uuid, Vec<Assigned>)> {
         let chunks = self.0.chunk_by(|one, next| one.topic_id == next.topic_id);
         let mut topics: Vec<_> = chunks.map(|chunk| (chunk[0].topic_id, chunk.to_vec())).collect();
@@ -107,7 +105,7 @@ impl Partitions {
         self.by_topic().into_iter().map(|(topic_id, partitions)| (topic_id, numbers(partitions))).collect()
     }
 
-    /// Those whose topics exist.
+    /// The partitions whose topics exist, with the names of these.
     pub fn named(&self, image: &MetadataImage) -> Vec<NamedPartitions> {
         let name = |(topic_id, partitions)| {
             Some(NamedPartitions { topic_id, name: image.topic_name(topic_id)?.to_string(), partitions })
@@ -115,9 +113,24 @@ impl Partitions {
         self.list().into_iter().filter_map(name).collect()
     }
 
-    /// What they take in memory.
+    /// The memory that the partitions take.
     pub fn bytes(&self) -> usize {
         size_of_val(self.all())
+    }
+}
+
+impl Assignment for Partitions {
+    fn empty() -> &'static Partitions {
+        static EMPTY: Partitions = Partitions::EMPTY;
+        &EMPTY
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn at_epoch(&self, epoch: i32) -> Partitions {
+        Partitions(self.0.iter().map(|one| Assigned { epoch, ..*one }).collect())
     }
 }
 

@@ -1,4 +1,5 @@
-//! The cluster's topics as a shard sees them, and the hash by which a group notices that its own have changed (KIP-1101).
+//! The cluster's topics as a shard sees them, and the hash by which a group notices that its own have changed
+//! (KIP-1101).
 
 use crate::coordinator::runtime::STEPS_LARGE;
 use crate::metadata::{MetadataImage, TopicImage};
@@ -8,13 +9,13 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// See the module.
+/// The latest metadata image, with a cache of the hashes of its topics.
 #[derive(Debug, Default)]
 pub struct Topics {
     pub image: Arc<MetadataImage>,
-    /// The offset of the first image that was seen with the names that there are now.
+    /// The offset of the first image that was seen with the present set of topic names.
     pub renamed_at: i64,
-    /// Each with the state of the topic that it was made of.
+    /// The hash of each topic, with the state of the topic that it was computed from.
     hashes: RefCell<HashMap<Uuid, (Weak<TopicImage>, u64)>>,
 }
 
@@ -26,12 +27,13 @@ impl Topics {
         self.image = Arc::clone(image);
     }
 
-    /// The topic is deleted.
+    /// Drops the hash of a deleted topic.
     pub fn forget(&mut self, topic_id: Uuid) {
         self.hashes.get_mut().remove(&topic_id);
     }
 
-    /// Of the topics that exist among `names`, which are sorted. Kafka's value, so that a group goes on there without a new epoch.
+    /// The metadata hash of the topics that exist among the sorted `names`. It is Kafka's value, so that a group that
+    /// moves there goes on without a new epoch.
     pub fn hash(&self, names: &[&str]) -> i64 {
         let mut bytes = Vec::new();
         for topic in names.iter().filter_map(|name| self.image.topic(name)) {
@@ -45,7 +47,7 @@ impl Topics {
         if bytes.is_empty() { 0 } else { xxh3_64(&bytes).cast_signed() }
     }
 
-    /// One for each of `names`, and for each of their partitions.
+    /// The steps of a look at topics: one for each of `names`, and one for each of their partitions.
     pub fn steps<'a>(&self, names: impl Iterator<Item = &'a str>) -> usize {
         names.take(STEPS_LARGE).map(|name| 1 + self.image.topic(name).map_or(0, |it| it.partition_count())).sum()
     }
@@ -74,7 +76,7 @@ impl Topics {
     }
 }
 
-/// Names of topics as members have them.
+/// Sorts topic names and removes repeats, as a member's metadata has them.
 pub fn sorted_names(mut names: Vec<String>) -> Vec<String> {
     names.sort_unstable();
     names.dedup();

@@ -1,7 +1,7 @@
 //! Requests and responses of share groups, free of wire versions.
 
 use crate::coordinator::group::Requester;
-use crate::coordinator::group::modern::{LEAVE_EPOCH, Partitions, TopicPartitions, is_blank};
+use crate::coordinator::group::modern::{LEAVE_GROUP_MEMBER_EPOCH, Partitions, TopicPartitions, is_blank};
 use crate::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 
@@ -12,20 +12,22 @@ pub struct Request {
     pub operation: Operation,
 }
 
-/// Those that involve the share coordinator have two steps here: one before it is asked, and one after.
+/// What is to be done with a share group. Work that involves the share coordinator has two operations: one before that
+/// is asked, and one after.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Answered with [`Answer::Standing`].
+    /// ShareGroupHeartbeat, answered with [`OperationResult::Heartbeat`].
     Heartbeat(Heartbeat),
-    /// The start offsets of these partitions, which exist, are about to be set. Answered with [`Answer::StateEpoch`].
+    /// The start offsets of these partitions, which exist, are about to be set. Answered with
+    /// [`OperationResult::StateEpoch`].
     Alter(Partitions),
-    /// The share coordinator has initialized these.
+    /// The share coordinator has initialized these partitions.
     Initialized(Partitions),
-    /// It has not, or not all of them. The next heartbeat asks again.
+    /// The share coordinator has failed to initialize some or all of these partitions. The next heartbeat asks again.
     NotInitialized(Partitions),
-    /// The states of these topics, or of all, are about to be deleted. Answered with [`Answer::ToDelete`].
+    /// The states of these topics, or of all, are about to be deleted. Answered with [`OperationResult::ToDelete`].
     Delete(Option<Vec<Uuid>>),
-    /// The share coordinator has deleted those of these topics.
+    /// The share coordinator has deleted the states of these topics.
     Deleted(Vec<Uuid>),
 }
 
@@ -34,15 +36,15 @@ pub enum Operation {
 pub struct Heartbeat {
     pub sender: Requester,
     pub member_id: String,
-    /// 0 to join.
+    /// The member epoch is 0 to join, and −1 to leave.
     pub member_epoch: i32,
     pub rack_id: Option<String>,
     pub topic_names: Option<Vec<String>>,
 }
 
 impl Request {
-    /// What no coordinator would take, whatever groups it has.
-    pub(in crate::coordinator::group) fn refusal(&self) -> Option<ApiError> {
+    /// The error for a request that is invalid whatever groups exist.
+    pub(crate) fn refusal(&self) -> Option<ApiError> {
         let Operation::Heartbeat(heartbeat) = &self.operation else { return None };
         let text = match heartbeat.member_epoch {
             _ if is_blank(&heartbeat.member_id) => "MemberId can't be empty.",
@@ -51,33 +53,34 @@ impl Request {
             0 if heartbeat.topic_names.as_ref().is_none_or(Vec::is_empty) => {
                 "SubscribedTopicNames must be set in first request."
             }
-            epoch if epoch < LEAVE_EPOCH => "MemberEpoch is invalid.",
+            epoch if epoch < LEAVE_GROUP_MEMBER_EPOCH => "MemberEpoch is invalid.",
             _ => return None,
         };
         Some(ApiError::new(KafkaError::InvalidRequest, text))
     }
 }
 
-/// To a [`Request`] that was taken.
+/// The result of a [`Request`] that was accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    Standing(Standing),
-    /// With which the share coordinator is to be asked.
+pub enum OperationResult {
+    Heartbeat(HeartbeatResult),
+    /// The state epoch with which the share coordinator is to be asked.
     StateEpoch(i32),
-    /// `None` if the group has never had a state.
+    /// The partitions whose states are to be deleted; `None` if the group has never had a state.
     ToDelete(Option<Partitions>),
     Done,
 }
 
 /// The answer to a [`Heartbeat`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct HeartbeatResult {
     pub member_id: String,
     pub member_epoch: i32,
     pub heartbeat_interval_ms: i32,
-    /// If the member may not know it.
+    /// The member's assignment, if it may not know that.
     pub assignment: Option<TopicPartitions>,
-    /// What the share coordinator is to be asked for. The result comes as [`Operation::Initialized`] or [`Operation::NotInitialized`].
+    /// The partitions that the share coordinator is to initialize. The result comes as [`Operation::Initialized`] or
+    /// [`Operation::NotInitialized`].
     pub to_initialize: Vec<Start>,
     pub state_epoch: i32,
     /// The share coordinator is to be asked whether it still has the states of the group's initialized partitions.
@@ -89,7 +92,7 @@ pub struct Standing {
 pub struct Start {
     pub topic_id: Uuid,
     pub partition: i32,
-    /// −1: where `share.auto.offset.reset` says at the first fetch.
+    /// The start offset; −1 leaves it to `share.auto.offset.reset` at the first fetch.
     pub offset: i64,
 }
 

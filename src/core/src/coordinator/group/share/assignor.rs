@@ -1,24 +1,26 @@
 //! Which members are to have which partitions: Kafka's `simple`, with the same results.
 //!
-//! Each partition gets as many members as it takes for each member to have a partition, and members keep what they had as far as that is even.
+//! Each partition gets as many members as it takes for each member to have a partition, and members keep what they had
+//! as far as that is even.
 //! Pure functions. Kafka's results depend on the order in which Java walks its hash maps, so that order is kept here.
 //!
-//! Invariant: each assignable partition of a subscribed topic is given to at least one subscriber, and nothing else is given.
+//! Invariant: each assignable partition of a subscribed topic is given to at least one subscriber, and nothing else is
+//! given.
 
 use crate::coordinator::group::modern::{Assigned, Partitions, copied, java_order, uuid_hash};
 use ottla_base::ids::java_string_hash;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// In `group.share.assignors`.
+/// The assignor's name in `group.share.assignors`.
 pub const NAME: &str = "simple";
 
-/// A member, as far as it matters here.
+/// A member as the assignor sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct Subscriber<'a> {
     pub id: &'a str,
-    /// Sorted.
+    /// The subscribed topics, sorted.
     pub topics: &'a [String],
-    /// Its last target.
+    /// The member's last target assignment.
     pub before: &'a Partitions,
 }
 
@@ -56,9 +58,9 @@ pub fn assign<'a>(members: &[Subscriber<'_>], assignable: &dyn Fn(&str) -> &'a [
 struct Lot<'a> {
     partitions: &'a [Assigned],
     hash: fn(&Assigned) -> i32,
-    /// Ascending, and at least one.
+    /// The members that subscribe, in ascending order. There is at least one.
     subscribers: &'a [usize],
-    /// Of each member of the group, sorted.
+    /// The last target of each member of the group, sorted.
     before: Vec<&'a [Assigned]>,
 }
 
@@ -90,7 +92,7 @@ impl Lot<'_> {
         }
     }
 
-    /// How many each member is to have. In floating point as in Kafka: the sum may be one too many.
+    /// How many partitions each member is to have. Floating point is used as in Kafka, so the sum may be one too many.
     fn quotas(&self, sharing: usize) -> Vec<usize> {
         let mean = (sharing * self.partitions.len()) as f64 / self.subscribers.len() as f64;
         let before = |count: usize| (mean * count as f64).ceil() as usize;
@@ -117,7 +119,8 @@ impl Lot<'_> {
         self.before.iter().map(of_member).collect()
     }
 
-    /// For each partition those who keep it: members give up what is over their quota, and then partitions the members over `sharing`.
+    /// The members that keep each partition. First members give up what is over their quota, and then partitions lose
+    /// the members beyond `sharing`.
     fn kept(&self, had: &[Vec<usize>], sharing: usize, room: &mut [usize]) -> Vec<Vec<usize>> {
         let mut claims = vec![Vec::new(); self.partitions.len()];
         for (member, had) in had.iter().enumerate() {

@@ -1,109 +1,118 @@
-//! The state of one share group: what its records add up to.
-//!
-//! Invariant: records may come in any order that compaction leaves. Counts are those of the members that are there.
+//! The state that only a share group has: the partitions that have share states, and an index of subscribed topics.
 
-use super::assignor;
-use super::records::Change;
-use super::states::States;
-use crate::coordinator::group::CoordinatorRecord;
+use super::states::StatePartitionMetadata;
+use super::{ShareResult, assignor, records};
 use crate::coordinator::group::modern::{
-    Counts, Described, DescribedMember, LEAVE_EPOCH, ModernGroup, Partitions, Topics,
+    Change, Counts, Described, DescribedMember, GroupKind, Member, MembershipConfig, ModernGroup, Partitions, Topics,
+    Undescribed,
 };
-use crate::coordinator::memory::{Held, Memory};
+use crate::coordinator::group::{CoordinatorRecord, GroupConfig, GroupState, GroupType};
+use crate::coordinator::memory::Memory;
 use crate::coordinator::runtime::STEPS_LARGE;
 use crate::metadata::MetadataImage;
-use ottla_base::ids::{hash_order, java_string_hash};
-use std::ops::{Deref, DerefMut};
+use ottla_base::clock::Now;
+use ottla_base::ids::{Uuid, hash_order, java_string_hash};
+use ottla_record::generated::group::{
+    CoordinatorRecordKey as Key, CoordinatorRecordValue as Value, ShareGroupStatePartitionMetadataValue,
+};
 use std::sync::Arc;
 
-/// What a member says of itself. The names of topics are sorted.
-pub type Subscription = ottla_record::generated::group::ShareGroupMemberMetadataValue;
+pub type ShareGroup = ModernGroup<Share>;
+pub type ShareGroupMember = Member<Share>;
+/// A member's subscription and origin. The names of its topics are sorted.
+pub type MemberMetadata = ottla_record::generated::group::ShareGroupMemberMetadataValue;
 
-/// See the module.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ShareGroup {
-    modern: ModernGroup<Member, Partitions>,
+/// The kind of share groups.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Share {
+    /// How many members subscribe to each topic.
     pub(super) topic_names: Counts<Arc<str>>,
-    /// `None` without a record of them.
-    pub(super) states: Option<Arc<States>>,
+    /// The partitions that have share states; `None` while the log has no such record.
+    pub(super) states: Option<Arc<StatePartitionMetadata>>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
-pub struct Member {
-    pub id: Arc<str>,
-    pub subscription: Arc<Subscription>,
-    pub current: Current,
-    pub(super) memory: Held,
+/// The state of a share group that is not recorded. Both times are on the monotonic clock.
+#[derive(Clone, Debug, Default)]
+pub struct ShareTransient {
+    /// When the group last recorded which partitions are being initialized.
+    pub(super) initializing_since_ms: u64,
+    /// When the group next has its share states checked at the share coordinator.
+    pub(super) check_states_at_ms: u64,
 }
 
-/// What a member has.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Current {
-    pub epoch: i32,
-    /// Still good for a member that has missed an answer.
-    pub previous_epoch: i32,
-    pub assigned: Partitions,
-}
+impl GroupKind for Share {
+    const TYPE: GroupType = GroupType::Share;
 
-impl Deref for ShareGroup {
-    type Target = ModernGroup<Member, Partitions>;
+    type MemberMetadata = MemberMetadata;
+    type Assignment = Partitions;
+    type Details = ();
+    /// The state partition metadata, or `None` for its tombstone.
+    type OwnChange = Option<ShareGroupStatePartitionMetadataValue>;
+    type Transient = ShareTransient;
 
-    fn deref(&self) -> &Self::Target {
-        &self.modern
+    fn change_of(key: Key, value: Option<Value>) -> Option<Change<Self>> {
+        records::change_of(key, value)
     }
-}
 
-impl DerefMut for ShareGroup {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.modern
+    fn record_of(change: &Change<Self>, group_id: String) -> (Key, Option<Value>) {
+        records::record_of(change, group_id)
+    }
+
+    fn membership(config: &GroupConfig) -> &MembershipConfig {
+        &config.share.membership
+    }
+
+    fn empty_metadata() -> MemberMetadata {
+        MemberMetadata { rack_id: None, ..MemberMetadata::default() }
+    }
+
+    fn member_bytes(member: &ShareGroupMember) -> usize {
+        const MEMBER_BYTES: usize = 768;
+        const NAME_BYTES: usize = 96;
+        let MemberMetadata { rack_id, client_id, subscribed_topic_names, .. } = &*member.metadata;
+        let texts = rack_id.iter().chain([client_id]).chain(subscribed_topic_names);
+        let texts: usize = texts.map(|text| NAME_BYTES + 2 * text.len()).sum();
+        MEMBER_BYTES + 2 * member.id.len() + texts + 2 * member.current.assigned.bytes()
+    }
+
+    fn apply(group: &mut ShareGroup, value: Self::OwnChange, _: &Arc<Memory>) {
+        group.kind.states = value.map(|value| Arc::new(StatePartitionMetadata::of(&value)));
+    }
+
+    fn index_metadata(&mut self, metadata: &MemberMetadata, by: isize) {
+        metadata.subscribed_topic_names.iter().for_each(|name| self.topic_names.change(name.as_str().into(), by));
+    }
+
+    fn has_empty_indexes(&self) -> bool {
+        self.topic_names.is_empty()
+    }
+
+    fn on_replay(group: &mut ShareGroup, change: &Change<Self>, now: Now) {
+        if let Change::Own(_) = change {
+            group.transient.kind.initializing_since_ms = now.mono_ms;
+        }
+    }
+
+    fn fence(result: &mut ShareResult<'_>, members: &[Arc<ShareGroupMember>], why: &str) {
+        for member in members {
+            tracing::info!(
+                "[GroupId {}] Member {} is fenced from the group because {why}.",
+                result.group.id,
+                member.id
+            );
+        }
+        result.remove_members(members, |result| _ = result.update_epoch(true));
+    }
+
+    fn last_tombstones(&self) -> Vec<Change<Self>> {
+        vec![Change::Own(None), Change::GroupMetadata(None)]
     }
 }
 
 impl ShareGroup {
-    pub(super) fn new(id: &str) -> ShareGroup {
-        ShareGroup { modern: ModernGroup::new(id), topic_names: Counts::default(), states: None }
-    }
-
-    /// The only way in which it changes.
-    pub(super) fn apply(&mut self, change: Change, memory: &Arc<Memory>) {
-        match change {
-            Change::Epoch(value) => self.set_epoch(value),
-            Change::TargetEpoch(value) => self.set_target_epoch(value),
-            Change::Target(id, target) => self.set_target(id, target),
-            Change::Member(id, subscription) => {
-                let old = self.members.remove(&id).map_or_else(|| Member::new(&id), Arc::unwrap_or_clone);
-                self.count(&old.subscription, -1);
-                if let Some(subscription) = subscription {
-                    self.count(&subscription, 1);
-                    self.insert(Member { subscription, ..old }, memory);
-                }
-            }
-            Change::Current(id, None) if !self.members.contains_key(&id) => {}
-            Change::Current(id, current) => {
-                let current = current.unwrap_or(Current::empty(LEAVE_EPOCH));
-                self.insert(Member { current, ..self.copy_of_member(&id) }, memory);
-            }
-            Change::States(value) => self.states = value.map(|value| Arc::new(States::of(&value))),
-        }
-    }
-
-    /// A new one if there is none.
-    pub(super) fn copy_of_member(&self, id: &str) -> Member {
-        self.members.get(id).map_or_else(|| Member::new(id), |member| Member::clone(member))
-    }
-
-    fn insert(&mut self, member: Member, memory: &Arc<Memory>) {
-        let memory = memory.hold(member.bytes());
-        self.members.insert(Arc::clone(&member.id), Arc::new(Member { memory, ..member }));
-    }
-
-    fn count(&mut self, subscription: &Subscription, by: isize) {
-        subscription.subscribed_topic_names.iter().for_each(|name| self.topic_names.change(name.as_str().into(), by));
-    }
-
-    pub(super) fn states(&self) -> &States {
-        static NONE: States = States::NONE;
-        self.states.as_deref().unwrap_or(&NONE)
+    pub(super) fn states(&self) -> &StatePartitionMetadata {
+        static NONE: StatePartitionMetadata = StatePartitionMetadata::NONE;
+        self.kind.states.as_deref().unwrap_or(&NONE)
     }
 
     /// The partitions that may be assigned.
@@ -111,72 +120,54 @@ impl ShareGroup {
         &self.states().initialized
     }
 
-    /// Of computing its targets, if a member also names the topics `more`.
-    pub(in crate::coordinator::group) fn steps(&self, more: &[String], topics: &Topics) -> usize {
-        let steps = (self.members.len() + 1) * (self.topic_names.len() + more.len()).max(1);
+    /// The steps of computing the target assignment, if a member also subscribes to the topics `more`.
+    pub(crate) fn steps(&self, more: &[String], topics: &Topics) -> usize {
+        let steps = (self.members.len() + 1) * (self.kind.topic_names.len() + more.len()).max(1);
         if steps >= STEPS_LARGE {
             return steps;
         }
-        let names = self.topic_names.iter().map(|(name, _)| &**name).chain(more.iter().map(String::as_str));
+        let names = self.kind.topic_names.iter().map(|(name, _)| &**name).chain(more.iter().map(String::as_str));
         steps + topics.steps(names).max(self.initialized().all().len() + self.states().initializing.all().len())
     }
 
-    /// Whether it has no members, and all its states are given up.
-    pub(in crate::coordinator::group) fn may_end(&self) -> bool {
+    /// Whether the group has neither members nor share states.
+    pub(crate) fn may_be_deleted(&self) -> bool {
         self.members.is_empty() && self.initialized().is_empty() && self.states().initializing.is_empty()
     }
 
-    /// As tools show it.
-    pub fn state(&self) -> &'static str {
-        if self.members.is_empty() { "Empty" } else { "Stable" }
+    pub fn state(&self) -> GroupState {
+        if self.members.is_empty() { GroupState::Empty } else { GroupState::Stable }
     }
 
-    /// The records that end it.
-    pub(in crate::coordinator::group) fn tombstones(&self) -> Vec<CoordinatorRecord> {
-        let changes = self.parts().into_iter().map(Change::end_of).chain([Change::States(None), Change::Epoch(None)]);
-        changes.map(|change| change.record(&self.id)).collect()
+    /// The record by which the group forgets `deleted` topics, which are sorted; `None` if it knows none of them.
+    pub(crate) fn forget_topics(&self, deleted: &[Uuid], image: &MetadataImage) -> Option<CoordinatorRecord> {
+        let rest = self.states().without_topics(deleted);
+        (rest != *self.states()).then(|| self.record_of(&Change::Own(Some(rest.value(image)))))
     }
 
-    pub(super) fn describe(&self, image: &MetadataImage) -> Described {
-        let describe = |member: &Arc<Member>| {
-            let Subscription { rack_id, client_id, client_host, subscribed_topic_names: mut topic_names } =
-                Subscription::clone(&member.subscription);
-            hash_order(&mut topic_names, |name| java_string_hash(name));
-            DescribedMember {
-                member_id: member.id.to_string(),
-                member_epoch: member.current.epoch,
-                rack_id,
-                client_id,
-                client_host,
-                topic_names,
-                assignment: member.current.assigned.named(image),
-                ..DescribedMember::default()
-            }
+    /// A copy of the group for ShareGroupDescribe.
+    pub(crate) fn describe(&self, topics: &Topics) -> Undescribed {
+        let (group, image) = (self.clone(), Arc::clone(&topics.image));
+        let describe = move || {
+            let members = group.members.values().map(|member| describe_member(member, &image)).collect();
+            Described::new(&group, group.state(), assignor::NAME, members)
         };
-        self.described(self.state(), assignor::NAME, self.members.values().map(describe).collect())
+        Undescribed { steps: self.steps(&[], topics), describe: Box::new(describe) }
     }
 }
 
-impl Member {
-    /// One that has said nothing yet.
-    fn new(id: &str) -> Member {
-        let subscription = Arc::new(Subscription { rack_id: None, ..Subscription::default() });
-        Member { id: id.into(), subscription, current: Current::empty(0), memory: Held::default() }
-    }
-
-    /// What it takes in memory, with its timer, its target and its places in the group's counts.
-    pub(super) fn bytes(&self) -> usize {
-        const MEMBER_BYTES: usize = 768;
-        const NAME_BYTES: usize = 96;
-        let Subscription { rack_id, client_id, subscribed_topic_names, .. } = &*self.subscription;
-        let texts = rack_id.iter().chain([client_id]).chain(subscribed_topic_names);
-        let texts: usize = texts.map(|text| NAME_BYTES + 2 * text.len()).sum();
-        MEMBER_BYTES + 2 * self.id.len() + texts + 2 * self.current.assigned.bytes()
-    }
-}
-
-impl Current {
-    fn empty(epoch: i32) -> Current {
-        Current { epoch, previous_epoch: -1, assigned: Partitions::EMPTY }
+fn describe_member(member: &ShareGroupMember, image: &MetadataImage) -> DescribedMember {
+    let MemberMetadata { rack_id, client_id, client_host, subscribed_topic_names: mut topic_names } =
+        MemberMetadata::clone(&member.metadata);
+    hash_order(&mut topic_names, |name| java_string_hash(name));
+    DescribedMember {
+        member_id: member.id.to_string(),
+        member_epoch: member.current.epoch,
+        rack_id,
+        client_id,
+        client_host,
+        topic_names,
+        assignment: member.current.assigned.named(image),
+        ..DescribedMember::default()
     }
 }

@@ -1,4 +1,4 @@
-//! For which partitions of a group the share coordinator has a state, or may have one (`ShareGroupStatePartitionMetadata`).
+//! The partitions of a group for which the share coordinator has a state, or may have one.
 
 use crate::coordinator::group::modern::{Assigned, Partitions, uuid_hash};
 use crate::metadata::MetadataImage;
@@ -9,25 +9,29 @@ use ottla_record::generated::group::{
 };
 use std::collections::BTreeSet;
 
-/// See the module. One whose start offset is being set anew is both initializing and initialized.
+/// Kafka's `ShareGroupStatePartitionMetadata`. A partition whose start offset is being altered is both initializing and
+/// initialized.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct States {
+pub(super) struct StatePartitionMetadata {
     pub initializing: Partitions,
     pub initialized: Partitions,
     pub deleting: BTreeSet<Uuid>,
 }
 
-impl States {
-    pub const NONE: States =
-        States { initializing: Partitions::EMPTY, initialized: Partitions::EMPTY, deleting: BTreeSet::new() };
+impl StatePartitionMetadata {
+    pub const NONE: StatePartitionMetadata = StatePartitionMetadata {
+        initializing: Partitions::EMPTY,
+        initialized: Partitions::EMPTY,
+        deleting: BTreeSet::new(),
+    };
 
-    pub fn of(value: &Value) -> States {
+    pub fn of(value: &Value) -> StatePartitionMetadata {
         let partitions = |topics: &[TopicPartitionsInfo]| {
             Partitions::listed(&topics.iter().map(|it| (it.topic_id, it.partitions.clone())).collect::<Vec<_>>(), 0)
         };
         let mut deleting = BTreeSet::new();
         deleting.extend(value.deleting_topics.iter().map(|topic| topic.topic_id));
-        States {
+        StatePartitionMetadata {
             initializing: partitions(&value.initializing_topics),
             initialized: partitions(&value.initialized_topics),
             deleting,
@@ -51,21 +55,27 @@ impl States {
         }
     }
 
-    pub fn with_initializing(&self, partitions: &Partitions) -> States {
+    pub fn with_initializing(&self, partitions: &Partitions) -> StatePartitionMetadata {
         let (initializing, mut deleting) = (self.initializing.with(partitions.all()), self.deleting.clone());
         deleting.retain(|topic_id| !initializing.has_topic(*topic_id));
-        States { initializing, initialized: self.initialized.clone(), deleting }
+        StatePartitionMetadata { initializing, initialized: self.initialized.clone(), deleting }
     }
 
-    /// With the result of an initialization. What was deleted while that was under way stays so; Kafka takes it for initialized.
-    pub fn with_result(&self, partitions: &Partitions, has_succeeded: bool) -> States {
+    /// The metadata after an initialization has ended. A partition that was deleted meanwhile stays deleted; Kafka
+    /// takes it for initialized.
+    pub fn with_result(&self, partitions: &Partitions, has_succeeded: bool) -> StatePartitionMetadata {
         let (ended, initializing) = self.initializing.split(&|one| partitions.has(one));
         let initialized = self.initialized.with(if has_succeeded { ended.all() } else { &[] });
-        States { initializing, initialized, deleting: self.deleting.clone() }
+        StatePartitionMetadata { initializing, initialized, deleting: self.deleting.clone() }
     }
 
-    /// Begins to delete the topics that `is_meant`; with their partitions. Those of a deletion that was not finished are among them.
-    pub fn with_deleting(&self, is_meant: &dyn Fn(Uuid) -> bool, image: &MetadataImage) -> (States, Partitions) {
+    /// The metadata once the topics that `is_meant` are being deleted, and their partitions. These include the
+    /// partitions of an earlier deletion that was not finished.
+    pub fn with_deleting(
+        &self,
+        is_meant: &dyn Fn(Uuid) -> bool,
+        image: &MetadataImage,
+    ) -> (StatePartitionMetadata, Partitions) {
         let split = |partitions: &Partitions| partitions.split(&|one| is_meant(one.topic_id));
         let ((begun, initializing), (finished, initialized)) = (split(&self.initializing), split(&self.initialized));
         let mut all: Vec<Assigned> = [begun.all(), finished.all()].concat();
@@ -74,15 +84,19 @@ impl States {
         }
         let mut deleting = self.deleting.clone();
         deleting.extend(all.iter().map(|one| one.topic_id));
-        (States { initializing, initialized, deleting }, Partitions::new(all))
+        (StatePartitionMetadata { initializing, initialized, deleting }, Partitions::new(all))
     }
 
-    /// `gone` is sorted.
-    pub fn without_topics(&self, gone: &[Uuid]) -> States {
+    /// The metadata without the topics `gone`, which are sorted.
+    pub fn without_topics(&self, gone: &[Uuid]) -> StatePartitionMetadata {
         let stays = |topic_id: &Uuid| gone.binary_search(topic_id).is_err();
         let rest = |partitions: &Partitions| partitions.split(&|one| stays(&one.topic_id)).0;
         let mut deleting = self.deleting.clone();
         deleting.retain(stays);
-        States { initializing: rest(&self.initializing), initialized: rest(&self.initialized), deleting }
+        StatePartitionMetadata {
+            initializing: rest(&self.initializing),
+            initialized: rest(&self.initialized),
+            deleting,
+        }
     }
 }

@@ -3,7 +3,7 @@
 use super::tasks::{TaskList, TaskLists};
 use super::topology::{self, Topology, has_repeats};
 use crate::controller::requests::CreatableTopic;
-use crate::coordinator::group::modern::{PAUSE_EPOCH, is_blank};
+use crate::coordinator::group::modern::{LEAVE_GROUP_STATIC_MEMBER_EPOCH, is_blank};
 use crate::errors::{ApiError, KafkaError};
 pub use ottla_record::generated::group::{Endpoint, KeyValue};
 use std::sync::Arc;
@@ -13,29 +13,29 @@ use std::sync::Arc;
 pub struct Heartbeat {
     pub group_id: String,
     pub member_id: String,
-    /// 0 to join.
+    /// The member epoch is 0 to join, and negative to leave.
     pub member_epoch: i32,
-    /// Of the endpoints that the member knows.
+    /// The endpoint information epoch that the member knows.
     pub endpoint_epoch: i32,
     pub instance_id: Option<String>,
     pub rack_id: Option<String>,
     pub rebalance_timeout_ms: i32,
     pub topology: Option<Topology>,
-    /// What the member has now, in each role.
+    /// The tasks that the member owns now, in each role.
     pub owned: [Option<TaskList>; 3],
     pub process_id: Option<String>,
-    /// Where it answers interactive queries.
+    /// The endpoint at which the member answers interactive queries.
     pub endpoint: Option<Endpoint>,
     pub client_tags: Option<Vec<KeyValue>>,
     pub task_offsets: Option<Vec<TaskOffset>>,
     pub task_end_offsets: Option<Vec<TaskOffset>>,
-    /// All members are to stop.
+    /// The member asks the whole application to shut down.
     pub shuts_down: bool,
 }
 
 impl Heartbeat {
-    /// What no coordinator would take, whatever groups it has.
-    pub(in crate::coordinator::group) fn refusal(&self) -> Option<ApiError> {
+    /// The error for a request that is invalid whatever groups exist.
+    pub(crate) fn refusal(&self) -> Option<ApiError> {
         let (epoch, joins) = (self.member_epoch, self.member_epoch == 0);
         let claims = |role: usize| joins && self.owned[role].as_ref().is_none_or(|owned| !owned.is_empty());
         let mut parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
@@ -54,8 +54,8 @@ impl Heartbeat {
             (claims(1), "StandbyTasks must be empty when (re-)joining."),
             (claims(2), "WarmupTasks must be empty when (re-)joining."),
             (joins && self.topology.is_none(), "Topology must be non-null when (re-)joining."),
-            (epoch == PAUSE_EPOCH && self.instance_id.is_none(), "InstanceId can't be null."),
-            (epoch < PAUSE_EPOCH, ""),
+            (epoch == LEAVE_GROUP_STATIC_MEMBER_EPOCH && self.instance_id.is_none(), "InstanceId can't be null."),
+            (epoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH, ""),
             (matches!(named_roles, 1 | 2), "If one task-type is non-null, all must be non-null."),
             (!joins && self.topology.is_some(), "Topology can only be provided when (re-)joining."),
         ];
@@ -85,35 +85,35 @@ impl TaskOffset {
     }
 }
 
-/// The answer to a [`Heartbeat`] that was taken.
+/// The result of a [`Heartbeat`] that was accepted.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Standing {
+pub struct HeartbeatResult {
     pub member_id: String,
     pub member_epoch: i32,
     pub heartbeat_interval_ms: i32,
     pub task_offset_interval_ms: i32,
     pub acceptable_recovery_lag: i64,
     pub status: Vec<Status>,
-    /// If the member may not know them.
+    /// The member's tasks, if it may not know them.
     pub tasks: Option<TaskLists>,
     pub endpoint_epoch: i32,
-    /// If the member knows those of another epoch.
-    pub endpoints: Option<Vec<Arc<Served>>>,
+    /// The endpoints of all members, if this member knows those of another epoch.
+    pub endpoints: Option<Vec<Arc<EndpointToPartitions>>>,
     /// Internal topics that are to be made, if this member may do that.
     pub to_create: Vec<CreatableTopic>,
 }
 
-/// Where the state of which partitions can be queried.
+/// An endpoint, and the partitions whose state can be queried there.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Served {
+pub struct EndpointToPartitions {
     pub endpoint: Endpoint,
     /// (topic, partitions).
     pub active: Vec<(String, Vec<i32>)>,
     pub standby: Vec<(String, Vec<i32>)>,
 }
 
-impl Served {
-    /// How many partitions it names.
+impl EndpointToPartitions {
+    /// How many partitions the endpoint serves.
     pub fn partition_count(&self) -> usize {
         self.active.iter().chain(&self.standby).map(|(_, partitions)| partitions.len()).sum()
     }
@@ -126,7 +126,7 @@ pub struct Status {
     pub detail: String,
 }
 
-/// With the numbers of the protocol.
+/// The code of a [`Status`], with its number in the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StatusCode {
     StaleTopology = 0,

@@ -1,12 +1,12 @@
 //! The `sticky` task assignor: tasks stay where their state is, as far as an even load allows.
 //!
-//! Pure. Ties are broken as Kafka breaks them, by the order of its hash maps and heaps, so that a group that moves between the
-//! two keeps its tasks. `scripts/compat assignor-oracle` compares.
+//! Pure. Ties are broken as Kafka breaks them, by the order of its hash maps and heaps, so that a group that moves
+//! between the two keeps its tasks. `scripts/compat assignor-oracle` compares.
 //!
 //! Invariants: every task is active at one member, and no process has a task twice.
 
 use super::api::TaskOffset;
-pub use super::configured::Extent;
+pub use super::configured::ConfiguredSubtopology;
 use super::tasks::{Role, Task, Tasks};
 use crate::coordinator::group::modern::java_order;
 use ottla_base::ids::{java_hash_bucket, java_string_hash};
@@ -18,21 +18,25 @@ pub const NAME: &str = "sticky";
 
 /// A member as the assignor sees it.
 #[derive(Clone, Copy, Debug)]
-pub struct Runner<'a> {
+pub struct AssignmentMemberSpec<'a> {
     pub id: &'a str,
     /// Members of a process are its threads, and share its disk.
     pub process_id: &'a str,
     pub assigned: &'a Tasks,
-    /// How far the state is that it has on its disk. Sorted.
+    /// The task offsets of the state on the member's disk, sorted.
     pub offsets: &'a [TaskOffset],
 }
 
 /// The targets of `members`, in their order. `subtopologies` are sorted by id.
-pub fn assign(members: &[Runner<'_>], subtopologies: &[Extent], standbys: usize) -> Vec<Tasks> {
+pub fn assign(
+    members: &[AssignmentMemberSpec<'_>],
+    subtopologies: &[ConfiguredSubtopology],
+    standbys: usize,
+) -> Vec<Tasks> {
     let order = java_order(members.len(), 16, &|at| java_string_hash(members[at].id));
     let slots = slots(members, &order, subtopologies);
     let copies: usize = slots.iter().map(|slot| if slot.is_stateful { 1 + standbys } else { 1 }).sum();
-    let mut plan = Plan {
+    let mut state = LocalState {
         processes: processes(members, &order),
         process_of: vec![0; members.len()],
         given: vec![Vec::new(); members.len()],
@@ -40,14 +44,14 @@ pub fn assign(members: &[Runner<'_>], subtopologies: &[Extent], standbys: usize)
         total: Quota::new(copies, members.len()),
         slots,
     };
-    for (at, process) in plan.processes.iter().enumerate() {
-        process.members.iter().for_each(|member| plan.process_of[*member] = at);
+    for (at, process) in state.processes.iter().enumerate() {
+        process.members.iter().for_each(|member| state.process_of[*member] = at);
     }
-    let mut by_partition: Vec<usize> = (0..plan.slots.len()).collect();
-    by_partition.sort_by_cached_key(|task| plan.slots[*task].partition.unsigned_abs() as usize);
-    plan.give_active(&by_partition);
-    plan.give_standbys(&by_partition, standbys);
-    plan.given.into_iter().map(Tasks::new).collect()
+    let mut by_partition: Vec<usize> = (0..state.slots.len()).collect();
+    by_partition.sort_by_cached_key(|task| state.slots[*task].partition.unsigned_abs() as usize);
+    state.give_active(&by_partition);
+    state.give_standbys(&by_partition, standbys);
+    state.given.into_iter().map(Tasks::new).collect()
 }
 
 /// A task. Members and processes are named by their places.
@@ -56,16 +60,16 @@ struct Slot {
     partition: i32,
     is_stateful: bool,
     ran_at: Option<usize>,
-    /// Who has state of it: standbys first, then by how far the state is.
+    /// The members that have state of the task: standbys first, then by how far the state is.
     has_state: Vec<((bool, Reverse<i64>), usize)>,
-    /// The processes that are given it.
+    /// The processes that the task is assigned to.
     hosts: Vec<usize>,
 }
 
 /// All tasks, by subtopology and partition.
-fn slots(members: &[Runner<'_>], order: &[usize], subtopologies: &[Extent]) -> Vec<Slot> {
+fn slots(members: &[AssignmentMemberSpec<'_>], order: &[usize], subtopologies: &[ConfiguredSubtopology]) -> Vec<Slot> {
     let mut slots = Vec::new();
-    for Extent { id, tasks, is_stateful } in subtopologies {
+    for ConfiguredSubtopology { id, tasks, is_stateful } in subtopologies {
         let id = Arc::<str>::from(id.as_str());
         slots.extend((0..*tasks).map(|partition| Slot {
             subtopology: Arc::clone(&id),
@@ -79,7 +83,7 @@ fn slots(members: &[Runner<'_>], order: &[usize], subtopologies: &[Extent]) -> V
     let find =
         |slots: &[Slot], key: (&str, i32)| slots.binary_search_by(|it| (&*it.subtopology, it.partition).cmp(&key));
     for &member in order {
-        let Runner { assigned, offsets, .. } = members[member];
+        let AssignmentMemberSpec { assigned, offsets, .. } = members[member];
         let mut states = Vec::new();
         for task in assigned.all() {
             let key = (&*task.subtopology, task.partition);
@@ -107,12 +111,13 @@ fn slots(members: &[Runner<'_>], order: &[usize], subtopologies: &[Extent]) -> V
 struct Process {
     members: Vec<usize>,
     tasks: usize,
-    /// Its members by their load. Empty while that is not known.
+    /// The members of the process by their load; empty while that is not known.
     idlest: Heap,
 }
 
-/// In the order of Kafka's map of them, which is sized for the members, grows at the next look-up, and puts new keys first in a bucket.
-fn processes(members: &[Runner<'_>], order: &[usize]) -> Vec<Process> {
+/// The processes in the order of Kafka's map of them. That map is sized for the members, grows at the next look-up, and
+/// puts new keys first in a bucket.
+fn processes(members: &[AssignmentMemberSpec<'_>], order: &[usize]) -> Vec<Process> {
     let (mut places, mut all) = (BTreeMap::<&str, i32>::new(), Vec::<Process>::new());
     let mut buckets = members.len().next_power_of_two();
     for &member in order {
@@ -155,7 +160,7 @@ impl Quota {
     }
 }
 
-struct Plan {
+struct LocalState {
     slots: Vec<Slot>,
     processes: Vec<Process>,
     process_of: Vec<usize>,
@@ -164,7 +169,7 @@ struct Plan {
     total: Quota,
 }
 
-impl Plan {
+impl LocalState {
     fn give_active(&mut self, by_partition: &[usize]) {
         for &task in by_partition {
             self.give_within_quota(task, Role::Active, self.slots[task].ran_at);
@@ -235,7 +240,7 @@ impl Plan {
         true
     }
 
-    /// To the idlest member of the idlest process that does not have it. Says whether there is one.
+    /// Assigns a task to the idlest member of the idlest process that does not have it. Says whether there is one.
     fn give_to_idlest(&mut self, task: usize, role: Role, processes: &mut Heap) -> bool {
         let (mut taken, mut is_given) = (Vec::new(), false);
         while !is_given && let Some(process) = processes.pop(&|a, b| self.is_idler(a, b)) {
@@ -251,7 +256,7 @@ impl Plan {
 
     fn give_to_process(&mut self, task: usize, role: Role, process: usize) {
         let mut members = std::mem::take(&mut self.processes[process].idlest);
-        let has_less = |plan: &Plan, one: usize, other: usize| plan.given[one].len() < plan.given[other].len();
+        let has_less = |state: &LocalState, one: usize, other: usize| state.given[one].len() < state.given[other].len();
         if members.0.is_empty() {
             self.processes[process].members.iter().for_each(|at| members.push(*at, &|a, b| has_less(self, a, b)));
         }

@@ -1,4 +1,4 @@
-//! `group.streams.*` of the broker, and `streams.*` of a group over them. Kafka's defaults.
+//! The broker's `group.streams.*` settings, and a group's own `streams.*` settings over them. Defaults are Kafka's.
 
 use crate::coordinator::group::GroupType;
 use crate::coordinator::group::modern::{Bounded, MembershipConfig, group_setting};
@@ -8,18 +8,18 @@ use ottla_record::generated::group::LastAssignmentConfig;
 const STANDBYS: &str = "num.standby.replicas";
 const TAGS: &str = "rack.aware.assignment.tags";
 
-/// See the module. Times are milliseconds.
+/// The broker's settings for streams groups. Times are milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamsConfig {
     pub membership: MembershipConfig,
-    /// Of each task that has state.
+    /// The number of standby replicas of each task that has state.
     pub standbys: Bounded,
-    /// Until the first tasks are given in a group that was empty.
+    /// The wait before the first tasks are assigned in a group that was empty.
     pub initial_delay: Bounded,
-    /// These two are only told to members.
+    /// This interval and the recovery lag are only passed on to members.
     pub task_offset_interval: Bounded,
     pub acceptable_recovery_lag: i64,
-    /// Members are told if they lack one. Kafka's assignor does not look at them either.
+    /// The client tags for rack awareness. A member is told if it lacks one, but as in Kafka the assignor ignores them.
     pub tags: Vec<String>,
 }
 
@@ -61,12 +61,12 @@ impl StreamsConfig {
     }
 }
 
-/// The settings that an epoch's targets are computed with, as they are recorded. Others need a new epoch.
+/// The recorded settings that a group epoch's target assignment is computed with. A change needs a new epoch.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(in crate::coordinator::group) struct AssignmentConfig(pub(super) Vec<LastAssignmentConfig>);
+pub(super) struct AssignmentConfig(pub(super) Vec<LastAssignmentConfig>);
 
 impl AssignmentConfig {
-    /// Kafka records them in either order.
+    /// Whether both have the same settings, which Kafka records in either order.
     pub(super) fn is_like(&self, other: &AssignmentConfig) -> bool {
         self.0.len() == other.0.len() && self.0.iter().all(|entry| other.0.contains(entry))
     }

@@ -11,44 +11,44 @@ use crate::errors::ApiError;
 use ottla_base::ids::{hash_order, java_string_hash};
 use std::collections::BTreeMap;
 
-/// Partitions that all subtopologies read together, and so the most tasks. Kafka has no bound.
+/// The most partitions that all subtopologies may read together, and so the most tasks. Kafka has no bound.
 pub(super) const INPUT_PARTITIONS_MAX: usize = 100_000;
 
-/// See the module.
+/// A topology with the numbers of partitions and tasks that follow from the cluster's topics.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Configured {
-    /// Sorted by id. Empty unless the topology is ready.
-    pub subtopologies: Vec<Extent>,
-    /// Why it is not.
+pub struct ConfiguredTopology {
+    /// The subtopologies, sorted by id; empty unless the topology is ready.
+    pub subtopologies: Vec<ConfiguredSubtopology>,
+    /// Why the topology is not ready, if it is not.
     pub fault: Option<Status>,
-    /// Of each internal topic, sorted by name.
+    /// The number of partitions of each internal topic, sorted by name.
     counts: Vec<(String, i32)>,
 }
 
 /// A subtopology as an assignor sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Extent {
+pub struct ConfiguredSubtopology {
     pub id: String,
     pub tasks: i32,
-    /// It has a changelog, so its tasks may have standbys.
+    /// The subtopology has a changelog, so its tasks may have standbys.
     pub is_stateful: bool,
 }
 
 enum Fault {
-    /// Other topics may mend it.
+    /// The topology does not fit the topics as they are, but may fit later.
     Status(StatusCode, String),
     Error(ApiError),
 }
 
-/// The partitions of a topic, if it exists.
-pub type Existing<'a> = &'a dyn Fn(&str) -> Option<i32>;
+/// Gives the number of partitions of a topic, if it exists.
+pub type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<i32>;
 
-impl Configured {
-    pub fn new(topology: &Topology, existing: Existing<'_>) -> Result<Configured, ApiError> {
+impl ConfiguredTopology {
+    pub fn new(topology: &Topology, partition_count: PartitionCount<'_>) -> Result<ConfiguredTopology, ApiError> {
         let mut parts: Vec<&Subtopology> = topology.subtopologies.iter().collect();
         hash_order(&mut parts, |part| java_string_hash(&part.subtopology_id));
-        let mut counter = Counter { parts, existing, decided: BTreeMap::new() };
-        let mut configured = Configured::default();
+        let mut counter = Counter { parts, partition_count, decided: BTreeMap::new() };
+        let mut configured = ConfiguredTopology::default();
         match counter.configure(topology, &mut configured) {
             Ok(()) => {}
             Err(Fault::Status(code, detail)) => configured.fault = Some(Status { code, detail }),
@@ -67,7 +67,7 @@ impl Configured {
     }
 
     /// The internal topics that are to be made.
-    pub fn missing(&self, topology: &Topology, existing: Existing<'_>) -> Vec<CreatableTopic> {
+    pub fn missing(&self, topology: &Topology, partition_count: PartitionCount<'_>) -> Vec<CreatableTopic> {
         if self.fault.as_ref().is_none_or(|fault| fault.code != StatusCode::MissingInternalTopics) {
             return Vec::new();
         }
@@ -79,11 +79,15 @@ impl Configured {
                 ..CreatableTopic::new(&topic.name, self.partitions_of(topic), replicas)
             }
         };
-        all_internal(topology).into_iter().filter(|topic| existing(&topic.name).is_none()).map(creatable).collect()
+        all_internal(topology)
+            .into_iter()
+            .filter(|topic| partition_count(&topic.name).is_none())
+            .map(creatable)
+            .collect()
     }
 }
 
-/// Each once, in the order of Kafka's map of them.
+/// Each internal topic once, in the order of Kafka's map of them.
 fn all_internal(topology: &Topology) -> Vec<&InternalTopic> {
     let mut places = BTreeMap::<&str, i32>::new();
     let mut all: Vec<&InternalTopic> = topology.subtopologies.iter().flat_map(internal_topics).collect();
@@ -94,15 +98,15 @@ fn all_internal(topology: &Topology) -> Vec<&InternalTopic> {
 
 struct Counter<'a> {
     parts: Vec<&'a Subtopology>,
-    existing: Existing<'a>,
+    partition_count: PartitionCount<'a>,
     /// The partitions that internal topics are to have.
     decided: BTreeMap<&'a str, i32>,
 }
 
 impl<'a> Counter<'a> {
-    fn configure(&mut self, topology: &'a Topology, configured: &mut Configured) -> Result<(), Fault> {
+    fn configure(&mut self, topology: &'a Topology, configured: &mut ConfiguredTopology) -> Result<(), Fault> {
         let sources = self.parts.iter().flat_map(|part| &part.source_topics).map(String::as_str);
-        let missing = sorted(sources.filter(|name| (self.existing)(name).is_none()).collect());
+        let missing = sorted(sources.filter(|name| (self.partition_count)(name).is_none()).collect());
         if !missing.is_empty() {
             let text = format!("Source topics {} are missing.", summary(&missing));
             return Err(Fault::Status(StatusCode::MissingSourceTopics, text));
@@ -121,10 +125,11 @@ impl<'a> Counter<'a> {
     }
 
     fn count(&self, topic: &str) -> i32 {
-        (self.existing)(topic).or_else(|| self.decided.get(topic).copied()).unwrap_or(0)
+        (self.partition_count)(topic).or_else(|| self.decided.get(topic).copied()).unwrap_or(0)
     }
 
-    /// As many as the widest topic that its writer reads, unless the application has said how many.
+    /// A repartition topic gets as many partitions as the widest topic that its writer reads, unless the application
+    /// has set the number.
     fn count_repartition_topics(&mut self) -> Result<(), Fault> {
         let read = || self.parts.iter().flat_map(|part| &part.repartition_source_topics);
         for topic in read().filter(|topic| topic.partitions != 0) {
@@ -135,7 +140,7 @@ impl<'a> Counter<'a> {
             let known = self.decided.len();
             open.retain(|part| {
                 let repartitioned = part.repartition_source_topics.iter().filter_map(|it| self.decided.get(&*it.name));
-                let sources = part.source_topics.iter().filter_map(|name| (self.existing)(name));
+                let sources = part.source_topics.iter().filter_map(|name| (self.partition_count)(name));
                 let Some(widest) = repartitioned.copied().chain(sources).max() else {
                     return part.repartition_sink_topics.iter().any(|sink| !self.decided.contains_key(sink.as_str()));
                 };
@@ -146,13 +151,15 @@ impl<'a> Counter<'a> {
             });
             if !open.is_empty() && self.decided.len() == known {
                 return Err(Fault::Error(invalid(
-                    "Failed to compute number of partitions for all repartition topics. There may be loops in the topology that cannot be resolved.",
+                    "Failed to compute number of partitions for all repartition topics. There may be loops in the \
+                     topology that cannot be resolved.",
                 )));
             }
         }
         if read().any(|topic| !self.decided.contains_key(topic.name.as_str())) {
             return Err(Fault::Error(invalid(
-                "Failed to compute number of partitions for all repartition topics, because a repartition source topic is never used as a sink topic.",
+                "Failed to compute number of partitions for all repartition topics, because a repartition source \
+                 topic is never used as a sink topic.",
             )));
         }
         Ok(())
@@ -163,7 +170,8 @@ impl<'a> Counter<'a> {
         let read = || self.parts.iter().flat_map(|part| &part.repartition_source_topics);
         let repartitioned = sorted(read().map(|topic| topic.name.as_str()).collect());
         let fixed = sorted(read().filter(|topic| topic.partitions != 0).map(|topic| topic.name.as_str()).collect());
-        // Kafka asks for one number among all fixed topics of the topology, also among those that are joined with nothing.
+        // Kafka asks for one number among all fixed topics of the topology, also among those that are joined with
+        // nothing.
         let common = self.common_count(&fixed);
         for part in self.parts.clone() {
             for group in part.copartition_groups.iter().filter_map(|group| copartitioned(part, group)) {
@@ -181,7 +189,8 @@ impl<'a> Counter<'a> {
                     let own = self.count(name);
                     if own != count && fixed.binary_search(&name).is_ok() {
                         return Err(wrongly_partitioned(format!(
-                            "Number of partitions [{own}] of repartition topic [{name}] doesn't match number of partitions [{count}] of the source topic."
+                            "Number of partitions [{own}] of repartition topic [{name}] doesn't match number of \
+                             partitions [{count}] of the source topic."
                         )));
                     }
                     self.decided.insert(name, count);
@@ -207,7 +216,7 @@ impl<'a> Counter<'a> {
         inputs(part).map(|name| self.count(name)).max().ok_or_else(none)
     }
 
-    /// One partition for each task.
+    /// A changelog gets one partition for each task.
     fn count_changelogs(&mut self) -> Result<(), Fault> {
         for part in self.parts.clone() {
             let tasks = self.tasks_of(part)?;
@@ -224,7 +233,7 @@ impl<'a> Counter<'a> {
         let names: Vec<&str> = internal.iter().map(|topic| topic.name.as_str()).collect();
         let known = sorted(names.clone());
         for name in required.into_iter().filter(|name| known.binary_search(name).is_ok()) {
-            if let (Some(found), Some(&expected)) = ((self.existing)(name), self.decided.get(name))
+            if let (Some(found), Some(&expected)) = ((self.partition_count)(name), self.decided.get(name))
                 && found != expected
             {
                 return Err(wrongly_partitioned(format!(
@@ -232,7 +241,7 @@ impl<'a> Counter<'a> {
                 )));
             }
         }
-        let missing: Vec<&str> = names.into_iter().filter(|name| (self.existing)(name).is_none()).collect();
+        let missing: Vec<&str> = names.into_iter().filter(|name| (self.partition_count)(name).is_none()).collect();
         if missing.is_empty() {
             return Ok(());
         }
@@ -242,16 +251,16 @@ impl<'a> Counter<'a> {
         ))
     }
 
-    fn sizes(&self) -> Result<Vec<Extent>, Fault> {
+    fn sizes(&self) -> Result<Vec<ConfiguredSubtopology>, Fault> {
         let read = self.parts.iter().flat_map(|part| inputs(part)).map(|name| self.count(name).unsigned_abs() as usize);
         if read.sum::<usize>() > INPUT_PARTITIONS_MAX {
             return Err(Fault::Error(invalid(format!("A topology may read {INPUT_PARTITIONS_MAX} partitions."))));
         }
-        let mut sizes: Vec<Extent> = Vec::new();
+        let mut sizes: Vec<ConfiguredSubtopology> = Vec::new();
         for part in &self.parts {
             let (id, is_stateful) = (part.subtopology_id.clone(), !part.state_changelog_topics.is_empty());
             let at = sizes.partition_point(|other| other.id < id);
-            sizes.insert(at, Extent { id, tasks: self.tasks_of(part)?, is_stateful });
+            sizes.insert(at, ConfiguredSubtopology { id, tasks: self.tasks_of(part)?, is_stateful });
         }
         Ok(sizes)
     }

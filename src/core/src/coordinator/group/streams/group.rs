@@ -1,186 +1,214 @@
-//! The state of one streams group: what its records add up to, and what its members have said since the shard was loaded.
-//!
-//! Invariant: records may come in any order that compaction leaves.
+//! The state that only a streams group has: its topology, and what its members have reported since the shard loaded.
 
 use super::api::TaskOffset;
 use super::config::AssignmentConfig;
-use super::configured::Configured;
+use super::configured::ConfiguredTopology;
 use super::endpoints::Endpoints;
-use super::member::{Current, Member};
-use super::records::{Change, Terms};
-use super::tasks::Tasks;
+use super::tasks::{Role, Tasks};
 use super::topology::{Topology, inputs, measure};
-use crate::coordinator::group::CoordinatorRecord;
-use crate::coordinator::group::modern::{Instances, ModernGroup, Topics};
+use super::{StreamsResult, records};
+use crate::coordinator::group::api::OffsetCommitTopic;
+use crate::coordinator::group::modern::{Change, GroupKind, Member, MembershipConfig, ModernGroup, Topics};
+use crate::coordinator::group::{GroupConfig, GroupState, GroupType};
 use crate::coordinator::memory::{Held, Memory};
 use crate::coordinator::runtime::STEPS_LARGE;
 use imbl::OrdMap;
-use std::collections::BTreeMap;
-use std::ops::{Deref, DerefMut};
+use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRecordValue as Value};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// See the module.
-#[derive(Clone, Debug, PartialEq)]
-pub struct StreamsGroup {
-    modern: ModernGroup<Member, Tasks>,
-    pub(super) terms: Arc<Terms>,
-    topology: Option<Arc<Kept>>,
-    pub(super) instances: Instances,
-    pub(super) live: Live,
+pub type StreamsGroup = ModernGroup<Streams>;
+pub type StreamsGroupMember = Member<Streams>;
+/// A member's process, endpoint and settings. Its client tags are sorted.
+pub type MemberMetadata = ottla_record::generated::group::StreamsGroupMemberMetadataValue;
+
+/// The kind of streams groups.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Streams {
+    topology: Option<Arc<StreamsTopology>>,
 }
 
 #[derive(Debug, PartialEq)]
-struct Kept {
+struct StreamsTopology {
     topology: Arc<Topology>,
-    /// Topic → the place of the subtopology that reads it.
+    /// Topic → the index of the subtopology that reads it.
     readers: BTreeMap<String, usize>,
     memory: Held,
 }
 
-/// What is not recorded, in Kafka neither. Members say it again to another coordinator, or do without it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Live {
-    /// With the hash of the topics that it was made for.
-    pub configured: Option<(i64, Arc<Configured>)>,
-    /// Who has asked all members to stop. It holds until they are gone.
-    pub shut_down_by: Option<Arc<str>>,
-    /// Grows when endpoints change, or what they serve.
-    pub endpoint_epoch: i32,
-    pub endpoints: Endpoints,
-    pub reported: OrdMap<Arc<str>, Arc<Reported>>,
+/// What a streams group records with each group epoch.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StreamsGroupMetadata {
+    /// The epoch of the topology if all its topics exist, else −1.
+    pub(super) validated_topology_epoch: i32,
+    pub(super) config: AssignmentConfig,
+    /// The topology that a description plugin of Kafka has stored. Ottla only hands it on.
+    pub(super) stored_description_topology_epoch: i32,
+    /// The topology that such a plugin has failed to store.
+    pub(super) failed_description_topology_epoch: i32,
 }
 
-impl PartialEq for Live {
-    fn eq(&self, _: &Live) -> bool {
-        true
+impl Default for StreamsGroupMetadata {
+    fn default() -> Self {
+        StreamsGroupMetadata {
+            validated_topology_epoch: -1,
+            config: AssignmentConfig::default(),
+            stored_description_topology_epoch: -1,
+            failed_description_topology_epoch: -1,
+        }
     }
 }
 
-/// The state that a member has on its disk. Both lists are sorted.
+/// Kafka does not record these either. Members report them again to another coordinator, or do without them.
 #[derive(Clone, Debug, Default)]
-pub struct Reported {
+pub struct StreamsTransient {
+    /// The configured topology, and the metadata hash of the topics that it was made for.
+    pub(super) configured: Option<(i64, Arc<ConfiguredTopology>)>,
+    /// The member that has asked the application to shut down. The request holds until the group is empty.
+    pub(super) shut_down_by: Option<Arc<str>>,
+    /// The endpoint information epoch, which changes with the endpoints and with the partitions that they serve.
+    pub(super) endpoint_epoch: i32,
+    pub(super) endpoints: Endpoints,
+    pub(super) task_offsets: OrdMap<Arc<str>, Arc<TaskOffsets>>,
+}
+
+/// How far the state on a member's disk is. Both lists are sorted.
+#[derive(Clone, Debug, Default)]
+pub struct TaskOffsets {
     pub offsets: Vec<TaskOffset>,
     pub end_offsets: Vec<TaskOffset>,
     pub(super) memory: Held,
 }
 
-impl Deref for StreamsGroup {
-    type Target = ModernGroup<Member, Tasks>;
+impl GroupKind for Streams {
+    const TYPE: GroupType = GroupType::Streams;
+    const FIRST_PREVIOUS_EPOCH: i32 = 0;
+    const BUMPS_EPOCH_WHILE_REVOKING: bool = true;
 
-    fn deref(&self) -> &Self::Target {
-        &self.modern
-    }
-}
+    type MemberMetadata = MemberMetadata;
+    type Assignment = Tasks;
+    type Details = Arc<StreamsGroupMetadata>;
+    /// `None` is a tombstone.
+    type OwnChange = Option<Arc<Topology>>;
+    type Transient = StreamsTransient;
 
-impl DerefMut for StreamsGroup {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.modern
-    }
-}
-
-impl StreamsGroup {
-    pub(super) fn new(id: &str) -> StreamsGroup {
-        let terms =
-            Terms { validated_topology_epoch: -1, config: AssignmentConfig::default(), description_epochs: (-1, -1) };
-        StreamsGroup {
-            modern: ModernGroup::new(id),
-            terms: Arc::new(terms),
-            topology: None,
-            instances: Instances::default(),
-            live: Live::default(),
-        }
+    fn change_of(key: Key, value: Option<Value>) -> Option<Change<Self>> {
+        records::change_of(key, value)
     }
 
-    /// The only way in which what is recorded changes.
-    pub(super) fn apply(&mut self, change: Change, memory: &Arc<Memory>) {
-        let member = match change {
-            Change::Epoch(None) => return self.set_epoch(None),
-            Change::Epoch(Some((epoch, terms))) => {
-                self.terms = Arc::new(terms);
-                return self.set_epoch(Some(epoch));
-            }
-            Change::TargetEpoch(value) => return self.set_target_epoch(value),
-            Change::Target(id, target) => return self.set_target(id, target),
-            Change::Topology(topology) => return self.set_topology(topology, memory),
-            Change::Member(id, None) => return self.remove(&id),
-            Change::Member(id, Some(profile)) => {
-                let old = self.copy_of_member(&id);
-                self.instances.remove(old.profile.instance_id.as_deref(), &id);
-                self.instances.add(profile.instance_id.as_deref(), &id);
-                Member { profile, ..old }
-            }
-            Change::Current(id, None) if !self.members.contains_key(&id) => return,
-            Change::Current(id, current) => {
-                Member { current: current.unwrap_or(Current::GONE), ..self.copy_of_member(&id) }
-            }
-        };
-        let member = Member { memory: memory.hold(member.bytes()), ..member };
-        self.members.insert(Arc::clone(&member.id), Arc::new(member));
+    fn record_of(change: &Change<Self>, group_id: String) -> (Key, Option<Value>) {
+        records::record_of(change, group_id)
     }
 
-    fn set_topology(&mut self, topology: Option<Arc<Topology>>, memory: &Arc<Memory>) {
-        self.live.configured = None;
-        self.topology = topology.map(|topology| {
+    fn membership(config: &GroupConfig) -> &MembershipConfig {
+        &config.streams.membership
+    }
+
+    fn empty_metadata() -> MemberMetadata {
+        MemberMetadata { instance_id: None, rack_id: None, topology_epoch: -1, ..MemberMetadata::default() }
+    }
+
+    fn member_bytes(member: &StreamsGroupMember) -> usize {
+        const MEMBER_BYTES: usize = 1024;
+        const TEXT_BYTES: usize = 48;
+        let MemberMetadata { instance_id, rack_id, client_id, process_id, user_endpoint, client_tags, .. } =
+            &*member.metadata;
+        let texts = instance_id.iter().chain(rack_id).chain([client_id, process_id]);
+        let texts = texts.chain(user_endpoint.iter().map(|endpoint| &endpoint.host));
+        let tags = client_tags.iter().map(|tag| 2 * TEXT_BYTES + tag.key.len() + tag.value.len());
+        let tasks = 2 * (member.current.assigned.bytes() + member.current.pending_revocation.bytes());
+        MEMBER_BYTES + 2 * member.id.len() + texts.map(|text| 2 * text.len()).chain(tags).sum::<usize>() + tasks
+    }
+
+    fn instance_id(metadata: &MemberMetadata) -> Option<&str> {
+        metadata.instance_id.as_deref()
+    }
+
+    fn rebalance_timeout_ms(metadata: &MemberMetadata) -> Option<i32> {
+        Some(metadata.rebalance_timeout_ms)
+    }
+
+    fn apply(group: &mut StreamsGroup, topology: Option<Arc<Topology>>, memory: &Arc<Memory>) {
+        group.transient.kind.configured = None;
+        group.kind.topology = topology.map(|topology| {
             let mut readers = BTreeMap::new();
             for (at, part) in topology.subtopologies.iter().enumerate() {
                 readers.extend(inputs(part).map(|name| (name.to_owned(), at)));
             }
-            Arc::new(Kept { memory: memory.hold(StreamsGroup::bytes_for(&topology)), topology, readers })
+            Arc::new(StreamsTopology { memory: memory.hold(StreamsGroup::bytes_for(&topology)), topology, readers })
         });
     }
 
-    /// With its index, and with what it is configured to.
+    fn on_member_removed(group: &mut StreamsGroup, member_id: &str) {
+        let transient = &mut group.transient.kind;
+        transient.task_offsets.remove(member_id);
+        if group.members.is_empty() {
+            transient.shut_down_by = None;
+            transient.endpoints = Endpoints::default();
+        }
+    }
+
+    fn fence(result: &mut StreamsResult<'_>, members: &[Arc<StreamsGroupMember>], why: &str) {
+        for Member { id, .. } in members.iter().map(Arc::as_ref) {
+            tracing::info!("[GroupId {}] Member {id} is out of the streams group because {why}.", result.group.id);
+        }
+        result.remove_members(members, |result| {
+            result.bump_epoch(result.group.metadata_hash, Arc::clone(&result.group.details))
+        });
+    }
+
+    fn last_tombstones(&self) -> Vec<Change<Self>> {
+        vec![Change::GroupMetadata(None), Change::Own(None)]
+    }
+
+    fn assignment_epoch(&self, member: &StreamsGroupMember, topic: &OffsetCommitTopic, partition: i32) -> Option<i32> {
+        let subtopology = self.reader_of(&topic.name)?;
+        let held = [&member.current.assigned, &member.current.pending_revocation];
+        held.iter().find_map(|tasks| Some(tasks.get(Role::Active, subtopology, partition)?.epoch))
+    }
+
+    fn has_single_owners(group: &StreamsGroup) -> bool {
+        let mut seen = BTreeSet::new();
+        let held = group.members.values().flat_map(|member| member.current.held());
+        held.filter(|task| task.role == Role::Active).all(|task| seen.insert((&task.subtopology, task.partition)))
+    }
+}
+
+impl Streams {
+    /// The id of the subtopology that reads a topic.
+    fn reader_of(&self, topic: &str) -> Option<&str> {
+        let kept = self.topology.as_ref()?;
+        Some(&kept.topology.subtopologies.get(*kept.readers.get(topic)?)?.subtopology_id)
+    }
+}
+
+impl StreamsGroup {
+    /// The memory that a topology takes, with its index and its configured form.
     pub(super) fn bytes_for(topology: &Topology) -> usize {
         2 * measure(topology).1
     }
 
-    fn remove(&mut self, id: &Arc<str>) {
-        if let Some(old) = self.members.remove(id) {
-            self.instances.remove(old.profile.instance_id.as_deref(), id);
-        }
-        self.live.reported.remove(id);
-        if self.members.is_empty() {
-            (self.live.shut_down_by, self.live.endpoints) = (None, Endpoints::default());
-        }
-    }
-
-    /// A new one if there is none.
-    pub(super) fn copy_of_member(&self, id: &str) -> Member {
-        self.members.get(id).map_or_else(|| Member::new(id), |member| Member::clone(member))
-    }
-
     pub fn topology(&self) -> Option<&Arc<Topology>> {
-        Some(&self.topology.as_ref()?.topology)
+        Some(&self.kind.topology.as_ref()?.topology)
     }
 
-    /// If all its topics were there at the last heartbeat.
-    pub fn ready_topology(&self) -> Option<&Configured> {
-        self.live.configured.as_ref().map(|(_, configured)| &**configured).filter(|it| it.fault.is_none())
-    }
-
-    /// The id of the subtopology that reads a topic.
-    pub(super) fn reader_of(&self, topic: &str) -> Option<&str> {
-        let kept = self.topology.as_ref()?;
-        Some(&kept.topology.subtopologies.get(*kept.readers.get(topic)?)?.subtopology_id)
+    /// The configured topology, if all its topics existed at the last heartbeat.
+    pub fn ready_topology(&self) -> Option<&ConfiguredTopology> {
+        self.transient.kind.configured.as_ref().map(|(_, configured)| &**configured).filter(|it| it.fault.is_none())
     }
 
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
-        !self.members.is_empty() && self.reader_of(topic).is_some()
+        !self.members.is_empty() && self.kind.reader_of(topic).is_some()
     }
 
-    pub fn target(&self, member_id: &str) -> &Tasks {
-        static NONE: Tasks = Tasks::EMPTY;
-        self.targets.get(member_id).map_or(&NONE, |target| target)
+    pub fn task_offsets(&self, member_id: &str) -> Option<&TaskOffsets> {
+        self.transient.kind.task_offsets.get(member_id).map(|reported| &**reported)
     }
 
-    pub fn reported(&self, member_id: &str) -> Option<&Reported> {
-        self.live.reported.get(member_id).map(|reported| &**reported)
-    }
-
-    /// Of a look at its topology, its members and their tasks.
+    /// The steps of a look at the topology, the members and their tasks.
     pub fn steps_to_describe(&self) -> usize {
-        let tasks = |member: &Arc<Member>| {
-            let reported = self.reported(&member.id).map_or(0, |reported| reported.offsets.len());
+        let tasks = |member: &Arc<StreamsGroupMember>| {
+            let reported = self.task_offsets(&member.id).map_or(0, |reported| reported.offsets.len());
             member.current.assigned.all().len().max(reported)
         };
         self.steps_of_topology() + self.members.values().take(STEPS_LARGE).map(|it| 1 + tasks(it)).sum::<usize>()
@@ -188,13 +216,13 @@ impl StreamsGroup {
 
     pub(super) fn steps_of_topology(&self) -> usize {
         const STEP_BYTES: usize = 256;
-        self.topology.as_ref().map_or(0, |kept| kept.memory.bytes() / STEP_BYTES)
+        self.kind.topology.as_ref().map_or(0, |kept| kept.memory.bytes() / STEP_BYTES)
     }
 
-    /// Of computing its targets. For each task the assignor may compare the loads of all members.
-    pub(in crate::coordinator::group) fn steps(&self, topics: &Topics) -> usize {
+    /// The steps of computing the target assignment. For each task the assignor may compare all members.
+    pub(crate) fn steps(&self, topics: &Topics) -> usize {
         let steps = self.steps_to_describe();
-        match &self.topology {
+        match &self.kind.topology {
             Some(kept) if steps < STEPS_LARGE => {
                 steps + topics.steps(kept.readers.keys().map(String::as_str)) * (1 + self.members.len() / 16)
             }
@@ -202,33 +230,15 @@ impl StreamsGroup {
         }
     }
 
-    /// About what it takes in memory.
+    /// About how much memory the group takes.
     pub fn bytes(&self) -> usize {
         let members = self.members.values().map(|member| member.memory.bytes() + self.target(&member.id).bytes());
-        let reported = self.live.reported.values().map(|reported| reported.memory.bytes());
-        members.chain(reported).chain(self.topology.iter().map(|kept| kept.memory.bytes())).sum()
+        let reported = self.transient.kind.task_offsets.values().map(|reported| reported.memory.bytes());
+        members.chain(reported).chain(self.kind.topology.iter().map(|kept| kept.memory.bytes())).sum()
     }
 
-    /// As tools show it.
-    pub fn state(&self) -> &'static str {
-        let is_validated = self.topology().is_some_and(|it| it.epoch == self.terms.validated_topology_epoch);
-        if !is_validated && !self.members.is_empty() {
-            return NOT_READY;
-        }
-        self.state_by(&|member| member.current.is_reconciled_to(self.target_epoch))
+    pub fn state(&self) -> GroupState {
+        let is_validated = self.topology().is_some_and(|it| it.epoch == self.details.validated_topology_epoch);
+        if is_validated || self.members.is_empty() { self.reconciliation_state() } else { GroupState::NotReady }
     }
-
-    /// The records that end it.
-    pub(in crate::coordinator::group) fn tombstones(&self) -> Vec<CoordinatorRecord> {
-        let changes = self.parts().into_iter().map(Change::end_of).chain([Change::Epoch(None), Change::Topology(None)]);
-        changes.map(|change| change.record(&self.id)).collect()
-    }
-}
-
-/// The state of a group that lacks topics.
-const NOT_READY: &str = "NotReady";
-
-/// How a filter of ListGroups names a state.
-pub(in crate::coordinator::group) fn in_filters(state: &str) -> &str {
-    if state == NOT_READY { "not_ready" } else { state }
 }

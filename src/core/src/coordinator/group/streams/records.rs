@@ -1,11 +1,11 @@
-//! The records of a streams group: each is one [`Change`]. All values are of version 0, and their tasks are sorted.
+//! The records of a streams group, from and to [`Change`]. Their tasks are sorted.
 
 use super::config::AssignmentConfig;
-use super::member::{Current, Profile, State};
+use super::group::{Streams, StreamsGroupMetadata};
 use super::tasks::{Role, Task, Tasks};
-use super::topology::Topology;
-use crate::coordinator::group::CoordinatorRecord;
-use crate::coordinator::group::modern::Part;
+use crate::coordinator::group::modern::{
+    Change, CurrentAssignment, GroupMetadata, MemberState, TargetAssignmentMetadata, value_as,
+};
 use ottla_record::generated::group::{
     CoordinatorRecordKey as Key, CoordinatorRecordValue as Value, StreamsGroupCurrentMemberAssignmentKey,
     StreamsGroupCurrentMemberAssignmentValue as CurrentValue,
@@ -17,130 +17,85 @@ use ottla_record::generated::group::{
 };
 use std::sync::Arc;
 
-/// `None` is a tombstone.
-#[derive(Clone, Debug, PartialEq)]
-pub(in crate::coordinator::group) enum Change {
-    /// The group's epoch, and the hash of its topics. Its tombstone ends the group.
-    Epoch(Option<((i32, i64), Terms)>),
-    /// The epoch of the targets, and when they were computed.
-    TargetEpoch(Option<(i32, i64)>),
-    Member(Arc<str>, Option<Arc<Profile>>),
-    Target(Arc<str>, Option<Tasks>),
-    Current(Arc<str>, Option<Current>),
-    Topology(Option<Arc<Topology>>),
-}
+/// The number of `MemberState.STABLE` in a record. It differs from that of consumer groups.
+const STABLE: i8 = 1;
 
-/// What is recorded with an epoch.
-#[derive(Clone, Debug, PartialEq)]
-pub(in crate::coordinator::group) struct Terms {
-    /// The epoch of the topology if all its topics are there, else −1.
-    pub validated_topology_epoch: i32,
-    pub config: AssignmentConfig,
-    /// The topologies that a plugin of Kafka has stored, and has failed to store. They are only handed on.
-    pub description_epochs: (i32, i32),
-}
-
-impl Change {
-    pub fn end_of(part: Part) -> Change {
-        match part {
-            Part::Member(id) => Change::Member(id, None),
-            Part::Target(id) => Change::Target(id, None),
-            Part::Current(id) => Change::Current(id, None),
-            Part::TargetEpoch => Change::TargetEpoch(None),
-        }
-    }
-
-    pub fn is_tombstone(&self) -> bool {
-        use Change as C;
-        matches!(self, C::Epoch(None) | C::TargetEpoch(None) | C::Topology(None))
-            || matches!(self, C::Member(_, None) | C::Target(_, None) | C::Current(_, None))
-    }
-
-    pub fn is_about_streams(key: &Key) -> bool {
-        matches!(key.record_type(), 17..=23)
-    }
-
-    /// With the id of its group. `None` for a record of something else.
-    pub fn of(key: Key, value: Option<Value>) -> Option<(String, Change)> {
-        Some(match (key, value) {
-            (Key::StreamsGroupMetadata(key), Some(Value::StreamsGroupMetadata(it))) => {
-                let terms = Terms {
+pub(super) fn change_of(key: Key, value: Option<Value>) -> Option<Change<Streams>> {
+    Some(match key {
+        Key::StreamsGroupMetadata(_) => {
+            Change::GroupMetadata(value_as!(value, StreamsGroupMetadata).map(|it| GroupMetadata {
+                epoch: it.epoch,
+                metadata_hash: it.metadata_hash,
+                details: Arc::new(StreamsGroupMetadata {
                     validated_topology_epoch: it.validated_topology_epoch,
                     config: AssignmentConfig(it.last_assignment_configs.unwrap_or_default()),
-                    description_epochs: (it.stored_description_topology_epoch, it.failed_description_topology_epoch),
-                };
-                (key.group_id, Change::Epoch(Some(((it.epoch, it.metadata_hash), terms))))
-            }
-            (Key::StreamsGroupMetadata(key), _) => (key.group_id, Change::Epoch(None)),
-            (Key::StreamsGroupTargetAssignmentMetadata(key), Some(Value::StreamsGroupTargetAssignmentMetadata(it))) => {
-                (key.group_id, Change::TargetEpoch(Some((it.assignment_epoch, it.assignment_timestamp))))
-            }
-            (Key::StreamsGroupTargetAssignmentMetadata(key), _) => (key.group_id, Change::TargetEpoch(None)),
-            (Key::StreamsGroupMemberMetadata(key), Some(Value::StreamsGroupMemberMetadata(it))) => {
-                (key.group_id, Change::Member(key.member_id.into(), Some(Arc::new(it))))
-            }
-            (Key::StreamsGroupMemberMetadata(key), _) => (key.group_id, Change::Member(key.member_id.into(), None)),
-            (Key::StreamsGroupTargetAssignmentMember(key), Some(Value::StreamsGroupTargetAssignmentMember(it))) => {
-                (key.group_id, Change::Target(key.member_id.into(), Some(target_of(it))))
-            }
-            (Key::StreamsGroupTargetAssignmentMember(key), _) => {
-                (key.group_id, Change::Target(key.member_id.into(), None))
-            }
-            (Key::StreamsGroupCurrentMemberAssignment(key), Some(Value::StreamsGroupCurrentMemberAssignment(it))) => {
-                (key.group_id, Change::Current(key.member_id.into(), Some(current_of(it))))
-            }
-            (Key::StreamsGroupCurrentMemberAssignment(key), _) => {
-                (key.group_id, Change::Current(key.member_id.into(), None))
-            }
-            (Key::StreamsGroupTopology(key), Some(Value::StreamsGroupTopology(it))) => {
-                (key.group_id, Change::Topology(Some(Arc::new(it))))
-            }
-            (Key::StreamsGroupTopology(key), _) => (key.group_id, Change::Topology(None)),
-            _ => return None,
-        })
-    }
+                    stored_description_topology_epoch: it.stored_description_topology_epoch,
+                    failed_description_topology_epoch: it.failed_description_topology_epoch,
+                }),
+            }))
+        }
+        Key::StreamsGroupTargetAssignmentMetadata(_) => {
+            let value = value_as!(value, StreamsGroupTargetAssignmentMetadata);
+            Change::TargetAssignmentMetadata(value.map(|it| TargetAssignmentMetadata {
+                assignment_epoch: it.assignment_epoch,
+                assignment_timestamp: it.assignment_timestamp,
+            }))
+        }
+        Key::StreamsGroupMemberMetadata(key) => {
+            Change::MemberMetadata(key.member_id.into(), value_as!(value, StreamsGroupMemberMetadata).map(Arc::new))
+        }
+        Key::StreamsGroupTargetAssignmentMember(key) => {
+            let target = value_as!(value, StreamsGroupTargetAssignmentMember).map(target_of);
+            Change::TargetAssignment(key.member_id.into(), target)
+        }
+        Key::StreamsGroupCurrentMemberAssignment(key) => {
+            let current = value_as!(value, StreamsGroupCurrentMemberAssignment).map(current_of);
+            Change::CurrentAssignment(key.member_id.into(), current)
+        }
+        Key::StreamsGroupTopology(_) => Change::Own(value_as!(value, StreamsGroupTopology).map(Arc::new)),
+        _ => return None,
+    })
+}
 
-    pub fn record(&self, group_id: &str) -> CoordinatorRecord {
-        let group_id = group_id.to_owned();
-        let (key, value): (Key, Option<Value>) = match self {
-            Change::Epoch(value) => {
-                let value = value.as_ref().map(|((epoch, metadata_hash), terms)| StreamsGroupMetadataValue {
+pub(super) fn record_of(change: &Change<Streams>, group_id: String) -> (Key, Option<Value>) {
+    match change {
+        Change::GroupMetadata(value) => {
+            let value =
+                value.as_ref().map(|GroupMetadata { epoch, metadata_hash, details }| StreamsGroupMetadataValue {
                     epoch: *epoch,
                     metadata_hash: *metadata_hash,
-                    validated_topology_epoch: terms.validated_topology_epoch,
-                    last_assignment_configs: Some(terms.config.0.clone()),
-                    stored_description_topology_epoch: terms.description_epochs.0,
-                    failed_description_topology_epoch: terms.description_epochs.1,
+                    validated_topology_epoch: details.validated_topology_epoch,
+                    last_assignment_configs: Some(details.config.0.clone()),
+                    stored_description_topology_epoch: details.stored_description_topology_epoch,
+                    failed_description_topology_epoch: details.failed_description_topology_epoch,
                 });
-                (StreamsGroupMetadataKey { group_id }.into(), value.map(Value::from))
-            }
-            Change::TargetEpoch(value) => {
-                let value = value.map(|(assignment_epoch, assignment_timestamp)| {
-                    StreamsGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp }
-                });
-                (StreamsGroupTargetAssignmentMetadataKey { group_id }.into(), value.map(Value::from))
-            }
-            Change::Member(id, profile) => (
-                StreamsGroupMemberMetadataKey { group_id, member_id: id.to_string() }.into(),
-                profile.as_deref().cloned().map(Value::from),
-            ),
-            Change::Target(id, target) => (
-                StreamsGroupTargetAssignmentMemberKey { group_id, member_id: id.to_string() }.into(),
-                target.as_ref().map(|target| target_value(target).into()),
-            ),
-            Change::Current(id, current) => (
-                StreamsGroupCurrentMemberAssignmentKey { group_id, member_id: id.to_string() }.into(),
-                current.as_ref().map(|current| current_value(current).into()),
-            ),
-            Change::Topology(topology) => {
-                (StreamsGroupTopologyKey { group_id }.into(), topology.as_deref().cloned().map(Value::from))
-            }
-        };
-        CoordinatorRecord { key, value: value.map(|value| (value, 0)) }
+            (StreamsGroupMetadataKey { group_id }.into(), value.map(Value::from))
+        }
+        Change::TargetAssignmentMetadata(value) => {
+            let value = value.map(|TargetAssignmentMetadata { assignment_epoch, assignment_timestamp }| {
+                StreamsGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp }
+            });
+            (StreamsGroupTargetAssignmentMetadataKey { group_id }.into(), value.map(Value::from))
+        }
+        Change::MemberMetadata(id, metadata) => (
+            StreamsGroupMemberMetadataKey { group_id, member_id: id.to_string() }.into(),
+            metadata.as_deref().cloned().map(Value::from),
+        ),
+        Change::TargetAssignment(id, target) => (
+            StreamsGroupTargetAssignmentMemberKey { group_id, member_id: id.to_string() }.into(),
+            target.as_ref().map(|target| target_value(target).into()),
+        ),
+        Change::CurrentAssignment(id, current) => (
+            StreamsGroupCurrentMemberAssignmentKey { group_id, member_id: id.to_string() }.into(),
+            current.as_ref().map(|current| current_value(current).into()),
+        ),
+        Change::Own(topology) => {
+            (StreamsGroupTopologyKey { group_id }.into(), topology.as_deref().cloned().map(Value::from))
+        }
     }
 }
 
-/// `epoch` is that of active tasks whose own is not recorded.
+/// `epoch` is the assignment epoch of active tasks for which the record has none.
 fn tasks_of(roles: [Vec<CurrentTasks>; 3], epoch: i32) -> Tasks {
     let mut all = Vec::new();
     for (role, list) in Role::ALL.into_iter().zip(roles) {
@@ -172,20 +127,19 @@ fn target_value(target: &Tasks) -> TargetValue {
     TargetValue { active_tasks, standby_tasks, warmup_tasks }
 }
 
-fn current_of(it: CurrentValue) -> Current {
-    let state = [State::Stable, State::Unrevoked, State::Unreleased].into_iter().find(|state| *state as i8 == it.state);
-    let revoking =
+fn current_of(it: CurrentValue) -> CurrentAssignment<Tasks> {
+    let pending_revocation =
         [it.active_tasks_pending_revocation, it.standby_tasks_pending_revocation, it.warmup_tasks_pending_revocation];
-    Current {
+    CurrentAssignment {
         epoch: it.member_epoch,
         previous_epoch: it.previous_member_epoch,
-        state: state.unwrap_or(State::Unknown),
+        state: MemberState::from_code(it.state, STABLE),
         assigned: tasks_of([it.active_tasks, it.standby_tasks, it.warmup_tasks], it.member_epoch),
-        revoking: tasks_of(revoking, it.member_epoch),
+        pending_revocation: tasks_of(pending_revocation, it.member_epoch),
     }
 }
 
-fn current_value(current: &Current) -> CurrentValue {
+fn current_value(current: &CurrentAssignment<Tasks>) -> CurrentValue {
     let list = |tasks: &Tasks, role: Role| {
         let entries = tasks.by_subtopology(role).map(|all| CurrentTasks {
             subtopology_id: all[0].subtopology.to_string(),
@@ -198,12 +152,12 @@ fn current_value(current: &Current) -> CurrentValue {
     CurrentValue {
         member_epoch: current.epoch,
         previous_member_epoch: current.previous_epoch,
-        state: current.state as i8,
+        state: current.state.code(STABLE),
         active_tasks: list(&current.assigned, Role::Active),
         standby_tasks: list(&current.assigned, Role::Standby),
         warmup_tasks: list(&current.assigned, Role::Warmup),
-        active_tasks_pending_revocation: list(&current.revoking, Role::Active),
-        standby_tasks_pending_revocation: list(&current.revoking, Role::Standby),
-        warmup_tasks_pending_revocation: list(&current.revoking, Role::Warmup),
+        active_tasks_pending_revocation: list(&current.pending_revocation, Role::Active),
+        standby_tasks_pending_revocation: list(&current.pending_revocation, Role::Standby),
+        warmup_tasks_pending_revocation: list(&current.pending_revocation, Role::Warmup),
     }
 }

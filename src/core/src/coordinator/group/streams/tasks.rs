@@ -1,5 +1,6 @@
 //! The tasks that a member has, or is to have. A task is one partition of all topics that a subtopology reads.
 
+use crate::coordinator::group::modern::Assignment;
 use ottla_base::ids::{hash_order, java_string_hash};
 use std::sync::Arc;
 
@@ -11,11 +12,11 @@ pub type TaskLists = [TaskList; 3];
 /// What a member does with a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// It runs it.
+    /// The member runs the task.
     Active,
-    /// It keeps a copy of its state.
+    /// The member keeps a copy of the task's state.
     Standby,
-    /// It builds up its state in order to run it. Only a later Kafka gives such tasks.
+    /// The member builds up the task's state in order to run it. Only a later Kafka assigns such tasks.
     Warmup,
 }
 
@@ -23,7 +24,7 @@ impl Role {
     pub const ALL: [Role; 3] = [Role::Active, Role::Standby, Role::Warmup];
 }
 
-/// One of [`Tasks`].
+/// One task in [`Tasks`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Task {
     pub role: Role,
@@ -39,7 +40,7 @@ impl Task {
     }
 }
 
-/// Invariant: sorted, and each task once in a role.
+/// A set of tasks. Invariant: they are sorted, and each is there once in a role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tasks(Vec<Task>);
 
@@ -53,19 +54,19 @@ impl Tasks {
         Tasks(all)
     }
 
-    pub fn all(&self) -> &[Task] {
-        &self.0
-    }
-
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub fn all(&self) -> &[Task] {
+        &self.0
     }
 
     pub fn get(&self, role: Role, subtopology: &str, partition: i32) -> Option<&Task> {
         self.0.get(self.0.binary_search_by(|one| one.key().cmp(&(role, subtopology, partition))).ok()?)
     }
 
-    /// Whatever its epoch.
+    /// Whether the set has the task in its role, at any epoch.
     pub fn has(&self, one: &Task) -> bool {
         self.has_as(one.role, one)
     }
@@ -74,7 +75,7 @@ impl Tasks {
         self.get(role, &one.subtopology, one.partition).is_some()
     }
 
-    /// Whatever their epochs.
+    /// Whether both sets have the same tasks in the same roles, at any epochs.
     pub fn are_the_same_as(&self, other: &Tasks) -> bool {
         self.0.iter().map(Task::key).eq(other.0.iter().map(Task::key))
     }
@@ -94,7 +95,7 @@ impl Tasks {
         self.has_all_of(lists) && entries(lists).map(|(.., partitions)| partitions.len()).sum::<usize>() == self.0.len()
     }
 
-    /// Those that pass, and the others.
+    /// The tasks that pass, and the others.
     pub fn split(&self, passes: &dyn Fn(&Task) -> bool) -> (Tasks, Tasks) {
         let (passed, others) = self.0.iter().cloned().partition(passes);
         (Tasks(passed), Tasks(others))
@@ -104,38 +105,49 @@ impl Tasks {
         Tasks::new([self.all(), more.all()].concat())
     }
 
-    pub fn at_epoch(&self, epoch: i32) -> Tasks {
-        let at_epoch = |one: &Task| Task { epoch: if one.role == Role::Active { epoch } else { 0 }, ..one.clone() };
-        Tasks(self.0.iter().map(at_epoch).collect())
-    }
-
-    /// Those of a role, in one slice for each subtopology. None is empty.
+    /// The tasks of a role, in one slice for each subtopology. No slice is empty.
     pub fn by_subtopology(&self, role: Role) -> impl Iterator<Item = &[Task]> {
         let chunks = self.0.chunk_by(|one, next| (one.role, &one.subtopology) == (next.role, &next.subtopology));
         chunks.filter(move |chunk| chunk[0].role == role)
     }
 
-    /// Sorted.
+    /// The tasks as sorted lists.
     pub fn lists(&self) -> TaskLists {
         let entry = |all: &[Task]| (all[0].subtopology.to_string(), all.iter().map(|one| one.partition).collect());
         Role::ALL.map(|role| self.by_subtopology(role).map(entry).collect())
     }
 
-    /// With the subtopologies in the order of Java's hash maps, as Kafka answers a heartbeat.
+    /// The tasks as lists with the subtopologies in the order of Java's hash maps, as Kafka answers a heartbeat.
     pub fn hashed_lists(&self) -> TaskLists {
         let mut lists = self.lists();
         lists.iter_mut().for_each(|list| hash_order(list, |(id, _)| java_string_hash(id)));
         lists
     }
 
-    /// What they take in memory.
+    /// The memory that the tasks take.
     pub fn bytes(&self) -> usize {
         let names = Role::ALL.iter().flat_map(|role| self.by_subtopology(*role)).map(|all| all[0].subtopology.len());
         size_of_val(self.all()) + names.sum::<usize>()
     }
 }
 
-/// (role, subtopology, partitions).
+impl Assignment for Tasks {
+    fn empty() -> &'static Tasks {
+        static EMPTY: Tasks = Tasks::EMPTY;
+        &EMPTY
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn at_epoch(&self, epoch: i32) -> Tasks {
+        let at_epoch = |one: &Task| Task { epoch: if one.role == Role::Active { epoch } else { 0 }, ..one.clone() };
+        Tasks(self.0.iter().map(at_epoch).collect())
+    }
+}
+
+/// Each entry of the lists: (role, subtopology, partitions).
 pub fn entries(lists: &TaskLists) -> impl Iterator<Item = (Role, &str, &[i32])> {
     let lists = Role::ALL.into_iter().zip(lists);
     lists.flat_map(|(role, list)| list.iter().map(move |(id, partitions)| (role, id.as_str(), partitions.as_slice())))

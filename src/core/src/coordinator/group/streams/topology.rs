@@ -8,9 +8,9 @@ pub use ottla_record::generated::group::{
     Subtopology, TopicConfig,
 };
 
-/// Kafka has no bounds. These keep the work for one heartbeat at milliseconds.
+/// Kafka has no bound on a topology. This bound and the next keep the work for one heartbeat at milliseconds.
 const SUBTOPOLOGIES_MAX: usize = 1_000;
-/// Topics, counted wherever one is named, and their settings.
+/// The most topics, counted wherever one is named, and settings of topics.
 const ENTRIES_MAX: usize = 50_000;
 
 /// The topics that a subtopology's tasks read.
@@ -19,7 +19,7 @@ pub fn inputs(part: &Subtopology) -> impl Iterator<Item = &str> {
     part.source_topics.iter().chain(repartitioned).map(String::as_str)
 }
 
-/// Those that the broker makes for it.
+/// The topics that the broker creates for a subtopology.
 pub fn internal_topics(part: &Subtopology) -> impl Iterator<Item = &InternalTopic> {
     part.repartition_source_topics.iter().chain(&part.state_changelog_topics)
 }
@@ -34,7 +34,7 @@ pub fn topic_names(topology: &Topology) -> Vec<&str> {
     names
 }
 
-/// Those that have to exist, sorted.
+/// The topics that have to exist for a topology, sorted.
 pub(super) fn required_topics(topology: &Topology) -> Vec<&str> {
     let mut names = Vec::new();
     for part in &topology.subtopologies {
@@ -43,7 +43,7 @@ pub(super) fn required_topics(topology: &Topology) -> Vec<&str> {
     sorted(names)
 }
 
-/// Each once.
+/// Sorts names, and removes repeats.
 pub(super) fn sorted(mut names: Vec<&str>) -> Vec<&str> {
     names.sort_unstable();
     names.dedup();
@@ -54,7 +54,7 @@ pub(super) fn has_repeats(names: Vec<&str>) -> bool {
     names.len() != sorted(names).len()
 }
 
-/// The order of subtopologies does not count.
+/// Whether two topologies are equal but for the order of their subtopologies.
 pub(super) fn are_equal(one: &Topology, other: &Topology) -> bool {
     (one.epoch, one.subtopologies.len()) == (other.epoch, other.subtopologies.len())
         && one.subtopologies.iter().all(|part| other.subtopologies.contains(part))
@@ -72,7 +72,7 @@ pub(super) fn copartitioned<'a>(part: &'a Subtopology, group: &CopartitionGroup)
     Some(sorted(names))
 }
 
-/// How many things it names, and what it takes in memory.
+/// How many entries a topology has, and how many bytes it takes in memory.
 pub(super) fn measure(topology: &Topology) -> (usize, usize) {
     const ENTRY_BYTES: usize = 96;
     let names = topic_names(topology);
@@ -91,7 +91,7 @@ pub(super) fn measure(topology: &Topology) -> (usize, usize) {
     (entries, bytes + entries * ENTRY_BYTES)
 }
 
-/// What is wrong with it, whatever topics there are.
+/// Refuses a topology that is invalid whatever topics exist.
 pub(super) fn check(topology: &Topology) -> Result<(), ApiError> {
     let parts = &topology.subtopologies;
     if let Some(topic) = parts.iter().flat_map(|part| &part.state_changelog_topics).find(|it| it.partitions != 0) {
@@ -115,7 +115,7 @@ pub(super) fn check(topology: &Topology) -> Result<(), ApiError> {
     };
     let ids = parts.iter().map(|part| part.subtopology_id.as_str());
     if topology.epoch < 0 || has_repeats(ids.collect()) || parts.iter().any(is_unsound) {
-        // No Streams application sends such a one, and Kafka stumbles over it.
+        // No Streams application sends such a topology, and Kafka fails on it with an unexpected exception.
         return Err(ApiError::bare(KafkaError::UnknownServerError));
     }
     Ok(())

@@ -4,7 +4,7 @@ use super::fixture::*;
 use crate::coordinator::group::GroupConfig;
 use crate::coordinator::group::api::{GroupRequest, GroupResponse};
 use crate::coordinator::group::consumer::api::Heartbeat;
-use crate::coordinator::group::modern::LEAVE_EPOCH;
+use crate::coordinator::group::modern::LEAVE_GROUP_MEMBER_EPOCH;
 use crate::coordinator::memory::Memory;
 use crate::errors::KafkaError;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ fn members_of_all_groups_share_a_bound_and_who_is_in_may_stay() {
     f.fail_over();
     assert_eq!(memory.used(), used);
     assert_eq!(heartbeat(&mut f, "a", 2, 19), KafkaError::None);
-    assert_eq!(heartbeat(&mut f, "b", LEAVE_EPOCH, 0), KafkaError::None);
+    assert_eq!(heartbeat(&mut f, "b", LEAVE_GROUP_MEMBER_EPOCH, 0), KafkaError::None);
     assert_eq!(heartbeat(&mut f, "c", 0, 20), KafkaError::None);
     f.advance(45_000);
     assert_eq!(memory.used(), 0);

@@ -2,7 +2,7 @@
 
 use crate::coordinator::entries::Record;
 use crate::coordinator::group::api::*;
-use crate::coordinator::group::{ClassicState, CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard};
+use crate::coordinator::group::{ClassicGroupState, CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard};
 use crate::coordinator::runtime::{Appended, NO_PRODUCER_ID, Outcome, RequestToken, Shard};
 use crate::errors::KafkaError;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -142,6 +142,7 @@ impl Fixture {
             }
             Ok(Appended { base_offset, high_watermark: *high_watermark })
         });
+        assert_eq!(self.shard.breach(), None, "an invariant is broken");
         for (token, response) in replies {
             assert!(self.answers.insert(token, response).is_none(), "{token:?} was answered twice");
         }
@@ -173,7 +174,7 @@ impl Fixture {
         self.log.iter().map(|(key, value)| CoordinatorRecord::decode(key, value.as_deref()).unwrap()).collect()
     }
 
-    pub fn state(&self) -> ClassicState {
+    pub fn state(&self) -> ClassicGroupState {
         self.shard.state().classic_group(G).expect("the group exists").state
     }
 

@@ -687,7 +687,7 @@ impl Generator {
             && let Some(group) = self.player.f.shard.state().classic_group(GROUP)
         {
             let result = match group.state {
-                crate::coordinator::group::ClassicState::PreparingRebalance => KafkaError::RebalanceInProgress,
+                crate::coordinator::group::ClassicGroupState::PreparingRebalance => KafkaError::RebalanceInProgress,
                 _ if group.members.contains_key(&*self.player.id(&self.clients[at].member)) => KafkaError::None,
                 _ => KafkaError::UnknownMemberId,
             };

@@ -2,7 +2,7 @@
 
 use super::fixture::*;
 use crate::coordinator::group::api::*;
-use crate::coordinator::group::{ClassicState, GroupConfig};
+use crate::coordinator::group::{ClassicGroupState, GroupConfig};
 use crate::coordinator::memory::Memory;
 use crate::errors::KafkaError;
 use bytes::Bytes;
@@ -102,7 +102,7 @@ fn an_id_that_does_not_come_back_expires_and_no_longer_blocks_the_join() {
     let (ids, generation) = f.stable(1);
     let late = f.new_id();
     let token = f.send_join(join(&ids[0]));
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     f.advance(9_999);
     assert_eq!(f.take(token), None, "the pending id has a slot in the generation");
     f.advance(1);
@@ -134,7 +134,7 @@ fn two_members_share_a_generation_and_only_the_leader_sees_the_members() {
     let rb = f.take_sync(waiting);
     assert_eq!((ra.assignment, rb.assignment), (Bytes::from_static(b"A"), Bytes::from_static(b"B")));
     assert_eq!(rb.protocol_name.as_deref(), Some("range"));
-    assert_eq!(f.state(), ClassicState::Stable);
+    assert_eq!(f.state(), ClassicGroupState::Stable);
     assert_eq!(f.sync(sync(&b, 2)).assignment, Bytes::from_static(b"B"), "a stable group answers again");
 }
 
@@ -197,7 +197,7 @@ fn a_leader_that_misses_the_join_phase_is_replaced() {
     let (ids, generation) = f.stable(2);
     let changed = JoinGroupRequest { protocols: protocols(&["range"], &["t", "u"]), ..join(&ids[1]) };
     let token = f.send_join(changed);
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     for _ in 0..12 {
         f.heartbeat(&ids[0], generation);
         f.advance(5_000);
@@ -211,9 +211,9 @@ fn a_leader_that_rejoins_rebalances_and_an_unchanged_follower_does_not() {
     let mut f = Fixture::new();
     let (ids, generation) = f.stable(2);
     assert_eq!(f.join(join(&ids[1])).generation_id, generation);
-    assert_eq!(f.state(), ClassicState::Stable);
+    assert_eq!(f.state(), ClassicGroupState::Stable);
     f.send_join(join(&ids[0]));
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
 }
 
 #[test]
@@ -224,13 +224,13 @@ fn a_lost_join_answer_is_given_again_while_the_leader_assigns() {
     let leader = f.send_join(join(&ids[0]));
     assert_eq!(f.take_join(leader).members.len(), 2);
     assert_eq!(f.take_join(follower).generation_id, generation + 1);
-    assert_eq!(f.state(), ClassicState::CompletingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::CompletingRebalance);
     assert_eq!(f.join(join(&ids[0])).members.len(), 2);
-    assert_eq!(f.state(), ClassicState::CompletingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::CompletingRebalance);
     let parked = f.send_sync(sync(&ids[1], generation + 1));
     f.send_join(JoinGroupRequest { protocols: protocols(&["roundrobin", "range"], &["t"]), ..join(&ids[0]) });
     assert_eq!(f.take_sync(parked).error, KafkaError::RebalanceInProgress);
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
 }
 
 #[test]
@@ -295,7 +295,7 @@ fn a_leader_that_never_syncs_is_dropped_after_the_rebalance_timeout() {
     assert_eq!(f.take(parked), None);
     f.advance(5_000);
     assert_eq!(f.take_sync(parked).error, KafkaError::RebalanceInProgress);
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     assert_eq!(f.heartbeat(&ids[0], generation), KafkaError::UnknownMemberId);
     assert_eq!(f.join(join(&ids[1])).leader, ids[1]);
 }
@@ -311,13 +311,13 @@ fn heartbeats_are_checked_and_keep_a_member() {
         f.advance(9_000);
         assert_eq!(
             f.heartbeat(&ids[0], generation),
-            if f.state() == ClassicState::Stable { KafkaError::None } else { KafkaError::RebalanceInProgress }
+            if f.state() == ClassicGroupState::Stable { KafkaError::None } else { KafkaError::RebalanceInProgress }
         );
     }
     assert_eq!(f.heartbeat(&ids[1], generation), KafkaError::UnknownMemberId, "it has said nothing for 10 seconds");
     f.advance(10_000);
     assert_eq!(f.heartbeat(&ids[0], generation), KafkaError::UnknownMemberId);
-    assert_eq!(f.state(), ClassicState::Empty);
+    assert_eq!(f.state(), ClassicGroupState::Empty);
     assert_eq!(f.generation(), generation + 1, "the last that leaves ends the generation");
     let group = f.shard.state().classic_group(G).unwrap();
     assert_eq!((group.protocol_name.clone(), group.leader.clone()), (None, None));
@@ -335,10 +335,10 @@ fn members_leave_one_by_one_and_in_batches() {
     let response = f.leave(vec![leaving(&ids[2]), leaving("ghost"), leaving(&pending), leaving("")]);
     let errors: Vec<KafkaError> = response.members.iter().map(|m| m.error).collect();
     assert_eq!(errors, [KafkaError::None, KafkaError::UnknownMemberId, KafkaError::None, KafkaError::UnknownMemberId]);
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     let (ids, generation) = f.rebalance(&ids[..2]);
     f.leave(vec![leaving(&ids[0]), leaving(&ids[1])]);
-    assert_eq!((f.state(), f.generation()), (ClassicState::Empty, generation + 1));
+    assert_eq!((f.state(), f.generation()), (ClassicGroupState::Empty, generation + 1));
 }
 
 #[test]
@@ -401,7 +401,7 @@ fn a_group_that_is_over_its_size_after_a_reload_sheds_its_last_members() {
     f.shard.state_mut().set_config(config);
     let outcome = f.shard.on_loaded(f.high_watermark, f.now);
     assert!(outcome.writes.is_empty());
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     let tokens: Vec<_> = ids.iter().map(|id| f.send_join(join(id))).collect();
     assert_eq!(f.take_join(tokens[2]).error, KafkaError::GroupMaxSizeReached);
     // Kafka, too, goes on only at the rebalance timeout or at the next event.
@@ -430,7 +430,7 @@ fn static_members_come_back_without_a_rebalance() {
     let again = f.join(static_join("", "i-b"));
     assert_eq!((again.error, again.generation_id, again.skip_assignment), (KafkaError::None, 2, false));
     assert_ne!(again.member_id, b.member_id);
-    assert_eq!(f.state(), ClassicState::Stable);
+    assert_eq!(f.state(), ClassicGroupState::Stable);
     let old = HeartbeatRequest {
         group_id: G.into(),
         generation_id: 2,
@@ -449,7 +449,7 @@ fn static_members_come_back_without_a_rebalance() {
     let old_client = f.take_join(token);
     assert_eq!((old_client.leader, old_client.skip_assignment), (leader.member_id, false));
     assert!(old_client.members.is_empty());
-    assert_eq!(f.state(), ClassicState::Stable);
+    assert_eq!(f.state(), ClassicGroupState::Stable);
 
     // What it knows is recorded.
     assert!(f.replayed().state().classic_group(G).unwrap().members.contains_key(&*old_client.member_id));
@@ -463,7 +463,7 @@ fn a_static_member_that_changes_the_protocol_or_comes_during_a_sync_rebalances()
     let changed = JoinGroupRequest { protocols: protocols(&["roundrobin", "range"], &["t"]), ..static_join("", "i-a") };
     let response = f.join(changed);
     assert_eq!((response.generation_id, response.protocol_name.as_deref()), (2, Some("roundrobin")));
-    assert_eq!(f.state(), ClassicState::CompletingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::CompletingRebalance);
 
     let parked = f.send_join(static_join("", "i-a"));
     assert_eq!(f.take_join(parked).generation_id, 3);
@@ -514,7 +514,7 @@ fn an_administrator_removes_a_static_member_by_its_name() {
     let errors: Vec<KafkaError> = response.members.iter().map(|m| m.error).collect();
     assert_eq!(errors, [KafkaError::UnknownMemberId, KafkaError::FencedInstanceId, KafkaError::None]);
     assert_eq!(response.members[2].member_id, "");
-    assert_eq!(f.state(), ClassicState::Empty);
+    assert_eq!(f.state(), ClassicGroupState::Empty);
 }
 
 #[test]
@@ -563,6 +563,6 @@ fn timeouts_of_nothing_do_not_spin() {
         f.sync(sync(&a, 1));
         f.send_join(JoinGroupRequest { rebalance_timeout_ms: timeout, ..static_join("", "i-b") });
         f.advance(100_000);
-        assert_eq!(f.state(), ClassicState::Empty);
+        assert_eq!(f.state(), ClassicGroupState::Empty);
     }
 }

@@ -3,7 +3,7 @@
 use super::fixture::{Fixture, G, commit, version};
 use crate::coordinator::group::GroupConfig;
 use crate::coordinator::group::api::{GroupRequest, GroupResponse};
-use crate::coordinator::group::consumer::api::{Heartbeat, Matches};
+use crate::coordinator::group::consumer::api::{Heartbeat, ResolvedRegexes};
 use crate::coordinator::group::consumer::assignor::{Assignor, Subscriber};
 use crate::coordinator::group::modern::Partitions;
 use crate::coordinator::group::share::api as share;
@@ -25,7 +25,7 @@ fn names(count: usize) -> Vec<String> {
 }
 
 /// The cluster has the first so many of [`names`], with so many partitions each.
-fn set_topics(f: &mut Fixture, topics: usize, partitions: i32) {
+pub(super) fn set_topics(f: &mut Fixture, topics: usize, partitions: i32) {
     let mut metadata = MetadataLoader::new(MetadataImage::empty());
     for (topic_id, name) in (1..).map(Uuid::from_u128).zip(names(topics)) {
         let partition =
@@ -38,7 +38,7 @@ fn set_topics(f: &mut Fixture, topics: usize, partitions: i32) {
     f.shard.state_mut().on_metadata(&metadata.publish().unwrap().0);
 }
 
-fn with_topics(topics: usize, partitions: i32) -> Fixture {
+pub(super) fn with_topics(topics: usize, partitions: i32) -> Fixture {
     let mut config = GroupConfig::default();
     config.streams.initial_delay.default = 0;
     let mut f = Fixture::with(config);
@@ -46,23 +46,23 @@ fn with_topics(topics: usize, partitions: i32) -> Fixture {
     f
 }
 
-fn beat(member: usize, member_epoch: i32) -> Heartbeat {
+pub(super) fn beat(member: usize, member_epoch: i32) -> Heartbeat {
     let (group_id, member_id) = (G.into(), format!("m{member}"));
     Heartbeat { group_id, member_id, member_epoch, rebalance_timeout_ms: -1, ..Heartbeat::default() }
 }
 
-fn joining(member: usize, topics: usize) -> Heartbeat {
+pub(super) fn joining(member: usize, topics: usize) -> Heartbeat {
     Heartbeat { rebalance_timeout_ms: 60_000, topic_names: Some(names(topics)), owned: Some(vec![]), ..beat(member, 0) }
 }
 
-fn request(heartbeat: Heartbeat) -> GroupRequest {
+pub(super) fn request(heartbeat: Heartbeat) -> GroupRequest {
     GroupRequest::ConsumerHeartbeat(version(1), Box::new(heartbeat))
 }
 
 /// The member's epoch.
-fn send(f: &mut Fixture, heartbeat: Heartbeat) -> Result<i32, KafkaError> {
+pub(super) fn send(f: &mut Fixture, heartbeat: Heartbeat) -> Result<i32, KafkaError> {
     let GroupResponse::ConsumerHeartbeat(answer) = f.call(request(heartbeat)) else { panic!() };
-    answer.map(|standing| standing.member_epoch).map_err(|error| error.error)
+    answer.map(|heartbeat_result| heartbeat_result.member_epoch).map_err(|error| error.error)
 }
 
 /// A consumer group in which only the first member has targets yet. Those of the others are due.
@@ -161,7 +161,7 @@ fn targets_of_which_only_a_part_is_written_are_computed_again() {
         set_topics(&mut f, 1, 40);
         f.log_records_max = usize::MAX;
         assert_eq!(send(&mut f, beat(1, 2)), Ok(21));
-        let targets = &f.shard.state().consumer_group(G).unwrap().targets;
+        let targets = &f.shard.state().consumer_group(G).unwrap().target_assignment;
         let mut given: Vec<i32> = targets.values().flat_map(|it| it.all()).map(|one| one.partition).collect();
         given.sort_unstable();
         assert_eq!(given, (0..40).collect::<Vec<_>>(), "{written}");
@@ -176,7 +176,8 @@ fn the_topics_of_many_patterns_and_the_end_of_many_offsets_are_written_in_parts(
     }
     f.batch_records_max = 3;
     let topics = names(10).into_iter().map(|name| (name.clone(), vec![name])).collect();
-    let answer = f.call(GroupRequest::Matches(Matches { group_id: G.into(), metadata_offset: 0, topics }));
+    let answer =
+        f.call(GroupRequest::ResolvedRegexes(ResolvedRegexes { group_id: G.into(), metadata_offset: 0, topics }));
     assert_eq!(answer, GroupResponse::Done(KafkaError::None));
     assert!(names(10).iter().all(|name| f.shard.state().consumer_group(G).unwrap().is_subscribed_to(name)));
 
@@ -192,7 +193,7 @@ fn share_request(operation: share::Operation) -> GroupRequest {
     GroupRequest::Share(Box::new(share::Request { group_id: G.into(), operation }))
 }
 
-fn share_join() -> GroupRequest {
+pub(super) fn share_join() -> GroupRequest {
     let heartbeat = share::Heartbeat { member_id: "m".into(), topic_names: Some(names(1)), ..Default::default() };
     share_request(share::Operation::Heartbeat(heartbeat))
 }
@@ -200,7 +201,7 @@ fn share_join() -> GroupRequest {
 #[test]
 fn an_interrupted_first_join_of_a_share_group_begins_where_the_group_is_set_to() {
     let starts = |f: &mut Fixture| match f.call(share_join()) {
-        GroupResponse::Share(Ok(share::Answer::Standing(standing))) => standing.to_initialize,
+        GroupResponse::Share(Ok(share::OperationResult::Heartbeat(heartbeat_result))) => heartbeat_result.to_initialize,
         other => panic!("{other:?}"),
     };
     let offsets = |starts: &[share::Start]| starts.iter().map(|it| (it.partition, it.offset)).collect::<Vec<_>>();
@@ -217,7 +218,7 @@ fn an_interrupted_first_join_of_a_share_group_begins_where_the_group_is_set_to()
     assert_eq!(offsets(&starts(&mut f)), [(1, 0)]);
 }
 
-fn streams_join(member_id: &str) -> streams::Heartbeat {
+pub(super) fn streams_join(member_id: &str) -> streams::Heartbeat {
     let part = Subtopology { subtopology_id: "0".into(), source_topics: names(1), ..Subtopology::default() };
     streams::Heartbeat {
         group_id: G.into(),
@@ -231,7 +232,10 @@ fn streams_join(member_id: &str) -> streams::Heartbeat {
     }
 }
 
-fn send_streams(f: &mut Fixture, heartbeat: streams::Heartbeat) -> Result<Box<streams::Standing>, KafkaError> {
+pub(super) fn send_streams(
+    f: &mut Fixture,
+    heartbeat: streams::Heartbeat,
+) -> Result<Box<streams::HeartbeatResult>, KafkaError> {
     let answer = f.call(GroupRequest::StreamsHeartbeat(version(1), Box::new(heartbeat)));
     let GroupResponse::StreamsHeartbeat(answer) = answer else { panic!("{answer:?}") };
     answer.map_err(|error| error.error)
@@ -262,7 +266,7 @@ fn a_static_member_may_repeat_its_join_and_another_may_not_take_its_place() {
     let mut f = with_topics(1, 2);
     let mut join = |member| {
         let heartbeat = streams::Heartbeat { instance_id: Some("i".into()), ..streams_join(member) };
-        send_streams(&mut f, heartbeat).map(|standing| (standing.member_epoch, standing.tasks))
+        send_streams(&mut f, heartbeat).map(|heartbeat_result| (heartbeat_result.member_epoch, heartbeat_result.tasks))
     };
     let first = join("a").unwrap();
     assert_eq!((join("a"), join("b")), (Ok(first), Err(KafkaError::UnreleasedInstanceId)));

@@ -4,6 +4,7 @@ mod consumer_memory;
 mod consumers;
 mod fixture;
 mod golden;
+mod invariants;
 mod joining;
 mod large;
 mod loading;

@@ -5,7 +5,7 @@ use crate::coordinator::entries::Record;
 use crate::coordinator::group::api::*;
 use crate::coordinator::group::offsets::{OffsetAndMetadata, View};
 use crate::coordinator::group::records::{CoordinatorRecord, offset_commit};
-use crate::coordinator::group::{ClassicState, GroupConfig};
+use crate::coordinator::group::{ClassicGroupState, GroupConfig};
 use crate::coordinator::runtime::TransactionResult;
 use crate::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID};
@@ -85,7 +85,7 @@ fn commits_are_checked_against_the_group() {
     assert_eq!(f.commit_offset(commit_as(&ids[0], generation, "t", 2)), KafkaError::None, "before it rejoins");
     f.send_join(join(&ids[0]));
     f.take(follower);
-    assert_eq!(f.state(), ClassicState::CompletingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::CompletingRebalance);
     assert_eq!(f.commit_offset(commit_as(&ids[0], generation + 1, "t", 3)), KafkaError::RebalanceInProgress);
     assert_eq!(f.committed("t"), 2);
 
@@ -102,7 +102,7 @@ fn a_commit_keeps_its_member_alive() {
         f.advance(9_999);
         assert_eq!(f.commit_offset(commit_as(&ids[0], generation, "t", offset)), KafkaError::None);
     }
-    assert_eq!(f.state(), ClassicState::Stable);
+    assert_eq!(f.state(), ClassicGroupState::Stable);
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn nothing_expires_while_a_group_rebalances_or_cannot_be_read() {
     });
     let c = f.new_id();
     f.send_join(JoinGroupRequest { session_timeout_ms: 1_800_000, rebalance_timeout_ms: 1_800_000, ..join(&c) });
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     f.advance(700_000);
     assert_eq!(f.committed("t"), 1);
 }

@@ -4,7 +4,7 @@ use super::fixture::*;
 use crate::coordinator::entries::Record;
 use crate::coordinator::group::api::*;
 use crate::coordinator::group::records::CoordinatorRecord;
-use crate::coordinator::group::{ClassicState, GroupConfig};
+use crate::coordinator::group::{ClassicGroupState, GroupConfig};
 use crate::coordinator::loading::replay_encoded;
 use crate::errors::KafkaError;
 use bytes::Bytes;
@@ -117,13 +117,13 @@ fn a_stored_generation_goes_on_after_a_reload() {
     let mut f = Fixture::new();
     let (ids, generation) = f.stable(2);
     f.fail_over();
-    assert_eq!((f.state(), f.generation()), (ClassicState::Stable, generation));
+    assert_eq!((f.state(), f.generation()), (ClassicGroupState::Stable, generation));
     assert_eq!(f.heartbeat(&ids[0], generation), KafkaError::None);
     assert_eq!(f.sync(sync(&ids[1], generation)).assignment, format!("for {}", ids[1]));
     f.advance(9_999);
     assert_eq!(f.heartbeat(&ids[1], generation), KafkaError::None, "sessions begin anew at the load");
     f.advance(10_000);
-    assert_eq!(f.state(), ClassicState::Empty);
+    assert_eq!(f.state(), ClassicGroupState::Empty);
 }
 
 #[test]
@@ -144,6 +144,6 @@ fn a_stored_generation_that_makes_no_sense_is_no_panic() {
         assert!(outcome.writes.is_empty());
         f.shard.state().describe_group(G, 6);
         f.advance(100_000);
-        assert_eq!(f.state(), ClassicState::Empty);
+        assert_eq!(f.state(), ClassicGroupState::Empty);
     }
 }

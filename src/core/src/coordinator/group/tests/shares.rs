@@ -1,11 +1,11 @@
-//! Seeded schedules of one share group: members come, change and die, answers and initializations are lost, topics change, the log refuses,
-//! and the coordinator moves. The share coordinator is a set of partitions here.
+//! Seeded schedules of one share group: members come, change and die, answers and initializations are lost, topics
+//! change, the log refuses, and the coordinator moves. The share coordinator is a set of partitions here.
 
 use super::fixture::{Fixture, G};
 use crate::coordinator::group::api::{DeletedTopic, GroupRequest, GroupResponse};
-use crate::coordinator::group::modern::{Bounded, LEAVE_EPOCH, MembershipConfig, Partitions};
+use crate::coordinator::group::modern::{Bounded, LEAVE_GROUP_MEMBER_EPOCH, MembershipConfig, Partitions};
 use crate::coordinator::group::share::ShareConfig;
-use crate::coordinator::group::share::api::{Answer, Heartbeat, Operation, Request, Start};
+use crate::coordinator::group::share::api::{Heartbeat, Operation, OperationResult, Request, Start};
 use crate::coordinator::group::{GroupConfig, GroupCoordinator};
 use crate::coordinator::runtime::{NO_PRODUCER_ID, Shard, StateMachine};
 use crate::errors::KafkaError;
@@ -125,7 +125,7 @@ impl World {
         self.has_faults && self.rng.one_in(one_in)
     }
 
-    fn ask(&mut self, operation: Operation) -> Result<Answer, KafkaError> {
+    fn ask(&mut self, operation: Operation) -> Result<OperationResult, KafkaError> {
         self.f.refuse = self.fails(12).then_some(KafkaError::NotEnoughReplicas);
         let response = self.f.call(GroupRequest::Share(Box::new(Request { group_id: G.into(), operation })));
         self.f.refuse = None;
@@ -182,18 +182,18 @@ impl World {
         let client = &mut self.clients[at];
         client.says_all = is_lost || answer.is_err();
         match answer {
-            Ok(Answer::Standing(standing)) => {
-                if !standing.to_initialize.is_empty() {
-                    self.errands.push((self.f.now.mono_ms + RETRY_MS, standing.to_initialize));
+            Ok(OperationResult::Heartbeat(heartbeat_result)) => {
+                if !heartbeat_result.to_initialize.is_empty() {
+                    self.errands.push((self.f.now.mono_ms + RETRY_MS, heartbeat_result.to_initialize));
                 }
-                let assigned = standing.assignment.map(|topics| set_of(&Partitions::listed(&topics, 0)));
+                let assigned = heartbeat_result.assignment.map(|topics| set_of(&Partitions::listed(&topics, 0)));
                 require(
                     assigned.iter().all(|it| it.is_subset(&self.states)),
                     "a partition without a state is assigned",
                 )?;
                 self.in_use.extend(assigned.iter().flatten());
                 if !is_lost {
-                    client.epoch = standing.member_epoch;
+                    client.epoch = heartbeat_result.member_epoch;
                     client.assigned = assigned.unwrap_or(std::mem::take(&mut client.assigned));
                 }
             }
@@ -215,7 +215,7 @@ impl World {
     }
 
     fn leave(&mut self, at: usize) {
-        let _ = self.ask(self.request(at, LEAVE_EPOCH));
+        let _ = self.ask(self.request(at, LEAVE_GROUP_MEMBER_EPOCH));
         self.clients.remove(at);
     }
 
@@ -242,7 +242,7 @@ impl World {
     /// Whether it is gone. Initializations that cross a deletion leave states behind, in Kafka too, so there are none.
     fn delete_group(&mut self) -> bool {
         self.errands.clear();
-        let Ok(Answer::ToDelete(partitions)) = self.ask(Operation::Delete(None)) else { return false };
+        let Ok(OperationResult::ToDelete(partitions)) = self.ask(Operation::Delete(None)) else { return false };
         let partitions = partitions.unwrap_or_default();
         self.in_use.clear();
         if self.fails(3) {

@@ -1,5 +1,5 @@
-//! Many members against one coordinator, from a seed: they join, sync, commit, leave, crash and come back, while the log
-//! lags and refuses and the coordinator moves. After every event:
+//! Many members against one coordinator, from a seed: they join, sync, commit, leave, crash and come back, while the
+//! log lags and refuses and the coordinator moves. After every event:
 //! - a partition has one owner per generation;
 //! - the state equals the replay of the log, for what is recorded;
 //! - an offset that was acknowledged is never lost, and reads never go back;
@@ -10,7 +10,7 @@
 use super::fixture::*;
 use crate::coordinator::group::api::*;
 use crate::coordinator::group::offsets::View;
-use crate::coordinator::group::{ClassicGroup, ClassicState, GroupConfig};
+use crate::coordinator::group::{ClassicGroup, ClassicGroupState, GroupConfig};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
 use bytes::Bytes;
@@ -381,7 +381,7 @@ impl World {
         if let Some(group) = live {
             assert!(group.generation_id >= self.generation, "the generation went back");
             self.generation = group.generation_id;
-            if group.state == ClassicState::Stable {
+            if group.state == ClassicGroupState::Stable {
                 self.empty_is_unrecorded = false;
             } else if self.f.refuse.is_some() {
                 self.empty_is_unrecorded = true;
@@ -402,10 +402,10 @@ impl World {
         }
         let logged = replayed.state().classic_group(G);
         match (live, logged) {
-            (Some(live), Some(logged)) if live.state == ClassicState::Stable => {
+            (Some(live), Some(logged)) if live.state == ClassicGroupState::Stable => {
                 assert_eq!(recorded(live), recorded(logged))
             }
-            (Some(live), Some(logged)) if live.state == ClassicState::Empty && !self.empty_is_unrecorded => {
+            (Some(live), Some(logged)) if live.state == ClassicGroupState::Empty && !self.empty_is_unrecorded => {
                 assert!(logged.members.is_empty());
                 assert_eq!(live.generation_id, logged.generation_id);
             }
@@ -438,8 +438,8 @@ impl World {
         if self.clients.iter().all(|client| client.doing == Doing::Nothing) {
             self.clients[0].reset(Doing::Idle);
         }
-        // A coordinator that has taken over knows the selected protocol only: until its members join again, it turns away
-        // who does not speak that one, as Kafka does.
+        // A coordinator that has taken over knows the selected protocol only: until its members join again, it turns
+        // away who does not speak that one, as Kafka does.
         for client in self.clients.iter_mut().filter(|client| client.doing == Doing::Stable) {
             client.doing = Doing::Idle;
         }
@@ -457,7 +457,7 @@ impl World {
         }
         let alive: Vec<&Client> = self.clients.iter().filter(|client| client.doing != Doing::Nothing).collect();
         let generation = self.f.generation();
-        assert_eq!(self.f.state(), ClassicState::Stable);
+        assert_eq!(self.f.state(), ClassicGroupState::Stable);
         for client in &alive {
             assert_eq!((client.doing, client.generation), (Doing::Stable, generation), "{client:?}");
         }

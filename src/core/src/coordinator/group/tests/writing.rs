@@ -2,7 +2,7 @@
 
 use super::fixture::*;
 use crate::coordinator::group::api::*;
-use crate::coordinator::group::{ClassicState, GroupConfig};
+use crate::coordinator::group::{ClassicGroupState, GroupConfig};
 use crate::errors::KafkaError;
 use bytes::Bytes;
 
@@ -65,7 +65,7 @@ fn a_refused_assignment_fails_the_sync_and_rebalances() {
     assert_eq!(f.sync(sync(&ids[0], generation)).error, KafkaError::CoordinatorNotAvailable);
     let response = f.take_sync(parked);
     assert_eq!((response.error, response.assignment), (KafkaError::CoordinatorNotAvailable, Bytes::new()));
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     f.refuse = None;
     let (_, next) = f.rebalance(&ids);
     assert_eq!(next, generation + 1);
@@ -102,12 +102,12 @@ fn a_group_that_becomes_empty_does_so_even_if_the_log_refuses() {
     let (ids, generation) = f.stable(1);
     f.refuse = Some(KafkaError::NotEnoughReplicas);
     assert_eq!(f.leave(vec![leaving(&ids[0])]).error, KafkaError::CoordinatorNotAvailable);
-    assert_eq!((f.state(), f.generation()), (ClassicState::Empty, generation + 1));
+    assert_eq!((f.state(), f.generation()), (ClassicGroupState::Empty, generation + 1));
     f.refuse = None;
     f.fail_over();
-    assert_eq!((f.state(), f.generation()), (ClassicState::Stable, generation), "as the log knows it");
+    assert_eq!((f.state(), f.generation()), (ClassicGroupState::Stable, generation), "as the log knows it");
     f.advance(10_000);
-    assert_eq!(f.state(), ClassicState::Empty);
+    assert_eq!(f.state(), ClassicGroupState::Empty);
 }
 
 #[test]
@@ -188,12 +188,12 @@ fn an_assignment_that_is_not_committed_in_time_rebalances() {
     let generation = f.join(join(&id)).generation_id;
     f.commits_at_once = false;
     let token = f.send_sync(sync(&id, generation));
-    assert_eq!(f.state(), ClassicState::CompletingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::CompletingRebalance);
     f.advance(5_000);
     assert_eq!(f.take_sync(token).error, KafkaError::CoordinatorNotAvailable);
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     f.commit();
-    assert_eq!(f.state(), ClassicState::PreparingRebalance, "a late commit changes nothing");
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance, "a late commit changes nothing");
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn a_rebalance_during_the_write_of_an_assignment_wins() {
     f.send_join(join(&other));
     assert_eq!(f.take_sync(token).error, KafkaError::RebalanceInProgress);
     f.commit();
-    assert_eq!(f.state(), ClassicState::PreparingRebalance);
+    assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
     assert!(f.shard.state().classic_group(G).unwrap().members[&*id].assignment.is_empty());
 }
 

@@ -1,15 +1,16 @@
-//! `uniform` where members subscribe to different topics: free partitions go to who has least, then topic after topic is evened out.
+//! `uniform` where members subscribe to different topics. Free partitions go to the members that have the fewest, and
+//! then one topic after the other is balanced.
 
 use super::{Subscriber, Topic, sorted};
 use std::collections::HashMap;
 
-/// Over all topics. It may end before nothing moves any more.
+/// The most rounds of balancing over all topics. The balancing may end while partitions would still move.
 const ROUNDS_MAX: usize = 16;
 
 pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
     let mut loads = vec![0; members.len()];
     topics.iter().flat_map(|topic| &topic.owners).flatten().for_each(|owner| loads[*owner] += 1);
-    // Those first whose subscribers get most of them.
+    // Topics with the most partitions for each subscriber come first.
     let order = sorted((0..topics.len()).collect(), &|one, other| {
         let (one, other) = (&topics[one], &topics[other]);
         let share = |of: &Topic, by: &Topic| of.owners.len() * subscribers(by).len();
@@ -43,9 +44,9 @@ fn subscribers(topic: &Topic) -> &[usize] {
     topic.subscribers.as_deref().unwrap_or_default()
 }
 
-/// Whether a partition has moved.
+/// Balances one topic among its subscribers, and says whether a partition has moved.
 fn even_out(topic: &mut Topic, loads: &mut [isize]) -> bool {
-    // Before they are ranked: most topics are even already, and ranking sorts.
+    // This check comes before the ranking, which sorts: most topics are balanced already.
     let of_subscribers = || subscribers(topic).iter().map(|member| loads[*member]);
     if of_subscribers().max().zip(of_subscribers().min()).is_none_or(|(most, least)| most - least <= 1) {
         return false;
@@ -76,8 +77,8 @@ fn even_out(topic: &mut Topic, loads: &mut [isize]) -> bool {
     has_moved
 }
 
-/// The subscribers of a topic by their load. From each end a run of them with the same load is gone through, and then grows by those that it has
-/// come level with.
+/// The subscribers of a topic, by their load. From each end a run of members with the same load is gone through, and
+/// the run then grows by the members that it has come level with.
 struct Ranking {
     members: Vec<usize>,
     /// `members[..light_end]` is the run of the lightest, and `light_next` the next of it.
@@ -128,7 +129,7 @@ impl Ranking {
         Some(self.members[self.heavy_next])
     }
 
-    /// It has no partition of this topic to give.
+    /// Leaves out the member that `next_heaviest` has just returned, which has no partition of this topic to give.
     fn leave_out_last_heaviest(&mut self) {
         self.heavy.end -= 1;
         self.members.swap(self.heavy_next, self.heavy.end);

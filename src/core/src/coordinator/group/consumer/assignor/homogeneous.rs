@@ -1,4 +1,5 @@
-//! `uniform` where all subscribe to the same topics: each keeps what it has up to its share, and the rest fills the others up.
+//! `uniform` where all members subscribe to the same topics. Each keeps what it has up to its quota, and the other
+//! partitions fill up the members that have less.
 
 use super::{Subscriber, Topic, copied, java_order};
 use crate::coordinator::group::modern::uuid_hash;
@@ -30,7 +31,7 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
                 }
             }
         }
-        // One more than the least goes to who has it already, unless too few members are left to wait for those.
+        // An extra partition goes to a member that has it already, unless too few members are left to wait for such.
         if extras > 0 && room > 0 && members.len() - member > extras {
             room -= 1;
         } else {

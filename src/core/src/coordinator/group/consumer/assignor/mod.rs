@@ -2,7 +2,7 @@
 //!
 //! Pure functions. Kafka's results depend on the order in which Java walks its hash maps, so that order is kept here.
 //!
-//! Invariant: each partition of a topic that somebody subscribes to is given to exactly one of those who do, whatever they had before.
+//! Invariant: each partition of a subscribed topic goes to exactly one of its subscribers, whatever they had before.
 
 mod heterogeneous;
 mod homogeneous;
@@ -18,20 +18,20 @@ use std::collections::HashMap;
 /// One of `group.consumer.assignors`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
-    /// As many for each as can be, and few are moved.
+    /// Members get as equal numbers of partitions as can be, and few partitions move.
     Uniform,
-    /// The same numbers of all topics for the same member.
+    /// A member gets the same partition numbers of all topics.
     Range,
 }
 
-/// A member, as far as it matters here.
+/// A member as an assignor sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct Subscriber<'a> {
     pub id: &'a str,
     pub instance_id: Option<&'a str>,
-    /// The topics that it names, and those that its pattern matches.
+    /// The topics that the member names, and those that its regular expression matches.
     pub topics: [&'a [String]; 2],
-    /// Its last target.
+    /// The member's last target assignment.
     pub before: &'a Partitions,
 }
 
@@ -75,9 +75,9 @@ impl Assignor {
 /// A topic that exists, and that somebody subscribes to. Members are known by their place.
 struct Topic {
     id: Uuid,
-    /// In order. `None`: all.
+    /// The subscribers in ascending order; `None` if all members subscribe.
     subscribers: Option<Vec<usize>>,
-    /// Of each partition. At first those who keep what they had.
+    /// The owner of each partition. At first these are the members that keep what they had.
     owners: Vec<Option<usize>>,
 }
 
@@ -130,7 +130,7 @@ fn existing(subscriber: &Subscriber<'_>, lookup: Lookup<'_>) -> impl Iterator<It
     order.into_iter().map(move |at| found[at])
 }
 
-/// The code that sorts is in the binary once.
+/// Sorts indexes, ties in ascending order. `compare` is `dyn` so that the binary has the code of this sort once.
 fn sorted(mut places: Vec<usize>, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     places.sort_unstable_by(|one, other| compare(*one, *other).then(one.cmp(other)));
     places

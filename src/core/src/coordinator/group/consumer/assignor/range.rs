@@ -1,4 +1,5 @@
-//! `range`: each topic is cut into as many runs as it has subscribers. Static members come first, so that they keep their runs.
+//! `range`: each topic is cut into as many runs as it has subscribers. Static members come first, so that they keep
+//! their runs.
 
 use super::{Subscriber, Topic, sorted};
 

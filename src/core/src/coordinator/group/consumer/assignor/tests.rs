@@ -13,7 +13,8 @@ fn topic_id(topic: usize) -> Uuid {
     Uuid::from_u128(topic as u128 + 1)
 }
 
-/// Named topics, matched topics, whether it is static, and its last target: of any topic, and beyond the ends of topics.
+/// Named topics, matched topics, whether it is static, and its last target: of any topic, and beyond the ends of
+/// topics.
 fn member() -> impl Strategy<Value = ([BTreeSet<usize>; 2], bool, Vec<(usize, i32)>)> {
     ([btree_set(0..TOPICS, 0..5), btree_set(0..TOPICS, 0..3)], any::<bool>(), vec((0..=TOPICS, -2..24), 0..40))
 }

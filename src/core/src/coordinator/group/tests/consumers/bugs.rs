@@ -1,11 +1,12 @@
-//! Bugs that the simulation has to find. They are planted around the coordinator, in what it is asked and what it loads, so that it
-//! behaves as if it had them. No product code knows of them.
+//! Bugs that the simulation has to find. They are planted around the coordinator, in what it is asked and what it
+//! loads, so that it behaves as if it had them. No product code knows of them.
 
 use super::clients::{consumer_heartbeat, listed};
 use super::{SEEDS, World, outcome};
 use crate::coordinator::group::CoordinatorRecord;
 use crate::coordinator::group::api::GroupRequest;
-use crate::coordinator::group::consumer::api::{Heartbeat, PAUSE_EPOCH};
+use crate::coordinator::group::consumer::api::Heartbeat;
+use crate::coordinator::group::modern::LEAVE_GROUP_STATIC_MEMBER_EPOCH;
 use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRecordValue as Value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,9 +81,8 @@ impl World {
             (Bug::ActiveStaticMemberReplaced, GroupRequest::ConsumerHeartbeat(_, request))
                 if request.member_epoch == 0 && request.instance_id.is_some() =>
             {
-                if let Some(old) = group.members.values().find(|it| it.subscription.instance_id == request.instance_id)
-                {
-                    let (member_id, member_epoch) = (old.id.to_string(), PAUSE_EPOCH);
+                if let Some(old) = group.members.values().find(|it| it.metadata.instance_id == request.instance_id) {
+                    let (member_id, member_epoch) = (old.id.to_string(), LEAVE_GROUP_STATIC_MEMBER_EPOCH);
                     self.send(consumer_heartbeat(Heartbeat { member_id, member_epoch, ..Heartbeat::clone(request) }));
                 }
             }

@@ -2,8 +2,8 @@
 
 use super::super::fixture::G;
 use super::{NEVER_MS, Set, World};
-use crate::coordinator::group::ClassicState;
 use crate::coordinator::group::api::{GroupRequest, GroupResponse};
+use crate::coordinator::group::{ClassicGroupState, GroupState};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
 use std::collections::BTreeMap;
@@ -41,7 +41,10 @@ impl World {
         let (live, logged) = (self.group(), replayed.state().consumer_group(G));
         assert!(live == logged, "the state is not that of the log, compacted to {compacted_to}:\n{live:?}\n{logged:?}");
         let exists = [&self.f.shard, &replayed].map(|shard| {
-            shard.state().classic_group(G).is_some_and(|it| it.generation_id > 0 && it.state == ClassicState::Stable)
+            shard
+                .state()
+                .classic_group(G)
+                .is_some_and(|it| it.generation_id > 0 && it.state == ClassicGroupState::Stable)
         });
         assert!(exists != [true, false], "the log has lost a classic group, compacted to {compacted_to}");
     }
@@ -84,10 +87,10 @@ impl World {
         used.sort_unstable();
         assert!(used == wanted, "not every partition has one owner:\n{used:?}\n{wanted:?}");
         let Some(group) = self.group() else {
-            assert_eq!(self.f.state(), ClassicState::Stable);
+            assert_eq!(self.f.state(), ClassicGroupState::Stable);
             return self.saw("healed as a classic group");
         };
-        assert_eq!(group.state(), "Stable");
+        assert_eq!(group.state(), GroupState::Stable);
         for client in &alive {
             let current = &group.members[client.member_id.as_str()].current;
             let held: Set = current.held().map(|one| (one.topic_id, one.partition)).collect();

@@ -1,10 +1,11 @@
-//! Consumers as Java's behave: one request at a time, and a heartbeat says only what has changed, unless the last one has failed.
+//! Consumers as Java's behave: one request at a time, and a heartbeat says only what has changed, unless the last one
+//! has failed.
 
 use super::super::fixture::{G, at_version, commit_as, join, sync, version};
 use super::{Partition, REBALANCE_MS, SESSION_MS, Set, TOPICS, World};
 use crate::coordinator::group::api::*;
-use crate::coordinator::group::consumer::api::{Heartbeat, PAUSE_EPOCH, Standing};
-use crate::coordinator::group::modern::{LEAVE_EPOCH, TopicPartitions};
+use crate::coordinator::group::consumer::api::{Heartbeat, HeartbeatResult};
+use crate::coordinator::group::modern::{LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, TopicPartitions};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
 use crate::metadata::MetadataImage;
@@ -228,16 +229,14 @@ impl World {
         let client = &self.clients[which];
         let of_instance = |world: &World, instance_id: &Option<String>| {
             let mut members = world.group()?.members.values().filter(|member| member.classic().is_none());
-            members
-                .find(|it| instance_id.is_some() && it.subscription.instance_id == *instance_id)
-                .map(|it| it.id.clone())
+            members.find(|it| instance_id.is_some() && it.metadata.instance_id == *instance_id).map(|it| it.id.clone())
         };
         let instance_id = client.instance_id.clone().filter(|_| !client.is_classic);
         let (before, upgrades) = (of_instance(self, &instance_id), self.upgrades);
         let known = self.group().and_then(|group| group.members.get(client.member_id.as_str()));
         let is_behind = known.is_some_and(|known| (1..known.current.epoch).contains(&client.epoch));
-        // A consumer group keeps no list of the ids that it has handed out. So, as in Kafka, a classic client that has been fenced and does
-        // not know it joins as a new member, with what it still uses.
+        // A consumer group keeps no list of the ids that it has handed out. So, as in Kafka, a classic client that has
+        // been fenced and does not know it joins as a new member, with what it still uses.
         if known.is_none() && matches!(request, GroupRequest::JoinGroup(..)) {
             self.clients[which].excused = client.uses.clone();
         }
@@ -270,7 +269,7 @@ impl World {
         }
         let client = &mut self.clients[which];
         match response {
-            GroupResponse::ConsumerHeartbeat(Ok(Standing { member_epoch, assignment, .. })) => {
+            GroupResponse::ConsumerHeartbeat(Ok(HeartbeatResult { member_epoch, assignment, .. })) => {
                 client.epoch = member_epoch;
                 if let Some(topics) = assignment {
                     client.told = topics.iter().flat_map(|(id, all)| all.iter().map(|at| (*id, *at))).collect();
@@ -362,8 +361,9 @@ impl World {
         assignments.collect()
     }
 
-    /// A classic group does not know what its members are still giving up, nor one made by a downgrade what they have. So, as in Kafka,
-    /// what a client uses beyond its recorded assignment at an upgrade may go to another one before it is given up.
+    /// A classic group does not know what its members are still giving up, nor one made by a downgrade what they have.
+    /// So, as in Kafka, what a client uses beyond its recorded assignment at an upgrade may go to another one before it
+    /// is given up.
     pub fn on_upgrade(&mut self) {
         self.upgrades += 1;
         let Some(group) = self.f.shard.state().consumer_group(G) else { return };
@@ -407,9 +407,9 @@ impl World {
             GroupRequest::LeaveGroup(LeaveGroupRequest { group_id: G.into(), members })
         } else if client.instance_id.is_some() && !self.rng.one_in(4) {
             self.paused.insert(client.member_id.clone());
-            consumer_heartbeat(client.heartbeat(PAUSE_EPOCH))
+            consumer_heartbeat(client.heartbeat(LEAVE_GROUP_STATIC_MEMBER_EPOCH))
         } else {
-            consumer_heartbeat(client.heartbeat(LEAVE_EPOCH))
+            consumer_heartbeat(client.heartbeat(LEAVE_GROUP_MEMBER_EPOCH))
         };
         self.send(request);
     }

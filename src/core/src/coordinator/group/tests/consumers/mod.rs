@@ -1,6 +1,7 @@
-//! Consumers of both protocols against one coordinator, from a seed. `clients` has what they do, `checks` what must hold, and `bugs` what
-//! the checks have to find. This file has what happens around them: topics change, the log lags and refuses, and the coordinator is
-//! replaced by one that loads a log whose end may be lost and whose start may be compacted.
+//! Consumers of both protocols against one coordinator, from a seed. `clients` has what they do, `checks` what must
+//! hold, and `bugs` what the checks have to find. This file has what happens around them: topics change, the log lags
+//! and refuses, and the coordinator is replaced by one that loads a log whose end may be lost and whose start may be
+//! compacted.
 //!
 //! `OTTLA_SEEDS` asks for more seeds. `OTTLA_SEED`, with `--nocapture`, prints what happens in one.
 
@@ -13,7 +14,7 @@ use self::clients::{Client, Commit};
 use super::fixture::{Fixture, G};
 use crate::coordinator::entries::Record;
 use crate::coordinator::group::api::*;
-use crate::coordinator::group::consumer::api::Matches;
+use crate::coordinator::group::consumer::api::ResolvedRegexes;
 use crate::coordinator::group::consumer::{ConsumerConfig, ConsumerGroup};
 use crate::coordinator::group::modern::{Bounded, MembershipConfig};
 use crate::coordinator::group::{CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard};
@@ -30,7 +31,8 @@ use std::sync::Arc;
 
 const EVENTS: usize = 700;
 const SEEDS: u64 = 300;
-/// They have found partitions left without an owner: by a pattern that matches nothing, and by upgrades in the middle of a rebalance.
+/// They have found partitions left without an owner: by a pattern that matches nothing, and by upgrades in the middle
+/// of a rebalance.
 const FINDERS: [u64; 4] = [2654, 7422, 7800, 7924];
 /// Patterns are prefixes of these.
 const TOPICS: [&str; 4] = ["a1", "a2", "b1", "b2"];
@@ -59,7 +61,7 @@ struct World {
     unanswered: BTreeSet<RequestToken>,
     /// Answers that the fixture has not seen.
     unloaded: Vec<(RequestToken, GroupResponse)>,
-    to_match: VecDeque<Vec<String>>,
+    regexes_to_resolve: VecDeque<Vec<String>>,
     /// What clients have committed, to be sent again when it is stale.
     commits: Vec<Commit>,
     /// Whether a commit or heartbeat must be turned away for its sender's sake, or must not be.
@@ -110,7 +112,7 @@ impl World {
             batch_ends: BTreeSet::from([0]),
             unanswered: BTreeSet::new(),
             unloaded: Vec::new(),
-            to_match: VecDeque::new(),
+            regexes_to_resolve: VecDeque::new(),
             commits: Vec::new(),
             is_stale: BTreeMap::new(),
             paused: BTreeSet::new(),
@@ -224,10 +226,10 @@ impl World {
             for (token, response) in answers {
                 self.trace(format_args!("< {token:?} {response:?}"));
                 self.check_answer(token, &response);
-                if let GroupResponse::ConsumerHeartbeat(Ok(standing)) = &response
-                    && !standing.to_match.is_empty()
+                if let GroupResponse::ConsumerHeartbeat(Ok(heartbeat_result)) = &response
+                    && !heartbeat_result.regexes_to_resolve.is_empty()
                 {
-                    self.to_match.push_back(standing.to_match.clone());
+                    self.regexes_to_resolve.push_back(heartbeat_result.regexes_to_resolve.clone());
                 }
                 self.deliver(token, response);
             }
@@ -281,7 +283,7 @@ impl World {
 
     /// As the broker does: one at a time, and some come to nothing.
     fn match_patterns(&mut self) {
-        let Some(patterns) = self.to_match.pop_front().filter(|_| !self.fails(8)) else { return };
+        let Some(patterns) = self.regexes_to_resolve.pop_front().filter(|_| !self.fails(8)) else { return };
         let matched = |pattern: String| {
             let names = self.image.topics().map(|topic| topic.name.to_string());
             let names = names.filter(|name| name.starts_with(&pattern)).collect();
@@ -290,7 +292,7 @@ impl World {
         let topics = patterns.into_iter().map(matched).collect();
         self.saw("patterns are matched");
         let metadata_offset = self.image.last_offset();
-        self.send(GroupRequest::Matches(Matches { group_id: G.into(), metadata_offset, topics }));
+        self.send(GroupRequest::ResolvedRegexes(ResolvedRegexes { group_id: G.into(), metadata_offset, topics }));
     }
 
     /// The offsets of the records that are left when the log is compacted up to `end`.
@@ -374,8 +376,8 @@ impl World {
         self.answers();
         self.mend_clients();
         self.go_on(50);
-        // Where only classic members are left, it is they who watch topics. As in Kafka, a consumer group that may not be downgraded also
-        // computes no targets for them until one joins again.
+        // Where only classic members are left, it is they who watch topics. As in Kafka, a consumer group that may not
+        // be downgraded also computes no targets for them until one joins again.
         if self.clients.iter().all(|client| client.is_classic || !client.lives) {
             self.clients.iter_mut().for_each(Client::join_again);
             self.go_on(20);

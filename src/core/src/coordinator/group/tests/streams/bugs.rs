@@ -60,7 +60,7 @@ impl World {
         match (self.bug, known.map(|member| &member.current).filter(|_| request.member_epoch > 0)) {
             (Some(Bug::ProcessesIgnored), _) => request.process_id = Some(request.member_id.clone()),
             (Some(Bug::HandedOutBeforeClosed), Some(current)) => request.owned = current.assigned.lists().map(Some),
-            (Some(Bug::MissedAnswerNotRepeated), Some(current)) if current.revoking.is_empty() => {
+            (Some(Bug::MissedAnswerNotRepeated), Some(current)) if current.pending_revocation.is_empty() => {
                 let owned = request.owned.clone().map(Option::unwrap_or_default);
                 if current.assigned.has_all_of(&owned) && request.owned[0].is_some() {
                     request.owned = current.assigned.lists().map(Some);

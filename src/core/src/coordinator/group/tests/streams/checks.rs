@@ -2,6 +2,7 @@
 
 use super::super::fixture::{G, commit_as, version};
 use super::{Bug, SESSION_MS, World};
+use crate::coordinator::group::GroupState;
 use crate::coordinator::group::api::GroupRequest;
 use crate::coordinator::group::streams::tasks::{Role, Task};
 use crate::errors::KafkaError;
@@ -55,7 +56,7 @@ impl World {
             assert_eq!(count(Role::Standby), if id == "1" { standbys } else { 0 }, "standbys of {id}_{partition}");
         }
         let group = self.group().unwrap();
-        assert_eq!((group.state(), group.members.len()), ("Stable", self.threads.len()));
+        assert_eq!((group.state(), group.members.len()), (GroupState::Stable, self.threads.len()));
     }
 
     pub fn check_nothing_is_left(&mut self) {

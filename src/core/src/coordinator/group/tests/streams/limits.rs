@@ -4,7 +4,7 @@ use super::super::fixture::{Fixture, G, version};
 use super::topology;
 use crate::coordinator::group::GroupConfig;
 use crate::coordinator::group::api::{GroupRequest, GroupResponse};
-use crate::coordinator::group::streams::Configured;
+use crate::coordinator::group::streams::ConfiguredTopology;
 use crate::coordinator::group::streams::api::{Heartbeat, TaskOffset};
 use crate::coordinator::group::streams::topology::{Subtopology, Topology};
 use crate::coordinator::memory::Memory;
@@ -51,6 +51,7 @@ fn topologies_and_reported_offsets_are_bounded() {
 
 #[test]
 fn the_partitions_that_a_topology_reads_are_bounded() {
-    let error = |partitions| Configured::new(&wide(10, 10), &|_| Some(partitions)).err().map(|error| error.error);
+    let error =
+        |partitions| ConfiguredTopology::new(&wide(10, 10), &|_| Some(partitions)).err().map(|error| error.error);
     assert_eq!([error(1_000), error(1_001)], [None, Some(KafkaError::StreamsInvalidTopology)]);
 }

@@ -1,5 +1,6 @@
-//! The threads of a Streams application against one coordinator, from a seed. `threads` has what they do, `checks` what must hold, and
-//! `bugs` what the checks have to find. Here answers are lost, topics grow, the log lags and refuses, and the coordinator is replaced.
+//! The threads of a Streams application against one coordinator, from a seed. `threads` has what they do, `checks` what
+//! must hold, and `bugs` what the checks have to find. Here answers are lost, topics grow, the log lags and refuses,
+//! and the coordinator is replaced.
 //!
 //! `OTTLA_SEEDS` asks for more seeds.
 

@@ -1,10 +1,11 @@
-//! What a thread of Kafka Streams does: it takes tasks at once, closes them when it gets to it, and says what it has when that changes.
+//! What a thread of Kafka Streams does: it takes tasks at once, closes them when it gets to it, and says what it has
+//! when that changes.
 
 use super::super::fixture::{G, version};
 use super::{Bug, World, topology};
 use crate::coordinator::group::api::{GroupRequest, GroupResponse};
-use crate::coordinator::group::modern::{LEAVE_EPOCH, PAUSE_EPOCH};
-use crate::coordinator::group::streams::api::{Heartbeat, Standing, StatusCode};
+use crate::coordinator::group::modern::{LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH};
+use crate::coordinator::group::streams::api::{Heartbeat, HeartbeatResult, StatusCode};
 use crate::coordinator::group::streams::tasks::{Role, Task, TaskLists, Tasks, entries};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
@@ -80,7 +81,11 @@ impl World {
     pub fn restart(&mut self, which: usize) {
         let (is_killed, thread) = (self.rng.one_in(3), &mut self.threads[which]);
         thread.forget();
-        let last = thread.heartbeat(if thread.instance_id.is_some() { PAUSE_EPOCH } else { LEAVE_EPOCH });
+        let last = thread.heartbeat(if thread.instance_id.is_some() {
+            LEAVE_GROUP_STATIC_MEMBER_EPOCH
+        } else {
+            LEAVE_GROUP_MEMBER_EPOCH
+        });
         thread.id.push('+');
         if !is_killed {
             self.send(last);
@@ -98,7 +103,7 @@ impl World {
                     thread.said = None;
                     self.seen.insert("an answer is lost");
                 }
-                Ok(standing) => self.take(which, *standing),
+                Ok(heartbeat_result) => self.take(which, *heartbeat_result),
                 Err(KafkaError::FencedMemberEpoch | KafkaError::UnknownMemberId | KafkaError::GroupIdNotFound) => {
                     thread.forget();
                     self.seen.insert("a thread is fenced");
@@ -111,9 +116,9 @@ impl World {
         }
     }
 
-    fn take(&mut self, which: usize, standing: Standing) {
+    fn take(&mut self, which: usize, heartbeat_result: HeartbeatResult) {
         let thread = &mut self.threads[which];
-        if let Some(told) = standing.tasks.as_ref().map(tasks_of) {
+        if let Some(told) = heartbeat_result.tasks.as_ref().map(tasks_of) {
             if told.all().iter().any(|task| task.role == Role::Active && thread.running.has_as(Role::Standby, task)) {
                 self.seen.insert("a standby takes over");
             }
@@ -123,15 +128,15 @@ impl World {
             let (_, to_close) = thread.running.split(&|task| Role::ALL.iter().any(|role| told.has_as(*role, task)));
             (thread.running, thread.told) = (told.with(&to_close), told);
         }
-        thread.epoch = standing.member_epoch;
-        for status in standing.status {
+        thread.epoch = heartbeat_result.member_epoch;
+        for status in heartbeat_result.status {
             self.seen.extend(match status.code {
                 StatusCode::IncorrectlyPartitionedTopics => Some("topics do not fit"),
                 StatusCode::AssignmentDelayed => Some("the assignment is delayed"),
                 _ => None,
             });
         }
-        for topic in standing.to_create {
+        for topic in heartbeat_result.to_create {
             let is_skipped = self.goes_wrong(3) || self.bug == Some(Bug::ChangelogNotMade) && topic.name == "log";
             if !is_skipped && self.partitions(&topic.name) == 0 {
                 self.resize(&topic.name, topic.num_partitions);

@@ -1,17 +1,14 @@
 //! The state of one classic group: members, generation, protocol, and the rules that need nothing else.
 //!
-//! Owned by [`super::GroupCoordinator`]. Most of it is soft: joins and syncs change it at once, and only a finished
-//! generation is recorded (GroupMetadata). A coordinator that takes over finds the group as it was then, Stable or Empty.
+//! Joins and syncs change the state at once, and only a finished generation is recorded (GroupMetadata). A coordinator
+//! that takes over finds the group as it was then, Stable or Empty.
 //!
-//! Invariants: `supported` counts, for each protocol, the members that list it; while there are members, at least one
-//! protocol is supported by all; `leader` is a member or none; a static id belongs to exactly one member.
-//! What moves it from state to state is in `rebalance.rs`.
+//! The invariants are in `invariants.rs`, and what moves a group from state to state is in `rebalance.rs`.
 
-use super::api::{JoinGroupMember, JoinGroupProtocol, ListedGroup};
-use super::member::Member;
-use super::member::bytes_of_member;
-use super::records::group_metadata;
-use super::{CoordinatorRecord, GroupType};
+use super::member::{ClassicGroupMember, bytes_of_member};
+use crate::coordinator::group::api::{JoinGroupMember, JoinGroupProtocol, OffsetCommitRequest};
+use crate::coordinator::group::records::group_metadata;
+use crate::coordinator::group::{CoordinatorRecord, GroupState};
 use crate::coordinator::memory::{Held, Memory};
 use crate::coordinator::runtime::RequestToken;
 use crate::errors::KafkaError;
@@ -28,9 +25,9 @@ use std::sync::Arc;
 /// `ConsumerProtocol.PROTOCOL_TYPE`: groups whose metadata the coordinator can read.
 pub const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// Where a group is. `Dead` is not a state here: a group that is gone is not in the map.
+/// The state of a classic group. `Dead` is not among them: a deleted group is not in the registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClassicState {
+pub enum ClassicGroupState {
     /// No members; offsets may remain.
     Empty,
     /// Members are to join.
@@ -41,14 +38,20 @@ pub enum ClassicState {
     Stable,
 }
 
-impl ClassicState {
-    /// As tools show it.
+impl ClassicGroupState {
+    /// The name in responses and log lines.
     pub fn name(self) -> &'static str {
-        match self {
-            ClassicState::Empty => "Empty",
-            ClassicState::PreparingRebalance => "PreparingRebalance",
-            ClassicState::CompletingRebalance => "CompletingRebalance",
-            ClassicState::Stable => "Stable",
+        GroupState::from(self).name()
+    }
+}
+
+impl From<ClassicGroupState> for GroupState {
+    fn from(state: ClassicGroupState) -> GroupState {
+        match state {
+            ClassicGroupState::Empty => GroupState::Empty,
+            ClassicGroupState::PreparingRebalance => GroupState::PreparingRebalance,
+            ClassicGroupState::CompletingRebalance => GroupState::CompletingRebalance,
+            ClassicGroupState::Stable => GroupState::Stable,
         }
     }
 }
@@ -57,21 +60,21 @@ impl ClassicState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassicGroup {
     pub group_id: Arc<str>,
-    pub state: ClassicState,
-    /// Where it was before that.
-    pub previous_state: Option<ClassicState>,
-    /// Wall clock of the last change of state; `None` when the record that it was loaded from is too old to say.
+    pub state: ClassicGroupState,
+    /// The state before the last transition.
+    pub previous_state: Option<ClassicGroupState>,
+    /// The wall clock at the last transition; `None` if the group was loaded from a record too old to have it.
     pub current_state_timestamp_ms: Option<i64>,
-    /// `consumer`, `connect`, …; `None` for a simple group.
+    /// The protocol type: `consumer`, `connect`, …; `None` for a simple group.
     pub protocol_type: Option<String>,
-    /// Selected for this generation.
+    /// The protocol that is selected for this generation.
     pub protocol_name: Option<String>,
-    /// Grows by one with each finished join phase.
+    /// The generation grows by one with each finished join phase.
     pub generation_id: i32,
-    /// A member, while there are any.
+    /// The leader is a member, while there are any.
     pub leader: Option<Arc<str>>,
-    /// In the order in which they came.
-    pub members: IndexMap<Arc<str>, Member>,
+    /// The members in the order in which they joined.
+    pub members: IndexMap<Arc<str>, ClassicGroupMember>,
     /// `group.instance.id` → member id.
     pub static_members: BTreeMap<Arc<str>, Arc<str>>,
     /// Ids that were handed out with MEMBER_ID_REQUIRED and have not come back.
@@ -80,13 +83,14 @@ pub struct ClassicGroup {
     pub pending_sync_members: BTreeSet<Arc<str>>,
     /// The leader's assignment of the current generation is being recorded.
     pub recording_assignment: bool,
-    /// What the members' assignments take.
+    /// The memory that the members' assignments take.
     pub assigned: Held,
     /// Somebody joined during the initial delay.
     pub new_member_added: bool,
-    /// Of a `consumer` group whose subscriptions could be read.
+    /// The subscribed topics of a `consumer` group whose subscriptions could be read.
     pub subscribed_topics: Option<BTreeSet<String>>,
-    supported: BTreeMap<String, usize>,
+    /// How many members list each protocol.
+    pub(super) supported: BTreeMap<String, usize>,
 }
 
 impl ClassicGroup {
@@ -94,7 +98,7 @@ impl ClassicGroup {
     pub fn new(group_id: Arc<str>, wall_ms: i64) -> ClassicGroup {
         ClassicGroup {
             group_id,
-            state: ClassicState::Empty,
+            state: ClassicGroupState::Empty,
             previous_state: None,
             current_state_timestamp_ms: Some(wall_ms),
             protocol_type: None,
@@ -125,7 +129,7 @@ impl ClassicGroup {
         for member in value.members {
             let MemberMetadata { rebalance_timeout, session_timeout, .. } = member;
             let protocols = vec![JoinGroupProtocol { name: protocol.clone(), metadata: member.subscription }];
-            group.insert(Member {
+            group.insert(ClassicGroupMember {
                 member_id: member.member_id.into(),
                 group_instance_id: member.group_instance_id.map(Arc::from),
                 client_id: member.client_id.into(),
@@ -143,7 +147,7 @@ impl ClassicGroup {
         group.protocol_name = value.protocol;
         group.leader = value.leader.map(Arc::from).filter(|leader| group.members.contains_key(leader));
         if !group.members.is_empty() {
-            group.state = ClassicState::Stable;
+            group.state = ClassicGroupState::Stable;
             if group.leader.is_none() {
                 group.leader = group.members.keys().next().cloned();
             }
@@ -153,7 +157,7 @@ impl ClassicGroup {
     }
 
     /// The record of this generation, with the assignment that the leader gave.
-    pub fn to_record(&self, assignment: impl Fn(&Member) -> Bytes) -> CoordinatorRecord {
+    pub fn to_record(&self, assignment: impl Fn(&ClassicGroupMember) -> Bytes) -> CoordinatorRecord {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let members = self.members.values().map(|member| MemberMetadata {
             member_id: member.member_id.to_string(),
@@ -176,9 +180,9 @@ impl ClassicGroup {
         group_metadata(&self.group_id, value)
     }
 
-    /// A group that was made by offset commits alone.
+    /// Whether the group was created by offset commits alone.
     pub fn is_simple(&self) -> bool {
-        self.protocol_type.is_none() && self.state == ClassicState::Empty && self.pending_join_members.is_empty()
+        self.protocol_type.is_none() && self.state == ClassicGroupState::Empty && self.pending_join_members.is_empty()
     }
 
     /// Whether the member leads.
@@ -186,7 +190,7 @@ impl ClassicGroup {
         self.leader.as_deref() == Some(member_id)
     }
 
-    /// Whether its members speak the consumer protocol.
+    /// Whether the group's protocol type is `consumer`.
     pub fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
@@ -212,7 +216,7 @@ impl ClassicGroup {
     }
 
     /// Adds or replaces a member. The first one decides the leader.
-    pub fn insert(&mut self, member: Member) {
+    pub fn insert(&mut self, member: ClassicGroupMember) {
         let member_id = member.member_id.clone();
         if let Some(instance_id) = &member.group_instance_id {
             self.static_members.insert(instance_id.clone(), member_id.clone());
@@ -227,8 +231,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Removes a member or a pending id. The next in line leads when it did.
-    pub fn remove(&mut self, member_id: &str) -> Option<Member> {
+    /// Removes a member or a pending id. If the leader is removed, the next member leads.
+    pub fn remove(&mut self, member_id: &str) -> Option<ClassicGroupMember> {
         self.pending_join_members.remove(member_id);
         self.pending_sync_members.remove(member_id);
         let removed = self.members.shift_remove(member_id);
@@ -268,7 +272,8 @@ impl ClassicGroup {
     pub fn update_member(
         &mut self,
         member_id: &str,
-        (protocols, memory): (Vec<JoinGroupProtocol>, Held),
+        protocols: Vec<JoinGroupProtocol>,
+        memory: Held,
         rebalance_timeout_ms: i32,
         session_timeout_ms: i32,
         awaiting_join: Option<RequestToken>,
@@ -291,7 +296,7 @@ impl ClassicGroup {
         self.static_members.get(group_instance_id).cloned()
     }
 
-    /// Whether the sender is who it says it is.
+    /// Checks that the sender is a member, and that an instance id in its request is its own.
     pub fn validate_member(&self, member_id: &str, group_instance_id: Option<&str>) -> Result<(), KafkaError> {
         if let Some(instance_id) = group_instance_id {
             match self.static_members.get(instance_id) {
@@ -305,15 +310,15 @@ impl ClassicGroup {
 
     /// Whether a member with these protocols fits.
     pub fn supports_protocols(&self, protocol_type: &str, protocols: &[JoinGroupProtocol]) -> bool {
-        if self.state == ClassicState::Empty {
+        if self.state == ClassicGroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         self.protocol_type.as_deref() == Some(protocol_type)
             && protocols.iter().any(|p| self.supported.get(&p.name).copied().unwrap_or(0) == self.members.len())
     }
 
-    /// The protocol with the most votes among those that all members support, of several the first in Java's hash map, so that it does not
-    /// depend on who joined first; `None` without members.
+    /// The protocol with the most votes among those that all members support; `None` without members. A tie goes to the
+    /// first in Java's hash map, so that the result does not depend on who joined first.
     pub fn select_protocol(&self) -> Option<String> {
         let mut votes: IndexMap<&str, usize> = IndexMap::new();
         for member in self.members.values() {
@@ -321,13 +326,13 @@ impl ClassicGroup {
             *votes.entry(vote).or_default() += 1;
         }
         let most = votes.values().copied().max()?;
-        // It begins with 16 buckets, and doubles them when three quarters are taken.
+        // Java's map begins with 16 buckets, and doubles them when three quarters are taken.
         let buckets = u32::try_from(votes.len() * 4 / 3 + 1).unwrap_or(u32::MAX / 4).next_power_of_two().max(16);
         let winners = votes.into_iter().filter(|(_, count)| *count == most).map(|(name, _)| name);
         winners.min_by_key(|name| java_hash_bucket(name, buckets)).map(str::to_owned)
     }
 
-    /// When a leader has not rejoined, the first who has takes its place. `false`: nobody has.
+    /// Replaces a leader that has not rejoined with the first member that has. Returns `false` if no member has.
     pub fn maybe_elect_new_joined_leader(&mut self) -> bool {
         let Some(leader) = &self.leader else { return false };
         if self.members.get(leader).is_some_and(|member| member.awaiting_join.is_some()) {
@@ -336,7 +341,8 @@ impl ClassicGroup {
         match self.members.values().find(|member| member.awaiting_join.is_some()) {
             Some(joined) => {
                 tracing::info!(
-                    "Group leader {leader} failed to join before the rebalance timeout. Member {} was elected as the new leader.",
+                    "Group leader {leader} failed to join before the rebalance timeout. Member {} was elected as the \
+                     new leader.",
                     joined.member_id
                 );
                 self.leader = Some(joined.member_id.clone());
@@ -348,20 +354,22 @@ impl ClassicGroup {
 
     /// Ends a join phase: the generation grows, and the group is CompletingRebalance or, without members, Empty.
     pub fn init_next_generation(&mut self, wall_ms: i64) {
-        self.generation_id = self.generation_id.wrapping_add(1);
+        // The largest generation stays: a negative one means "no generation" in requests.
+        self.generation_id = self.generation_id.saturating_add(1);
         self.protocol_name = self.select_protocol();
         self.subscribed_topics = self.compute_subscribed_topics();
         if self.members.is_empty() {
             self.assigned = Held::default();
         }
-        let next = if self.members.is_empty() { ClassicState::Empty } else { ClassicState::CompletingRebalance };
+        let next =
+            if self.members.is_empty() { ClassicGroupState::Empty } else { ClassicGroupState::CompletingRebalance };
         self.transition_to(next, wall_ms);
         self.pending_sync_members.clear();
         self.recording_assignment = false;
     }
 
     /// Notes a change of state.
-    pub fn transition_to(&mut self, state: ClassicState, wall_ms: i64) {
+    pub fn transition_to(&mut self, state: ClassicGroupState, wall_ms: i64) {
         self.previous_state = Some(self.state);
         self.state = state;
         self.current_state_timestamp_ms = Some(wall_ms);
@@ -378,17 +386,33 @@ impl ClassicGroup {
         members.collect()
     }
 
-    /// For ListGroups.
-    pub fn listed(&self) -> ListedGroup {
-        ListedGroup {
-            group_id: self.group_id.to_string(),
-            protocol_type: self.protocol_type.clone().unwrap_or_default(),
-            group_state: self.state.name(),
-            group_type: GroupType::Classic.name(),
+    /// Checks the sender of a commit, in Kafka's order.
+    pub(crate) fn validate_offset_commit(
+        &self,
+        request: &OffsetCommitRequest,
+        is_transactional: bool,
+    ) -> Result<(), KafkaError> {
+        if request.generation_id < 0 && self.state == ClassicGroupState::Empty {
+            return Ok(());
         }
+        let instance_id = request.group_instance_id.as_deref();
+        if request.generation_id >= 0 || !request.member_id.is_empty() || instance_id.is_some() {
+            self.validate_member(&request.member_id, instance_id)?;
+            if request.generation_id != self.generation_id {
+                return Err(KafkaError::IllegalGeneration);
+            }
+        } else if !is_transactional {
+            // Before version 3 a TxnOffsetCommit cannot name a member.
+            return Err(KafkaError::UnknownMemberId);
+        }
+        if !is_transactional && self.state == ClassicGroupState::CompletingRebalance {
+            return Err(KafkaError::RebalanceInProgress);
+        }
+        Ok(())
     }
 
-    /// Whether the group consumes a topic. When a `consumer` group's subscriptions could not be read it may consume any.
+    /// Whether the group consumes a topic. When a `consumer` group's subscriptions could not be read it may consume
+    /// any.
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed_topics {
             Some(topics) => topics.contains(topic),
@@ -439,12 +463,10 @@ impl ClassicGroup {
     }
 }
 
-/// Requests that waited under a member id which is no more.
+/// The JoinGroup and SyncGroup that waited under a member id which has been replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ParkedRequests {
-    /// JoinGroup.
     pub join: Option<RequestToken>,
-    /// SyncGroup.
     pub sync: Option<RequestToken>,
 }
 

@@ -17,7 +17,7 @@ impl<V> Default for Versioned<V> {
 }
 
 impl<V> Versioned<V> {
-    /// At the end of the log.
+    /// The value at the end of the log.
     pub fn latest(&self) -> Option<&V> {
         match self.pending.last() {
             Some((_, value)) => value.as_ref(),
@@ -25,7 +25,7 @@ impl<V> Versioned<V> {
         }
     }
 
-    /// At the high watermark.
+    /// The value at the high watermark.
     pub fn committed(&self) -> Option<&V> {
         self.committed.as_ref()
     }

@@ -3,8 +3,10 @@
 //! Estimates, in the steps of [`STEPS_LARGE`]. A wrong one costs time, and changes no result. The usual heartbeat and
 //! the usual commit are small in a group of any size.
 
-use super::api::{GroupRequest, OffsetFetchRequest};
-use super::{Group, GroupCoordinator, TimerKey};
+use super::GroupCoordinator;
+use crate::coordinator::group::api::{GroupRequest, OffsetFetchRequest};
+use crate::coordinator::group::registry::Group;
+use crate::coordinator::group::{TimerKey, share, streams};
 use crate::coordinator::runtime::STEPS_LARGE;
 use ottla_base::clock::Now;
 
@@ -13,19 +15,28 @@ impl GroupCoordinator {
         match request {
             GroupRequest::Heartbeat(_) => 1,
             GroupRequest::JoinGroup(_, request) => match self.groups.latest(&request.group_id) {
-                // Its topics are not known before its subscription is read, and may have any number of partitions.
+                // The member's topics are not known before its subscription is read, and may have many partitions.
                 Some(Group::Consumer(_)) => STEPS_LARGE,
                 _ => self.steps_of_group(&request.group_id),
             },
             GroupRequest::SyncGroup(request) => self.steps_of_group(&request.group_id),
             GroupRequest::LeaveGroup(request) => self.steps_of_group(&request.group_id),
-            GroupRequest::Share(request) => self.steps_of_share_request(request),
-            GroupRequest::ConsumerHeartbeat(_, request) => self.steps_of_consumer_heartbeat(request, now),
-            GroupRequest::Matches(matches) => {
-                let names = matches.topics.iter().flat_map(|(_, names)| names).map(String::as_str);
-                self.steps_of_group(&matches.group_id) + self.topics.steps(names)
+            GroupRequest::Share(request) => {
+                share::steps(self.share_group(&request.group_id), &request.operation, &self.topics)
             }
-            GroupRequest::StreamsHeartbeat(sender, request) => self.steps_of_streams_heartbeat(sender, request),
+            GroupRequest::ConsumerHeartbeat(_, request) => match self.groups.latest(&request.group_id) {
+                Some(Group::Consumer(group)) => group.steps_of_heartbeat(request, &self.config, &self.topics, now),
+                // The heartbeat upgrades the group.
+                Some(Group::Classic(group)) if !group.members.is_empty() => STEPS_LARGE,
+                _ => self.topics.steps(request.topic_names.iter().flatten().map(String::as_str)),
+            },
+            GroupRequest::ResolvedRegexes(resolved) => {
+                let names = resolved.topics.iter().flat_map(|(_, names)| names).map(String::as_str);
+                self.steps_of_group(&resolved.group_id) + self.topics.steps(names)
+            }
+            GroupRequest::StreamsHeartbeat(sender, request) => {
+                streams::steps_of_heartbeat(self.streams_group(&request.group_id), sender, request, &self.topics)
+            }
             GroupRequest::OffsetCommit(_, request) | GroupRequest::TxnOffsetCommit(_, request, ..) => {
                 request.topics.iter().map(|topic| topic.partitions.len()).sum()
             }
@@ -39,16 +50,16 @@ impl GroupCoordinator {
 
     pub(super) fn steps_of_timer(&self, key: &TimerKey) -> usize {
         match key {
-            TimerKey::Expiry | TimerKey::Undeleted => self.steps_of_all(),
+            TimerKey::Expiry | TimerKey::RetryTopicDeletion => self.steps_of_all(),
             TimerKey::Join(group_id)
             | TimerKey::InitialDelay(group_id)
             | TimerKey::Sync(group_id)
             | TimerKey::Heartbeat(group_id, _)
-            | TimerKey::Member(group_id, ..) => self.steps_of_group(group_id),
+            | TimerKey::Member { group_id, .. } => self.steps_of_group(group_id),
         }
     }
 
-    /// Of [`GroupCoordinator::offset_fetch`].
+    /// The steps of [`GroupCoordinator::offset_fetch`].
     pub fn steps_of_fetch(&self, request: &OffsetFetchRequest) -> usize {
         match &request.topics {
             Some(topics) => topics.iter().map(|topic| topic.partitions.len()).sum(),
@@ -56,12 +67,12 @@ impl GroupCoordinator {
         }
     }
 
-    /// Of the most that an operation may do with a group as it is.
+    /// The steps of the largest operation on a group as it is.
     pub fn steps_of_group(&self, group_id: &str) -> usize {
         match self.groups.latest(group_id) {
             None => 1,
             Some(Group::Classic(group)) => {
-                // Its members assign. Here their subscriptions are only read.
+                // A classic group's leader assigns. The coordinator only reads the subscriptions.
                 let topics = group.subscribed_topics.as_ref().map_or(0, |topics| topics.len());
                 1 + group.members.len() * (1 + topics / 16)
             }
@@ -71,7 +82,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Of a look at each group and offset of the shard.
+    /// The steps of a look at each group and offset of the shard.
     pub fn steps_of_all(&self) -> usize {
         self.steps_of_groups(&mut self.group_ids().map(|group_id| &**group_id))
     }

@@ -1,7 +1,7 @@
 //! Committed offsets of the groups of one shard, with those of open transactions beside them.
 //!
-//! Part of [`super::GroupCoordinator`]; changed only by replaying records. Decisions see the latest values, OffsetFetch
-//! those at the high watermark; a transactional offset moves to the others when its commit marker is replayed.
+//! The store changes only by replaying records. Operations see the latest values, and OffsetFetch those at the high
+//! watermark. A transactional offset moves to the others when its commit marker is replayed.
 //!
 //! Not here: who may commit (`commit.rs`).
 
@@ -17,22 +17,22 @@ use std::sync::Arc;
 pub struct OffsetAndMetadata {
     /// The next offset to be consumed.
     pub offset: i64,
-    /// -1 when unknown.
+    /// The leader epoch is -1 when unknown.
     pub leader_epoch: i32,
-    /// From the client.
+    /// The client's own text.
     pub metadata: Arc<str>,
     /// Wall clock of the coordinator at the commit.
     pub commit_timestamp_ms: i64,
-    /// When the request gave a retention of its own (OffsetCommit 2 to 4).
+    /// The time of expiry, if the request gave a retention of its own (OffsetCommit 2 to 4).
     pub expire_timestamp_ms: Option<i64>,
-    /// Zero when unknown.
+    /// The topic id is zero when unknown.
     pub topic_id: Uuid,
-    /// Where its record is; decides between a transaction and what was committed past it. -1 before it is written.
+    /// The offset of the record, or -1 before it is written. It decides between a transaction and a later plain commit.
     pub record_offset: i64,
 }
 
 impl OffsetAndMetadata {
-    /// From a record of the log.
+    /// The committed offset in the record at `record_offset`.
     pub fn from_record(record_offset: i64, value: OffsetCommitValue) -> OffsetAndMetadata {
         OffsetAndMetadata {
             offset: value.offset,
@@ -60,7 +60,7 @@ pub struct OffsetStore {
     stable: Groups<Versioned<OffsetAndMetadata>>,
     /// Offsets of open transactions, by producer.
     transactional: BTreeMap<i64, Groups<OffsetAndMetadata>>,
-    /// The same the other way round: which producers have something open.
+    /// The index of `transactional`: the producers that have an open offset, by partition.
     open: Groups<BTreeSet<i64>>,
     uncommitted: VecDeque<(i64, Arc<str>, Arc<str>, i32)>,
     high_watermark: i64,
@@ -104,8 +104,8 @@ impl OffsetStore {
         })
     }
 
-    /// Every (group, topic, partition, topic id) of the latest offsets of some topics. What open transactions hold counts where there is no
-    /// other, once for each of them.
+    /// Every (group, topic, partition, topic id) of the latest offsets of some topics. For a partition without such an
+    /// offset, each open transaction that has one counts.
     pub fn of_topics<'a>(
         &'a self,
         is_asked_for: impl Fn(&str) -> bool + Copy + 'a,
@@ -178,7 +178,7 @@ impl OffsetStore {
             for (topic, partitions) in topics {
                 for (partition, value) in partitions {
                     self.close(&group, &topic, partition, producer_id);
-                    // What was committed outside, past this record, stays.
+                    // An offset that was committed outside the transaction, after this record, stays.
                     let newer = self
                         .latest(&group, &topic, partition)
                         .is_none_or(|existing| value.record_offset > existing.record_offset);
@@ -266,9 +266,9 @@ fn in_topics<'a, V>(
 /// At which point of the log a read looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum View {
-    /// At its end.
+    /// The end of the log.
     Latest,
-    /// At the high watermark.
+    /// The high watermark.
     Committed,
 }
 

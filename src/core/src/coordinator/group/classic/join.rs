@@ -2,12 +2,13 @@
 //!
 //! The rules are those of `GroupMetadataManager.classicGroupJoin*` in Kafka 4.3.1.
 
-use super::api::{JoinGroupRequest, JoinGroupResponse, Requester, SyncGroupResponse, UNKNOWN_MEMBER_ID};
-use super::classic::{ClassicGroup, ClassicState};
-use super::member::Member;
-use super::member::bytes_of_member;
+use super::group::{ClassicGroup, ClassicGroupState};
+use super::member::{ClassicGroupMember, bytes_of_member};
 use super::rebalance::Env;
-use super::{Followup, StaticMemberWrite};
+use crate::coordinator::group::AppendCompletion;
+use crate::coordinator::group::api::{
+    JoinGroupRequest, JoinGroupResponse, Requester, SyncGroupResponse, UNKNOWN_MEMBER_ID,
+};
 use crate::coordinator::memory::Held;
 use crate::coordinator::runtime::{Replay, RequestToken, WriteFailure, operation_error};
 use crate::errors::KafkaError;
@@ -15,21 +16,30 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 /// From this version on a dynamic member gets its id before it joins (KIP-394).
-pub(super) const FIRST_VERSION_WITH_MEMBER_ID_REQUIRED: i16 = 4;
+pub(crate) const FIRST_VERSION_WITH_MEMBER_ID_REQUIRED: i16 = 4;
 /// From this version on a leader can be told not to assign (KIP-814).
 const FIRST_VERSION_WITH_SKIP_ASSIGNMENT: i16 = 9;
 
-/// A JoinGroup on its way.
+/// A JoinGroup that has not been answered yet.
 #[derive(Debug)]
 pub struct Join {
-    /// To be answered.
     pub token: RequestToken,
-    /// Its sender.
     pub context: Requester,
-    /// What it says.
     pub request: JoinGroupRequest,
-    /// What keeping that takes.
+    /// The memory that is reserved for the request's protocols.
     pub memory: Held,
+}
+
+/// The record with a static member's new id, while it is appended.
+#[derive(Debug)]
+pub struct StaticMemberWrite {
+    pub group_id: Arc<str>,
+    generation_id: i32,
+    old: Box<ClassicGroupMember>,
+    new_id: Arc<str>,
+    token: RequestToken,
+    leader_before: String,
+    supports_skip: bool,
 }
 
 impl Join {
@@ -47,7 +57,7 @@ impl Join {
 
 impl ClassicGroup {
     /// Carries out a JoinGroup; it is answered now or when the join phase ends.
-    pub(super) fn join(&mut self, mut join: Join, env: &mut Env<'_, '_>) {
+    pub(crate) fn join(&mut self, mut join: Join, env: &mut Env<'_, '_>) {
         let member_id = join.request.member_id.as_str();
         if !self.accepts_joining_member(member_id, env) {
             self.fail_parked_join(member_id, env);
@@ -77,7 +87,7 @@ impl ClassicGroup {
     }
 
     /// The member that a request is from, or whose place it takes.
-    fn known_member(&self, request: &JoinGroupRequest) -> Option<&Member> {
+    fn known_member(&self, request: &JoinGroupRequest) -> Option<&ClassicGroupMember> {
         match (request.member_id.as_str(), &request.group_instance_id) {
             (UNKNOWN_MEMBER_ID, Some(instance_id)) => self.members.get(self.static_members.get(&**instance_id)?),
             (member_id, _) => self.members.get(member_id),
@@ -87,14 +97,14 @@ impl ClassicGroup {
     fn accepts_joining_member(&self, member_id: &str, env: &Env<'_, '_>) -> bool {
         let max_size = env.config.max_size;
         match self.state {
-            ClassicState::Empty => true,
-            // Those who wait are counted, not all members: the group may be over its size already, and then the last to
+            ClassicGroupState::Empty => true,
+            // Only members that wait in JoinGroup count. The group may be over its size already, and then the last to
             // rejoin are turned away.
-            ClassicState::PreparingRebalance => {
+            ClassicGroupState::PreparingRebalance => {
                 self.members.get(member_id).is_some_and(|member| member.awaiting_join.is_some())
                     || self.awaiting_join_count() < max_size
             }
-            ClassicState::CompletingRebalance | ClassicState::Stable => {
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 self.members.contains_key(member_id) || self.members.len() < max_size
             }
         }
@@ -106,8 +116,8 @@ impl ClassicGroup {
         match self.static_member_id(&instance_id) {
             Some(old_id) => {
                 tracing::info!(
-                    "Static member with groupInstanceId={instance_id} and unknown member id joins group {} in {} state. \
-                     Replacing previously mapped member {old_id} with this groupInstanceId.",
+                    "Static member with groupInstanceId={instance_id} and unknown member id joins group {} in {} \
+                     state. Replacing previously mapped member {old_id} with this groupInstanceId.",
                     self.group_id,
                     self.state.name()
                 );
@@ -115,8 +125,8 @@ impl ClassicGroup {
             }
             None => {
                 tracing::info!(
-                    "Static member with groupInstanceId={instance_id} and unknown member id joins group {} in {} state. \
-                     Created a new member id {new_id} for this member and added to the group.",
+                    "Static member with groupInstanceId={instance_id} and unknown member id joins group {} in {} \
+                     state. Created a new member id {new_id} for this member and added to the group.",
                     self.group_id,
                     self.state.name()
                 );
@@ -129,8 +139,8 @@ impl ClassicGroup {
         let new_id = ClassicGroup::generate_member_id(&join.context.client_id, None, env.cx.rng);
         if join.context.api_version < FIRST_VERSION_WITH_MEMBER_ID_REQUIRED {
             tracing::info!(
-                "Dynamic member with unknown member id joins group {} in state {}. Created a new member id {new_id} and \
-                 added the member to the group.",
+                "Dynamic member with unknown member id joins group {} in state {}. Created a new member id {new_id} \
+                 and added the member to the group.",
                 self.group_id,
                 self.state.name()
             );
@@ -170,7 +180,7 @@ impl ClassicGroup {
         }
         let unchanged = self.members.get(&member_id).is_some_and(|member| member.protocols == join.request.protocols);
         match self.state {
-            ClassicState::PreparingRebalance => {
+            ClassicGroupState::PreparingRebalance => {
                 let reason = format!(
                     "Member {member_id} is joining group during {}; client reason: {}",
                     self.state.name(),
@@ -178,10 +188,10 @@ impl ClassicGroup {
                 );
                 self.rejoin(join, &member_id, &reason, env);
             }
-            // It may not have got the answer to its join: tell it again.
-            ClassicState::CompletingRebalance if unchanged => env.reply_join(join.token, self.joined(&member_id)),
+            // The member may have missed the response to its join, so it gets that again.
+            ClassicGroupState::CompletingRebalance if unchanged => env.reply_join(join.token, self.joined(&member_id)),
             // A leader rejoins to have partitions assigned anew, for example when a topic has grown.
-            ClassicState::Stable if self.is_leader(&member_id) => {
+            ClassicGroupState::Stable if self.is_leader(&member_id) => {
                 let reason = format!(
                     "Leader {member_id} re-joining group during {}; client reason: {}",
                     self.state.name(),
@@ -189,8 +199,8 @@ impl ClassicGroup {
                 );
                 self.rejoin(join, &member_id, &reason, env);
             }
-            ClassicState::Stable if unchanged => env.reply_join(join.token, self.joined(&member_id)),
-            ClassicState::CompletingRebalance | ClassicState::Stable => {
+            ClassicGroupState::Stable if unchanged => env.reply_join(join.token, self.joined(&member_id)),
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 let reason = format!(
                     "Updating metadata for member {member_id} during {}; client reason: {}",
                     self.state.name(),
@@ -198,7 +208,7 @@ impl ClassicGroup {
                 );
                 self.rejoin(join, &member_id, &reason, env);
             }
-            ClassicState::Empty => join.refuse(KafkaError::UnknownMemberId, &member_id, env),
+            ClassicGroupState::Empty => join.refuse(KafkaError::UnknownMemberId, &member_id, env),
         }
     }
 
@@ -206,7 +216,8 @@ impl ClassicGroup {
         let request = join.request;
         let superseded = self.update_member(
             member_id,
-            (request.protocols, join.memory),
+            request.protocols,
+            join.memory,
             request.rebalance_timeout_ms,
             request.session_timeout_ms,
             Some(join.token),
@@ -225,10 +236,11 @@ impl ClassicGroup {
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type);
         }
-        if self.state == ClassicState::PreparingRebalance && self.previous_state == Some(ClassicState::Empty) {
+        if self.state == ClassicGroupState::PreparingRebalance && self.previous_state == Some(ClassicGroupState::Empty)
+        {
             self.new_member_added = true;
         }
-        self.insert(Member {
+        self.insert(ClassicGroupMember {
             member_id: member_id.clone(),
             group_instance_id: request.group_instance_id.map(Arc::from),
             client_id: context.client_id.into(),
@@ -242,8 +254,8 @@ impl ClassicGroup {
             awaiting_sync: None,
             is_new: true,
         });
-        // It cannot send heartbeats before it has its answer, and nobody sees its connection break while it is parked: a
-        // long time for both.
+        // A new member cannot send heartbeats before it has its response, and nobody sees its connection break while
+        // its request is parked. So its first timeout is a long one.
         self.schedule_heartbeat(&member_id, env.config.new_member_join_timeout_ms, env.cx);
         self.maybe_prepare_rebalance_or_complete_join(&reason, env);
     }
@@ -271,13 +283,14 @@ impl ClassicGroup {
         let Join { token, context, request, memory } = join;
         self.update_member(
             new_id,
-            (request.protocols, memory),
+            request.protocols,
+            memory,
             request.rebalance_timeout_ms,
             request.session_timeout_ms,
             Some(token),
         );
         match self.state {
-            ClassicState::Stable if self.select_protocol() == self.protocol_name => {
+            ClassicGroupState::Stable if self.select_protocol() == self.protocol_name => {
                 tracing::info!(
                     "Static member which joins during Stable stage and doesn't affect the selected protocol will not \
                      trigger a rebalance."
@@ -292,36 +305,36 @@ impl ClassicGroup {
                     leader_before,
                     supports_skip: context.api_version >= FIRST_VERSION_WITH_SKIP_ASSIGNMENT,
                 };
-                env.cx.write(vec![record], Replay::No, Some(Followup::StaticMember(write)));
+                env.cx.write(vec![record], Replay::No, Some(AppendCompletion::StaticMember(write)));
             }
-            ClassicState::Stable => {
+            ClassicGroupState::Stable => {
                 let reason = format!(
-                    "Group's selectedProtocol will change because static member {new_id} with instance id {instance_id} \
-                     joined with change of protocol; client reason: {client_reason}"
+                    "Group's selectedProtocol will change because static member {new_id} with instance id \
+                     {instance_id} joined with change of protocol; client reason: {client_reason}"
                 );
                 self.maybe_prepare_rebalance_or_complete_join(&reason, env);
             }
             // The leader may have the old id already, and would assign to it.
-            ClassicState::CompletingRebalance => {
+            ClassicGroupState::CompletingRebalance => {
                 let reason = format!(
                     "Updating metadata for static member {new_id} with instance id {instance_id}; client reason: \
                      {client_reason}"
                 );
                 self.prepare_rebalance(&reason, env);
             }
-            ClassicState::PreparingRebalance | ClassicState::Empty => self.maybe_complete_join_phase(env),
+            ClassicGroupState::PreparingRebalance | ClassicGroupState::Empty => self.maybe_complete_join_phase(env),
         }
     }
 
-    /// The new id of a static member is recorded, or not.
-    pub(super) fn on_static_member_written(
+    /// Answers a static member when the append of its new id is committed or has failed.
+    pub(crate) fn on_static_member_written(
         &mut self,
         write: StaticMemberWrite,
         result: Result<(), WriteFailure>,
         env: &mut Env<'_, '_>,
     ) {
         // A rebalance that has begun since answers the member itself.
-        let current = self.state == ClassicState::Stable && self.generation_id == write.generation_id;
+        let current = self.state == ClassicGroupState::Stable && self.generation_id == write.generation_id;
         let waits = self.members.get(&write.new_id).is_some_and(|member| member.awaiting_join == Some(write.token));
         if !current || !waits {
             return;
@@ -359,7 +372,8 @@ impl ClassicGroup {
                     let old_id = old.member_id.clone();
                     self.update_member(
                         &write.new_id,
-                        (old.protocols, old.memory),
+                        old.protocols,
+                        old.memory,
                         old.rebalance_timeout_ms,
                         old.session_timeout_ms,
                         None,

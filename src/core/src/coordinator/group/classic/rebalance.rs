@@ -7,24 +7,22 @@
 //!
 //! Not here: which request may do what (`join.rs`, `membership.rs`).
 
-use super::api::{JoinGroupResponse, SyncGroupResponse};
-use super::classic::{ClassicGroup, ClassicState};
-use super::{Followup, GroupConfig, GroupCx, GroupResponse, TimerKey, TimerTask};
+use super::group::{ClassicGroup, ClassicGroupState};
+use crate::coordinator::group::api::{JoinGroupResponse, SyncGroupResponse};
+use crate::coordinator::group::{AppendCompletion, GroupConfig, GroupCx, GroupResponse, TimerKey, TimerTask};
 use crate::coordinator::memory::Held;
 use crate::coordinator::runtime::{Replay, RequestToken};
 use crate::errors::KafkaError;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// How long a join phase that nobody came to lasts at least: a client may say that its rebalance timeout is nothing.
+/// The least duration of a join phase that is repeated because nobody joined. A client's rebalance timeout may be 0.
 const RETRY_JOIN_MS_MIN: u64 = 100;
 
 /// What an operation on a group works with beside the group.
 #[derive(Debug)]
 pub struct Env<'a, 'b> {
-    /// Replies, writes, timers.
     pub cx: &'a mut GroupCx<'b>,
-    /// Settings.
     pub config: &'a GroupConfig,
 }
 
@@ -50,25 +48,25 @@ impl Env<'_, '_> {
 
 impl ClassicGroup {
     /// Starts a rebalance when the state allows it, else sees whether the running join phase is complete.
-    pub(super) fn maybe_prepare_rebalance_or_complete_join(&mut self, reason: &str, env: &mut Env<'_, '_>) {
+    pub(crate) fn maybe_prepare_rebalance_or_complete_join(&mut self, reason: &str, env: &mut Env<'_, '_>) {
         match self.state {
-            ClassicState::PreparingRebalance => self.maybe_complete_join_phase(env),
-            ClassicState::Empty | ClassicState::CompletingRebalance | ClassicState::Stable => {
+            ClassicGroupState::PreparingRebalance => self.maybe_complete_join_phase(env),
+            ClassicGroupState::Empty | ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 self.prepare_rebalance(reason, env);
             }
         }
     }
 
     /// Starts a rebalance.
-    pub(super) fn prepare_rebalance(&mut self, reason: &str, env: &mut Env<'_, '_>) {
-        if self.state == ClassicState::CompletingRebalance {
+    pub(crate) fn prepare_rebalance(&mut self, reason: &str, env: &mut Env<'_, '_>) {
+        if self.state == ClassicGroupState::CompletingRebalance {
             self.reset_and_propagate_assignment(KafkaError::RebalanceInProgress, env);
         }
         self.pending_sync_members.clear();
         env.cx.timers.cancel(&TimerKey::Sync(self.group_id.clone()));
 
-        let initial = self.state == ClassicState::Empty;
-        self.transition_to(ClassicState::PreparingRebalance, env.cx.now.wall_ms);
+        let initial = self.state == ClassicGroupState::Empty;
+        self.transition_to(ClassicGroupState::PreparingRebalance, env.cx.now.wall_ms);
         tracing::info!(
             "Preparing to rebalance group {} in state {} with old generation {} (reason: {reason}).",
             self.group_id,
@@ -87,17 +85,17 @@ impl ClassicGroup {
     }
 
     /// Ends the join phase when all have joined. The initial one ends by its delay only.
-    pub(super) fn maybe_complete_join_phase(&mut self, env: &mut Env<'_, '_>) {
-        if self.state == ClassicState::PreparingRebalance
-            && self.previous_state != Some(ClassicState::Empty)
+    pub(crate) fn maybe_complete_join_phase(&mut self, env: &mut Env<'_, '_>) {
+        if self.state == ClassicGroupState::PreparingRebalance
+            && self.previous_state != Some(ClassicGroupState::Empty)
             && self.has_all_members_joined()
         {
             self.complete_join(env);
         }
     }
 
-    /// The initial delay is over, unless somebody came in the meantime and there is time left.
-    pub(super) fn on_initial_delay(&mut self, delay_ms: u64, remaining_ms: u64, env: &mut Env<'_, '_>) {
+    /// Ends the initial delay, or extends it if a member has joined meanwhile and there is time left.
+    pub(crate) fn on_initial_delay(&mut self, delay_ms: u64, remaining_ms: u64, env: &mut Env<'_, '_>) {
         if self.new_member_added && remaining_ms != 0 {
             self.new_member_added = false;
             let next_delay_ms = env.config.initial_rebalance_delay_ms.min(remaining_ms);
@@ -107,9 +105,9 @@ impl ClassicGroup {
         }
     }
 
-    /// Ends the join phase: who has not joined is dropped (static members stay until their session ends), and the next
-    /// generation begins.
-    pub(super) fn complete_join(&mut self, env: &mut Env<'_, '_>) {
+    /// Ends the join phase, and begins the next generation. Dynamic members that have not joined are removed; static
+    /// members stay until their sessions end.
+    pub(crate) fn complete_join(&mut self, env: &mut Env<'_, '_>) {
         env.cx.timers.cancel(&TimerKey::Join(self.group_id.clone()));
         let missing: Vec<Arc<str>> = self
             .members
@@ -133,10 +131,10 @@ impl ClassicGroup {
             return;
         }
         self.init_next_generation(env.cx.now.wall_ms);
-        if self.state == ClassicState::Empty {
+        if self.state == ClassicGroupState::Empty {
             tracing::info!("Group {} with generation {} is now empty.", self.group_id, self.generation_id);
             let record = self.to_record(|_| Bytes::new());
-            env.cx.write(vec![record], Replay::No, Some(Followup::EmptyGroup(self.group_id.clone())));
+            env.cx.write(vec![record], Replay::No, Some(AppendCompletion::EmptyGroup(self.group_id.clone())));
             return;
         }
         tracing::info!(
@@ -161,7 +159,7 @@ impl ClassicGroup {
     }
 
     /// The answer to a member of the current generation.
-    pub(super) fn joined(&self, member_id: &str) -> JoinGroupResponse {
+    pub(crate) fn joined(&self, member_id: &str) -> JoinGroupResponse {
         JoinGroupResponse {
             error: KafkaError::None,
             generation_id: self.generation_id,
@@ -174,9 +172,9 @@ impl ClassicGroup {
         }
     }
 
-    /// The sync phase has lasted for a rebalance timeout: who has not synced is dropped.
-    pub(super) fn on_pending_sync(&mut self, generation_id: i32, env: &mut Env<'_, '_>) {
-        let in_phase = matches!(self.state, ClassicState::CompletingRebalance | ClassicState::Stable);
+    /// Removes the members that have not sent SyncGroup within the rebalance timeout.
+    pub(crate) fn on_pending_sync(&mut self, generation_id: i32, env: &mut Env<'_, '_>) {
+        let in_phase = matches!(self.state, ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable);
         if generation_id != self.generation_id || !in_phase || self.pending_sync_members.is_empty() {
             return;
         }
@@ -188,15 +186,15 @@ impl ClassicGroup {
         self.prepare_rebalance(&format!("Removing {late:?} on pending sync request expiration"), env);
     }
 
-    /// A member has said nothing for its session timeout.
-    pub(super) fn on_heartbeat_expired(&mut self, member_id: &str, env: &mut Env<'_, '_>) {
+    /// Removes a member, or a pending id, whose session has timed out.
+    pub(crate) fn on_heartbeat_expired(&mut self, member_id: &str, env: &mut Env<'_, '_>) {
         if self.pending_join_members.contains(member_id) {
             tracing::info!(
                 "Pending member {member_id} in group {} has been removed after session timeout expiration.",
                 self.group_id
             );
             self.remove(member_id);
-            if self.state == ClassicState::PreparingRebalance && self.has_all_members_joined() {
+            if self.state == ClassicGroupState::PreparingRebalance && self.has_all_members_joined() {
                 self.complete_join(env);
             }
             return;
@@ -206,18 +204,18 @@ impl ClassicGroup {
             self.fail_parked_join(member_id, env);
             self.remove(member_id);
             match self.state {
-                ClassicState::Stable | ClassicState::CompletingRebalance => {
+                ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance => {
                     let reason = format!("removing member {member_id} on heartbeat expiration.");
                     self.maybe_prepare_rebalance_or_complete_join(&reason, env);
                 }
-                ClassicState::PreparingRebalance if self.has_all_members_joined() => self.complete_join(env),
+                ClassicGroupState::PreparingRebalance if self.has_all_members_joined() => self.complete_join(env),
                 _ => {}
             }
         }
     }
 
     /// Answers what a member that is about to be removed waits for. A new member that is still there will join again.
-    pub(super) fn fail_parked_join(&mut self, member_id: &str, env: &mut Env<'_, '_>) {
+    pub(crate) fn fail_parked_join(&mut self, member_id: &str, env: &mut Env<'_, '_>) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let (join, sync) = (member.awaiting_join.take(), member.awaiting_sync.take());
         if let Some(token) = join {
@@ -229,16 +227,16 @@ impl ClassicGroup {
     }
 
     /// The assignment is recorded: every member that waits gets its part, and the group is Stable.
-    pub(super) fn set_and_propagate_assignment(&mut self, assignment: impl Fn(&str) -> Bytes, env: &mut Env<'_, '_>) {
+    pub(crate) fn set_and_propagate_assignment(&mut self, assignment: impl Fn(&str) -> Bytes, env: &mut Env<'_, '_>) {
         for member in self.members.values_mut() {
             member.assignment = assignment(&member.member_id);
         }
         self.propagate_assignment(KafkaError::None, env);
-        self.transition_to(ClassicState::Stable, env.cx.now.wall_ms);
+        self.transition_to(ClassicGroupState::Stable, env.cx.now.wall_ms);
     }
 
     /// The sync phase failed: every member that waits is told so.
-    pub(super) fn reset_and_propagate_assignment(&mut self, error: KafkaError, env: &mut Env<'_, '_>) {
+    pub(crate) fn reset_and_propagate_assignment(&mut self, error: KafkaError, env: &mut Env<'_, '_>) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
         }
@@ -259,13 +257,13 @@ impl ClassicGroup {
                 SyncGroupResponse { error, protocol_type, protocol_name, assignment: member.assignment.clone() };
             let member_id = member.member_id.clone();
             env.reply_sync(token, response);
-            // Its session may have ended while it waited, which was ignored then: start it anew.
+            // The member's session may have ended while it waited, which was ignored then. So it begins again.
             self.reschedule_heartbeat(&member_id, env.cx);
         }
     }
 
     /// Starts a member's session anew.
-    pub(super) fn reschedule_heartbeat(&self, member_id: &str, cx: &mut GroupCx<'_>) {
+    pub(crate) fn reschedule_heartbeat(&self, member_id: &str, cx: &mut GroupCx<'_>) {
         if let Some(member) = self.members.get(member_id) {
             let timeout_ms = member.session_timeout_ms.max(0).unsigned_abs().into();
             self.schedule_heartbeat(&member.member_id, timeout_ms, cx);
@@ -273,12 +271,12 @@ impl ClassicGroup {
     }
 
     /// Sets the moment at which a member or a pending id is given up.
-    pub(super) fn schedule_heartbeat(&self, member_id: &Arc<str>, timeout_ms: u64, cx: &mut GroupCx<'_>) {
+    pub(crate) fn schedule_heartbeat(&self, member_id: &Arc<str>, timeout_ms: u64, cx: &mut GroupCx<'_>) {
         cx.schedule(TimerKey::Heartbeat(self.group_id.clone(), member_id.clone()), timeout_ms, TimerTask::Heartbeat);
     }
 
     /// Every timer that this group may have set.
-    pub(super) fn timer_keys(&self) -> Vec<TimerKey> {
+    pub(crate) fn timer_keys(&self) -> Vec<TimerKey> {
         let members = self.members.keys().chain(&self.pending_join_members);
         members
             .map(|member_id| TimerKey::Heartbeat(self.group_id.clone(), member_id.clone()))

@@ -3,25 +3,37 @@
 //! The rules are those of `GroupMetadataManager.classicGroupSync`, `classicGroupHeartbeat` and `classicGroupLeave` in
 //! Kafka 4.3.1.
 
-use super::api::{
+use super::group::{ClassicGroup, ClassicGroupState};
+use super::rebalance::Env;
+use crate::coordinator::group::api::{
     HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, LeavingMember, LeftMember, SyncGroupRequest,
     SyncGroupResponse, UNKNOWN_MEMBER_ID,
 };
-use super::classic::{ClassicGroup, ClassicState};
-use super::rebalance::Env;
-use super::{Followup, SyncWrite, TimerKey};
+use crate::coordinator::group::{AppendCompletion, TimerKey};
+use crate::coordinator::memory::Held;
 use crate::coordinator::runtime::{Replay, RequestToken, WriteFailure, operation_error};
 use crate::errors::KafkaError;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The record with the assignment of a generation, while it is appended.
+#[derive(Debug)]
+pub struct SyncWrite {
+    pub group_id: Arc<str>,
+    generation_id: i32,
+    leader: String,
+    assignment: BTreeMap<String, Bytes>,
+    memory: Held,
+}
 
 impl ClassicGroup {
     /// Carries out a SyncGroup; it is answered now or when the leader's assignment is recorded.
-    pub(super) fn sync(&mut self, token: RequestToken, request: SyncGroupRequest, env: &mut Env<'_, '_>) {
+    pub(crate) fn sync(&mut self, token: RequestToken, request: SyncGroupRequest, env: &mut Env<'_, '_>) {
         let refused = match self.validate_sync(&request) {
             Err(error) => Some(error),
-            Ok(()) if self.state == ClassicState::PreparingRebalance => Some(KafkaError::RebalanceInProgress),
-            Ok(()) if self.state == ClassicState::Empty => Some(KafkaError::UnknownMemberId),
+            Ok(()) if self.state == ClassicGroupState::PreparingRebalance => Some(KafkaError::RebalanceInProgress),
+            Ok(()) if self.state == ClassicGroupState::Empty => Some(KafkaError::UnknownMemberId),
             Ok(()) => None,
         };
         if let Some(error) = refused {
@@ -34,7 +46,7 @@ impl ClassicGroup {
         }
         let is_leader = self.is_leader(member_id);
         let Some(member) = self.members.get_mut(member_id) else { return };
-        if self.state == ClassicState::Stable {
+        if self.state == ClassicGroupState::Stable {
             let response = SyncGroupResponse {
                 error: KafkaError::None,
                 protocol_type: self.protocol_type.clone(),
@@ -46,8 +58,8 @@ impl ClassicGroup {
         if let Some(superseded) = member.awaiting_sync.replace(token) {
             env.reply_sync(superseded, SyncGroupResponse::error(KafkaError::RebalanceInProgress));
         }
-        // A leader that repeats itself waits for the write that is under way: a second record could differ from what the
-        // members are told.
+        // A leader that repeats itself waits for the write that is under way: a second record could differ from what
+        // the members are told.
         if is_leader && !self.recording_assignment {
             self.recording_assignment = true;
             self.record_assignment(request, env);
@@ -56,8 +68,8 @@ impl ClassicGroup {
 
     fn record_assignment(&mut self, request: SyncGroupRequest, env: &mut Env<'_, '_>) {
         tracing::info!(
-            "Assignment received from leader {} for group {} for generation {}. The group has {} members, {} of which are \
-             static.",
+            "Assignment received from leader {} for group {} for generation {}. The group has {} members, {} of \
+             which are static.",
             request.member_id,
             self.group_id,
             self.generation_id,
@@ -85,22 +97,22 @@ impl ClassicGroup {
             memory: memory.unwrap_or_default(),
         };
         if !has_memory {
-            // As if it were too large for the log.
+            // An assignment for which there is no memory fails as one that is too large for the log.
             return self.on_assignment_written(write, Err(WriteFailure::Refused(KafkaError::RecordListTooLarge)), env);
         }
         let record = self.to_record(|member| write.assignment.get(&*member.member_id).cloned().unwrap_or_default());
-        env.cx.write(vec![record], Replay::No, Some(Followup::Sync(write)));
+        env.cx.write(vec![record], Replay::No, Some(AppendCompletion::Sync(write)));
     }
 
-    /// The leader's assignment is recorded, or not.
-    pub(super) fn on_assignment_written(
+    /// Ends the sync phase when the append of the leader's assignment is committed or has failed.
+    pub(crate) fn on_assignment_written(
         &mut self,
         write: SyncWrite,
         result: Result<(), WriteFailure>,
         env: &mut Env<'_, '_>,
     ) {
         // Somebody may have joined or left in the meantime.
-        if self.state != ClassicState::CompletingRebalance || self.generation_id != write.generation_id {
+        if self.state != ClassicGroupState::CompletingRebalance || self.generation_id != write.generation_id {
             return;
         }
         self.recording_assignment = false;
@@ -135,19 +147,19 @@ impl ClassicGroup {
     }
 
     /// Carries out a Heartbeat.
-    pub(super) fn heartbeat(&mut self, request: &HeartbeatRequest, env: &mut Env<'_, '_>) -> Result<(), KafkaError> {
+    pub(crate) fn heartbeat(&mut self, request: &HeartbeatRequest, env: &mut Env<'_, '_>) -> Result<(), KafkaError> {
         self.validate_member(&request.member_id, request.group_instance_id.as_deref())?;
         if request.generation_id != self.generation_id {
             return Err(KafkaError::IllegalGeneration);
         }
         match self.state {
-            ClassicState::Empty => Err(KafkaError::UnknownMemberId),
-            ClassicState::PreparingRebalance => {
+            ClassicGroupState::Empty => Err(KafkaError::UnknownMemberId),
+            ClassicGroupState::PreparingRebalance => {
                 self.reschedule_heartbeat(&request.member_id, env.cx);
                 Err(KafkaError::RebalanceInProgress)
             }
             // Members may begin before they have synced.
-            ClassicState::CompletingRebalance | ClassicState::Stable => {
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 self.reschedule_heartbeat(&request.member_id, env.cx);
                 Ok(())
             }
@@ -155,7 +167,7 @@ impl ClassicGroup {
     }
 
     /// Carries out a LeaveGroup.
-    pub(super) fn leave(&mut self, request: LeaveGroupRequest, env: &mut Env<'_, '_>) -> LeaveGroupResponse {
+    pub(crate) fn leave(&mut self, request: LeaveGroupRequest, env: &mut Env<'_, '_>) -> LeaveGroupResponse {
         let mut members = Vec::with_capacity(request.members.len());
         for LeavingMember { member_id, group_instance_id, reason } in request.members {
             let reason = reason.as_deref().unwrap_or("not provided");
@@ -166,12 +178,12 @@ impl ClassicGroup {
         let left: Vec<&str> = members.iter().filter(|m| m.error.is_none()).map(|m| m.member_id.as_str()).collect();
         if !left.is_empty() {
             match self.state {
-                ClassicState::Stable | ClassicState::CompletingRebalance => {
+                ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance => {
                     let reason = format!("explicit `LeaveGroup` request for ({}) members.", left.join(", "));
                     self.maybe_prepare_rebalance_or_complete_join(&reason, env);
                 }
-                ClassicState::PreparingRebalance => self.maybe_complete_join_phase(env),
-                ClassicState::Empty => {}
+                ClassicGroupState::PreparingRebalance => self.maybe_complete_join_phase(env),
+                ClassicGroupState::Empty => {}
             }
         }
         LeaveGroupResponse { error: KafkaError::None, members }
@@ -194,7 +206,8 @@ impl ClassicGroup {
             member_id.into()
         };
         tracing::info!(
-            "[Group {}] Member {member_id} has left group through explicit `LeaveGroup` request; client reason: {reason}",
+            "[Group {}] Member {member_id} has left group through explicit `LeaveGroup` request; client reason: \
+             {reason}",
             self.group_id
         );
         env.cx.timers.cancel(&TimerKey::Heartbeat(self.group_id.clone(), member_id.clone()));
