@@ -5,6 +5,7 @@ use crate::coordinator::group::modern::{
     LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, TopicPartitions, is_blank,
 };
 use crate::errors::{ApiError, KafkaError};
+use ottla_base::java;
 
 /// ConsumerGroupHeartbeat. `None` and −1 mean "as before".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,7 +53,7 @@ impl Heartbeat {
         }
         let unknown = self.assignor.as_deref().filter(|name| config.assignor(name).is_none())?;
         let mut names: Vec<&str> = config.assignors.iter().map(|assignor| assignor.name()).collect();
-        ottla_base::ids::hash_order(&mut names, |name| ottla_base::ids::java_string_hash(name));
+        java::hash_order(&mut names, |name| java::string_hash(name));
         let text = format!("ServerAssignor {unknown} is not supported. Supported assignors: {}.", names.join(", "));
         Some(ApiError::new(KafkaError::UnsupportedAssignor, text))
     }

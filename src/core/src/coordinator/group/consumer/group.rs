@@ -14,7 +14,8 @@ use crate::coordinator::memory::Memory;
 use crate::coordinator::runtime::STEPS_LARGE;
 use crate::metadata::MetadataImage;
 use imbl::OrdMap;
-use ottla_base::ids::{Uuid, hash_order, java_hash_bucket, java_string_hash};
+use ottla_base::ids::Uuid;
+use ottla_base::java;
 use ottla_record::generated::group::{
     ClassicMemberMetadata, CoordinatorRecordKey as Key, CoordinatorRecordValue as Value,
 };
@@ -215,7 +216,7 @@ impl ConsumerGroup {
         let asked = self.kind.assignors.iter().filter_map(|(name, count)| Some((config.assignor(name)?, count)));
         // Of two assignors with as many votes, the first in Java's hash map wins.
         let most =
-            asked.min_by_key(|(assignor, count)| (std::cmp::Reverse(*count), java_hash_bucket(assignor.name(), 4)));
+            asked.min_by_key(|(assignor, count)| (std::cmp::Reverse(*count), java::hash_bucket(assignor.name(), 4)));
         most.map(|(assignor, _)| assignor).or(config.assignors.first().copied()).unwrap_or(Assignor::Uniform)
     }
 
@@ -236,7 +237,7 @@ impl ConsumerGroup {
 
     fn describe_member(&self, member: &ConsumerGroupMember, image: &MetadataImage) -> DescribedMember {
         let mut metadata = MemberMetadata::clone(&member.metadata);
-        hash_order(&mut metadata.subscribed_topic_names, |name| java_string_hash(name));
+        java::hash_order(&mut metadata.subscribed_topic_names, |name| java::string_hash(name));
         DescribedMember {
             member_id: member.id.to_string(),
             member_epoch: member.current.epoch,

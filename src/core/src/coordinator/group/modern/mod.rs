@@ -33,8 +33,6 @@ pub use group::ModernGroup;
 pub(super) use kind::value_as;
 pub use kind::{Assignment, Change, GroupKind, GroupMetadata, TargetAssignmentMetadata};
 pub use member::{CurrentAssignment, LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, Member, MemberState};
-pub(super) use ottla_base::java::{copy_capacity as copied, hash_order_of_indexes as java_order};
-pub(super) use partitions::uuid_hash;
 pub use partitions::{Assigned, NamedPartitions, Partitions, TopicPartitions};
 pub(super) use result::{CoordinatorResult, Env, Existing, Joined, Protocol, group_not_found};
 pub(super) use topics::{Topics, is_among, sorted_names};

@@ -2,7 +2,8 @@
 
 use super::Assignment;
 use crate::metadata::MetadataImage;
-use ottla_base::ids::{Uuid, hash_order};
+use ottla_base::ids::Uuid;
+use ottla_base::java;
 
 /// Partitions as requests and records list them.
 pub type TopicPartitions = Vec<(Uuid, Vec<i32>)>;
@@ -94,8 +95,8 @@ impl Partitions {
     pub fn by_topic(&self) -> Vec<(Uuid, Vec<Assigned>)> {
         let chunks = self.0.chunk_by(|one, next| one.topic_id == next.topic_id);
         let mut topics: Vec<_> = chunks.map(|chunk| (chunk[0].topic_id, chunk.to_vec())).collect();
-        hash_order(&mut topics, |(topic_id, _)| uuid_hash(*topic_id));
-        topics.iter_mut().for_each(|(_, partitions)| hash_order(partitions, |one| one.partition));
+        java::hash_order(&mut topics, |(topic_id, _)| java::uuid_hash(*topic_id));
+        topics.iter_mut().for_each(|(_, partitions)| java::hash_order(partitions, |one| one.partition));
         topics
     }
 
@@ -132,10 +133,4 @@ impl Assignment for Partitions {
     fn at_epoch(&self, epoch: i32) -> Partitions {
         Partitions(self.0.iter().map(|one| Assigned { epoch, ..*one }).collect())
     }
-}
-
-/// `Uuid.hashCode`.
-pub fn uuid_hash(id: Uuid) -> i32 {
-    let (high, low) = id.as_u64_pair();
-    ((high ^ low) >> 32) as i32 ^ (high ^ low) as i32
 }

@@ -7,8 +7,8 @@
 //! Invariant: each assignable partition of a subscribed topic is given to at least one subscriber, and nothing else is
 //! given.
 
-use crate::coordinator::group::modern::{Assigned, Partitions, copied, java_order, uuid_hash};
-use ottla_base::ids::java_string_hash;
+use crate::coordinator::group::modern::{Assigned, Partitions};
+use ottla_base::java;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The assignor's name in `group.share.assignors`.
@@ -26,17 +26,19 @@ pub struct Subscriber<'a> {
 
 /// The targets of `members`, in their order. `assignable`: the initialized partitions of the topic with a name, sorted.
 pub fn assign<'a>(members: &[Subscriber<'_>], assignable: &dyn Fn(&str) -> &'a [Assigned]) -> Vec<Partitions> {
-    let order = java_order(members.len(), 16, &|at| java_string_hash(members[at].id));
+    let order = java::hash_order_of_indexes(members.len(), 16, &|at| java::string_hash(members[at].id));
     let mut targets = vec![Vec::new(); members.len()];
     let mut deal = |lot: Lot<'_>| lot.deal(&mut |member, one| targets[order[member]].push(one));
     if let Some(Subscriber { topics, .. }) = members.first()
         && members.iter().all(|member| member.topics == *topics)
     {
         // All topics are one lot.
-        let names = java_order(topics.len(), copied(topics.len()), &|at| java_string_hash(&topics[at]));
+        let names = java::hash_order_of_indexes(topics.len(), java::copy_capacity(topics.len()), &|at| {
+            java::string_hash(&topics[at])
+        });
         deal(Lot {
             partitions: &names.into_iter().flat_map(|at| assignable(&topics[at])).copied().collect::<Vec<_>>(),
-            hash: |one| uuid_hash(one.topic_id).wrapping_mul(31).wrapping_add(one.partition),
+            hash: |one| java::uuid_hash(one.topic_id).wrapping_mul(31).wrapping_add(one.partition),
             subscribers: &(0..members.len()).collect::<Vec<_>>(),
             before: order.iter().map(|at| members[*at].before.all()).collect(),
         });
@@ -110,8 +112,11 @@ impl Lot<'_> {
         let of_member = |before: &&[Assigned]| {
             let topics: Vec<_> = before.chunk_by(|one, next| one.topic_id == next.topic_id).collect();
             let mut had = Vec::new();
-            for at in java_order(topics.len(), 16, &|at| uuid_hash(topics[at][0].topic_id)) {
-                let order = java_order(topics[at].len(), copied(topics[at].len()), &|one| topics[at][one].partition);
+            for at in java::hash_order_of_indexes(topics.len(), 16, &|at| java::uuid_hash(topics[at][0].topic_id)) {
+                let order =
+                    java::hash_order_of_indexes(topics[at].len(), java::copy_capacity(topics[at].len()), &|one| {
+                        topics[at][one].partition
+                    });
                 had.extend(order.into_iter().filter_map(|one| places.get(&topics[at][one])));
             }
             had
@@ -124,13 +129,13 @@ impl Lot<'_> {
     fn kept(&self, had: &[Vec<usize>], sharing: usize, room: &mut [usize]) -> Vec<Vec<usize>> {
         let mut claims = vec![Vec::new(); self.partitions.len()];
         for (member, had) in had.iter().enumerate() {
-            let order = java_order(had.len(), 16, &|at| (self.hash)(&self.partitions[had[at]]));
+            let order = java::hash_order_of_indexes(had.len(), 16, &|at| (self.hash)(&self.partitions[had[at]]));
             for (left, at) in order.into_iter().rev().enumerate() {
                 claims[had[at]].push((member, left < room[member]));
             }
         }
         let holders = |claims: Vec<(usize, bool)>| {
-            let order = java_order(claims.len(), 16, &|at| claims[at].0 as i32);
+            let order = java::hash_order_of_indexes(claims.len(), 16, &|at| claims[at].0 as i32);
             let within_quota = order.into_iter().rev().filter(|at| claims[*at].1);
             let holders: Vec<usize> = within_quota.take(sharing).map(|at| claims[at].0).collect();
             holders.iter().for_each(|member| room[*member] -= 1);
@@ -147,7 +152,8 @@ impl Lot<'_> {
         let mut added: Vec<usize> = all.filter(|place| !std::mem::replace(&mut is_seen[*place], true)).collect();
         // `computeIfAbsent` puts a key at the head of its bucket.
         added.reverse();
-        let order = java_order(count, (count + 1) * 4 / 3 + 1, &|at| (self.hash)(&self.partitions[added[at]]));
+        let order =
+            java::hash_order_of_indexes(count, (count + 1) * 4 / 3 + 1, &|at| (self.hash)(&self.partitions[added[at]]));
         order.into_iter().map(|at| added[at]).collect()
     }
 }

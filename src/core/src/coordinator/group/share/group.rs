@@ -11,7 +11,8 @@ use crate::coordinator::memory::Memory;
 use crate::coordinator::runtime::STEPS_LARGE;
 use crate::metadata::MetadataImage;
 use ottla_base::clock::Now;
-use ottla_base::ids::{Uuid, hash_order, java_string_hash};
+use ottla_base::ids::Uuid;
+use ottla_base::java;
 use ottla_record::generated::group::{
     CoordinatorRecordKey as Key, CoordinatorRecordValue as Value, ShareGroupStatePartitionMetadataValue,
 };
@@ -159,7 +160,7 @@ impl ShareGroup {
 fn describe_member(member: &ShareGroupMember, image: &MetadataImage) -> DescribedMember {
     let MemberMetadata { rack_id, client_id, client_host, subscribed_topic_names: mut topic_names } =
         MemberMetadata::clone(&member.metadata);
-    hash_order(&mut topic_names, |name| java_string_hash(name));
+    java::hash_order(&mut topic_names, |name| java::string_hash(name));
     DescribedMember {
         member_id: member.id.to_string(),
         member_epoch: member.current.epoch,

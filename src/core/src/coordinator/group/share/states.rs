@@ -1,8 +1,9 @@
 //! The partitions of a group for which the share coordinator has a state, or may have one.
 
-use crate::coordinator::group::modern::{Assigned, Partitions, uuid_hash};
+use crate::coordinator::group::modern::{Assigned, Partitions};
 use crate::metadata::MetadataImage;
-use ottla_base::ids::{Uuid, hash_order};
+use ottla_base::ids::Uuid;
+use ottla_base::java;
 use ottla_record::generated::group::{
     ShareGroupStatePartitionMetadataValue as Value, ShareGroupStatePartitionMetadataValueTopicInfo as TopicInfo,
     TopicPartitionsInfo,
@@ -47,7 +48,7 @@ impl StatePartitionMetadata {
         };
         let mut deleting_topics: Vec<_> =
             self.deleting.iter().map(|&topic_id| TopicInfo { topic_id, topic_name: name(topic_id) }).collect();
-        hash_order(&mut deleting_topics, |topic| uuid_hash(topic.topic_id));
+        java::hash_order(&mut deleting_topics, |topic| java::uuid_hash(topic.topic_id));
         Value {
             initializing_topics: topics(&self.initializing),
             initialized_topics: topics(&self.initialized),

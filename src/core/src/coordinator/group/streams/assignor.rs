@@ -8,8 +8,7 @@
 use super::api::TaskOffset;
 pub use super::configured::ConfiguredSubtopology;
 use super::tasks::{Role, Task, Tasks};
-use crate::coordinator::group::modern::java_order;
-use ottla_base::ids::{java_hash_bucket, java_string_hash};
+use ottla_base::java;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +32,7 @@ pub fn assign(
     subtopologies: &[ConfiguredSubtopology],
     standbys: usize,
 ) -> Vec<Tasks> {
-    let order = java_order(members.len(), 16, &|at| java_string_hash(members[at].id));
+    let order = java::hash_order_of_indexes(members.len(), 16, &|at| java::string_hash(members[at].id));
     let slots = slots(members, &order, subtopologies);
     let copies: usize = slots.iter().map(|slot| if slot.is_stateful { 1 + standbys } else { 1 }).sum();
     let mut state = LocalState {
@@ -129,9 +128,9 @@ fn processes(members: &[AssignmentMemberSpec<'_>], order: &[usize]) -> Vec<Proce
         all[at].members.push(member);
     }
     all.reverse();
-    all.sort_by_cached_key(|it| java_hash_bucket(members[it.members[0]].process_id, buckets as u32) as usize);
+    all.sort_by_cached_key(|it| java::hash_bucket(members[it.members[0]].process_id, buckets as u32) as usize);
     for Process { members: threads, .. } in &mut all {
-        let order = java_order(threads.len(), 16, &|at| java_string_hash(members[threads[at]].id));
+        let order = java::hash_order_of_indexes(threads.len(), 16, &|at| java::string_hash(members[threads[at]].id));
         *threads = order.into_iter().map(|at| threads[at]).collect();
     }
     all

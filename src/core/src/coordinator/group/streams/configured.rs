@@ -8,7 +8,7 @@ use super::topology::{
 };
 use crate::controller::requests::CreatableTopic;
 use crate::errors::ApiError;
-use ottla_base::ids::{hash_order, java_string_hash};
+use ottla_base::java;
 use std::collections::BTreeMap;
 
 /// The most partitions that all subtopologies may read together, and so the most tasks. Kafka has no bound.
@@ -46,7 +46,7 @@ pub type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<i32>;
 impl ConfiguredTopology {
     pub fn new(topology: &Topology, partition_count: PartitionCount<'_>) -> Result<ConfiguredTopology, ApiError> {
         let mut parts: Vec<&Subtopology> = topology.subtopologies.iter().collect();
-        hash_order(&mut parts, |part| java_string_hash(&part.subtopology_id));
+        java::hash_order(&mut parts, |part| java::string_hash(&part.subtopology_id));
         let mut counter = Counter { parts, partition_count, decided: BTreeMap::new() };
         let mut configured = ConfiguredTopology::default();
         match counter.configure(topology, &mut configured) {
@@ -92,7 +92,7 @@ fn all_internal(topology: &Topology) -> Vec<&InternalTopic> {
     let mut places = BTreeMap::<&str, i32>::new();
     let mut all: Vec<&InternalTopic> = topology.subtopologies.iter().flat_map(internal_topics).collect();
     all.retain(|topic| places.insert(&topic.name, 0).is_none());
-    hash_order(&mut all, |topic| java_string_hash(&topic.name));
+    java::hash_order(&mut all, |topic| java::string_hash(&topic.name));
     all
 }
 
@@ -229,7 +229,7 @@ impl<'a> Counter<'a> {
 
     fn check_existing(&self, topology: &Topology, internal: &[&InternalTopic]) -> Result<(), Fault> {
         let mut required = required_topics(topology);
-        hash_order(&mut required, |name| java_string_hash(name));
+        java::hash_order(&mut required, |name| java::string_hash(name));
         let names: Vec<&str> = internal.iter().map(|topic| topic.name.as_str()).collect();
         let known = sorted(names.clone());
         for name in required.into_iter().filter(|name| known.binary_search(name).is_ok()) {

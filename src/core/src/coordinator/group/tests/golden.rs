@@ -6,9 +6,10 @@
 //! `JOIN token version member instance session-ms rebalance-ms type name=metadata,…` ·
 //! `SYNC token member instance generation type name member=assignment,…` · `HB token member instance generation` ·
 //! `LEAVE token member:instance,…` · `COMMIT token version member instance generation retention-ms
-//! topic:partition:offset:epoch:metadata:topic-id,…` · `FETCH token all|topic:partition:topic-id,… stable|committed` ·
-//! `ODEL token topic:partition,…` · `DEL token` · `TOPICDEL token topic topic-id` · `ADVANCE ms` · `REFUSE error|none` ·
-//! `RELOAD`. A dash is empty or null; `@5` is the member id that the JoinGroup with token 5 got.
+//! topic:partition:offset:epoch:metadata:topic-id,…` ·
+//! `FETCH token all|topic:partition:topic-id,… stable|committed` · `ODEL token topic:partition,…` · `DEL token` ·
+//! `TOPICDEL token topic topic-id` · `ADVANCE ms` · `REFUSE error|none` · `RELOAD`.
+//! A dash is empty or null; `@5` is the member id that the JoinGroup with token 5 got.
 //! After each operation: `<` answers by token, `+` records (key and value in hex, member ids as `@n`, members sorted),
 //! `=` the group as DescribeGroups shows it and the number of groups.
 //!
@@ -632,7 +633,8 @@ impl Generator {
                     1 => (format!("@{}", 1 + self.rng.below(token)), generation),
                     _ => ("nobody".to_owned(), generation),
                 };
-                // Kafka forgets the SyncGroup of a member that leaves, and a JoinGroup that is repeated; here they are answered.
+                // Kafka forgets the SyncGroup of a member that leaves, and a JoinGroup that is repeated. Here they
+                // are answered.
                 let line = match if self.waits(&member) { 0 } else { self.rng.below(4) } {
                     0 => format!("HB {token} {member} {instance} {generation}"),
                     1 => format!("COMMIT {token} 9 {member} {instance} {generation} -1 t:0:{token}:-1:-:0"),

@@ -1,8 +1,8 @@
 //! `uniform` where all members subscribe to the same topics. Each keeps what it has up to its quota, and the other
 //! partitions fill up the members that have less.
 
-use super::{Subscriber, Topic, copied, java_order};
-use crate::coordinator::group::modern::uuid_hash;
+use super::{Subscriber, Topic};
+use ottla_base::java;
 use std::collections::HashMap;
 
 pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
@@ -20,9 +20,12 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
     for (member, subscriber) in members.iter().enumerate() {
         let mut room = least + usize::from(extras > 0);
         let had: Vec<_> = subscriber.before.all().chunk_by(|one, next| one.topic_id == next.topic_id).collect();
-        for had in java_order(had.len(), 16, &|at| uuid_hash(had[at][0].topic_id)).into_iter().map(|at| had[at]) {
+        for had in java::hash_order_of_indexes(had.len(), 16, &|at| java::uuid_hash(had[at][0].topic_id))
+            .into_iter()
+            .map(|at| had[at])
+        {
             let Some(&place) = places.get(&had[0].topic_id) else { continue };
-            for at in java_order(had.len(), copied(had.len()), &|at| had[at].partition) {
+            for at in java::hash_order_of_indexes(had.len(), java::copy_capacity(had.len()), &|at| had[at].partition) {
                 let partition = usize::try_from(had[at].partition).unwrap_or(usize::MAX);
                 match topics[place].owners.get(partition) {
                     Some(owner) if *owner == Some(member) && room > 0 => room -= 1,

@@ -10,8 +10,9 @@ mod range;
 #[cfg(test)]
 mod tests;
 
-use crate::coordinator::group::modern::{Assigned, Partitions, copied, java_order, uuid_hash};
-use ottla_base::ids::{Uuid, java_string_hash};
+use crate::coordinator::group::modern::{Assigned, Partitions};
+use ottla_base::ids::Uuid;
+use ottla_base::java;
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
@@ -52,7 +53,7 @@ impl Assignor {
 
     /// The targets of `members`, in their order. `is_homogeneous`: all subscribe in the same way.
     pub fn assign(self, members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'_>) -> Vec<Partitions> {
-        let order = java_order(members.len(), 16, &|at| java_string_hash(members[at].id));
+        let order = java::hash_order_of_indexes(members.len(), 16, &|at| java::string_hash(members[at].id));
         let walked: Vec<Subscriber<'_>> = order.iter().map(|at| members[*at]).collect();
         let mut topics = subscribed(&walked, is_homogeneous, lookup);
         match self {
@@ -124,9 +125,11 @@ fn subscribed(members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'
 /// The topics of a member that exist, in the order in which Kafka walks them.
 fn existing(subscriber: &Subscriber<'_>, lookup: Lookup<'_>) -> impl Iterator<Item = (Uuid, usize)> + use<> {
     let names: Vec<&String> = subscriber.topics.into_iter().flatten().collect();
-    let order = java_order(names.len(), copied(names.len()), &|at| java_string_hash(names[at]));
+    let order =
+        java::hash_order_of_indexes(names.len(), java::copy_capacity(names.len()), &|at| java::string_hash(names[at]));
     let found: Vec<(Uuid, usize)> = order.into_iter().filter_map(|at| lookup(names[at])).collect();
-    let order = java_order(found.len(), copied(names.len()), &|at| uuid_hash(found[at].0));
+    let order =
+        java::hash_order_of_indexes(found.len(), java::copy_capacity(names.len()), &|at| java::uuid_hash(found[at].0));
     order.into_iter().map(move |at| found[at])
 }
 
