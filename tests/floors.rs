@@ -1,6 +1,6 @@
-//! The broker's floors: each module uses those below it, never one above.
+//! Who may use whom: the floors of the broker's modules, and the one crate that speaks to the operating system.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// From the top.
 const FLOORS: [&str; 13] = [
@@ -99,5 +99,50 @@ fn no_kind_of_group_uses_the_dispatcher_and_the_frame_uses_no_kind() {
             wrong.extend(used.map(|word| format!("{} uses {word}", path.display())));
         }
     }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// What only the crate `os` names, in code and in manifests. Unit tests count; the tests in this directory do not.
+const OF_THE_SYSTEM: [&str; 10] =
+    ["rustix", "libc", "socket2", "std::os", "os::unix", "os::fd", "signal::unix", "/proc", "target_os", "unsafe_code"];
+
+/// The first of [`OF_THE_SYSTEM`] that a line has as a whole word, outside a comment.
+fn named_of_the_system(line: &str) -> Option<&'static str> {
+    let is_of_name = |c: char| c.is_alphanumeric() || c == '_';
+    let is_whole = |(at, word): (usize, &str)| {
+        !line[..at].ends_with(is_of_name) && !line[at + word.len()..].starts_with(is_of_name)
+    };
+    let is_comment = ["//", "# "].iter().any(|start| line.trim_start().starts_with(start));
+    OF_THE_SYSTEM.into_iter().find(|word| !is_comment && line.match_indices(word).any(is_whole))
+}
+
+/// The code and the manifests below `path`.
+fn sources(path: &Path) -> Vec<PathBuf> {
+    if path.is_dir() {
+        return std::fs::read_dir(path).unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect();
+    }
+    let is_source = path.ends_with("Cargo.toml") || path.extension().is_some_and(|extension| extension == "rs");
+    is_source.then(|| path.to_owned()).into_iter().collect()
+}
+
+#[test]
+fn only_the_crate_os_names_the_operating_system() {
+    assert_eq!(named_of_the_system(r#"read("/proc/self/io")"#), Some("/proc"));
+    assert_eq!(named_of_the_system("use std::{fs, os::unix::fs::FileExt};"), Some("os::unix"));
+    assert_eq!(named_of_the_system(r#"use ottla_os::file; glibc("/process");"#), None);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src");
+    let (mut in_os, mut files, mut wrong) = (0, 0, Vec::new());
+    let crates = std::fs::read_dir(&root).unwrap().map(|entry| entry.unwrap().path());
+    for path in crates.filter(|dir| dir.join("Cargo.toml").exists()).flat_map(|dir| sources(&dir)) {
+        files += 1;
+        for (number, line) in std::fs::read_to_string(&path).unwrap().lines().enumerate() {
+            match named_of_the_system(line) {
+                Some(_) if path.starts_with(root.join("os")) => in_os += 1,
+                Some(word) => wrong.push(format!("{}:{}: {word} belongs in src/os", path.display(), number + 1)),
+                None => {}
+            }
+        }
+    }
+    assert!(files > 300 && in_os > 20, "only {files} files were read, and {in_os} uses found in src/os");
     assert!(wrong.is_empty(), "{wrong:#?}");
 }

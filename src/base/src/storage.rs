@@ -8,16 +8,16 @@
 //! retried on the same file by a caller (the kernel may have dropped the dirty pages).
 
 pub mod failure;
-pub mod lock;
 pub mod sim;
 
 pub use failure::Failure;
+pub use ottla_os::lock;
 pub use sim::SimStorage;
 
+use ottla_os::file as os;
 use std::fmt::Debug;
 use std::fs;
-use std::io::{self, IoSlice, IoSliceMut, Write};
-use std::os::unix::fs::FileExt;
+use std::io::{self, IoSlice, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -137,8 +137,8 @@ pub trait Storage: Send + Sync + Debug {
     /// Whether something is at `path`.
     fn exists(&self, path: &Path) -> bool;
 
-    /// Returns when all that the file system of `path` holds is on the medium, written in one go. Thousands of syncs that follow have
-    /// little to do.
+    /// Returns when all that the log directory `path` holds is on the medium, written in one go. Thousands of syncs
+    /// that follow have little to do.
     fn sync_all(&self, path: &Path) -> io::Result<()>;
 
     /// The whole content of a small file.
@@ -205,20 +205,6 @@ struct DiskFile {
     sync: SyncMode,
 }
 
-impl DiskFile {
-    /// One write of the beginning of `parts`; how many bytes it took.
-    fn write_some(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-        // UIO_MAXIOV: more parts than this are refused by the kernel.
-        let batch = &parts[..parts.len().min(1024)];
-        loop {
-            match rustix::io::pwritev(&self.file, batch, offset) {
-                Err(rustix::io::Errno::INTR) => {}
-                other => return Ok(other?),
-            }
-        }
-    }
-}
-
 impl File for DiskFile {
     fn set_modified_ms(&self, wall_ms: i64) -> io::Result<()> {
         let since = std::time::Duration::from_millis(u64::try_from(wall_ms).unwrap_or(0));
@@ -226,47 +212,15 @@ impl File for DiskFile {
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        loop {
-            match self.file.read_at(buf, offset) {
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                other => return other,
-            }
-        }
+        os::read_at(&self.file, buf, offset)
     }
 
     fn read_at_now(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
-        use rustix::io::{Errno, ReadWriteFlags, preadv2};
-        match preadv2(&self.file, &mut [IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) {
-            Ok(n) => Ok(Some(n)),
-            Err(Errno::AGAIN | Errno::INTR) => Ok(None),
-            // A file system or a kernel that cannot tell: as if everything were in memory.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => self.read_at(buf, offset).map(Some),
-            Err(error) => Err(error.into()),
-        }
+        os::read_cached_at(&self.file, buf, offset)
     }
 
-    fn write_vectored_at(&self, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
-        if let [one] = parts {
-            return self.file.write_all_at(one, offset);
-        }
-        let total: usize = parts.iter().map(|part| part.len()).sum();
-        let mut written = self.write_some(parts, offset)?;
-        if written == total {
-            return Ok(());
-        }
-        let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|p| IoSlice::new(p)).collect();
-        let mut rest = &mut slices[..];
-        loop {
-            if written == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
-            offset += written as u64;
-            IoSlice::advance_slices(&mut rest, written);
-            if rest.is_empty() {
-                return Ok(());
-            }
-            written = self.write_some(rest, offset)?;
-        }
+    fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
+        os::write_all_at(&self.file, parts, offset)
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -280,8 +234,8 @@ impl File for DiskFile {
     fn sync(&self) -> io::Result<()> {
         match self.sync {
             // A file system may take the entries of a directory for what only describes it.
-            SyncMode::Durable if self.file.metadata()?.is_dir() => self.file.sync_all().map_err(sync_error),
-            SyncMode::Durable => self.file.sync_data().map_err(sync_error),
+            SyncMode::Durable if self.file.metadata()?.is_dir() => os::sync_all(&self.file).map_err(sync_error),
+            SyncMode::Durable => os::sync_data(&self.file).map_err(sync_error),
             SyncMode::Ephemeral => Ok(()),
         }
     }
@@ -351,7 +305,7 @@ impl Storage for DiskStorage {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         match self.sync {
-            SyncMode::Durable => fs::File::open(path)?.sync_all().map_err(sync_error),
+            SyncMode::Durable => os::sync_all(&fs::File::open(path)?).map_err(sync_error),
             SyncMode::Ephemeral => Ok(()),
         }
     }
@@ -361,17 +315,10 @@ impl Storage for DiskStorage {
     }
 
     fn sync_all(&self, path: &Path) -> io::Result<()> {
-        if self.sync == SyncMode::Ephemeral {
-            return Ok(());
+        match self.sync {
+            SyncMode::Durable => os::sync_tree(path),
+            SyncMode::Ephemeral => Ok(()),
         }
-        #[cfg(target_os = "linux")]
-        rustix::fs::syncfs(fs::File::open(path)?)?;
-        #[cfg(not(target_os = "linux"))]
-        {
-            let _ = path;
-            rustix::fs::sync();
-        }
-        Ok(())
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -385,7 +332,7 @@ impl Storage for DiskStorage {
         let mut file = fs::File::create(&tmp)?;
         file.write_all(content)?;
         if self.sync == SyncMode::Durable {
-            file.sync_all()?;
+            os::sync_all(&file)?;
         }
         drop(file);
         fs::rename(&tmp, path)?;
@@ -399,32 +346,6 @@ impl Storage for DiskStorage {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn vectored_write_lands_at_the_offset_in_order() {
-        let dir = tempfile::tempdir().unwrap();
-        let disk = DiskStorage::new(SyncMode::Durable);
-        let file = disk.open(&dir.path().join("f"), OpenMode::CreateNew).unwrap();
-        let many: Vec<Vec<u8>> = (0..3000u32).map(|i| i.to_be_bytes().to_vec()).collect();
-        let parts: Vec<IoSlice<'_>> = many.iter().map(|p| IoSlice::new(p)).collect();
-        file.write_vectored_at(&parts, 7).unwrap();
-        assert_eq!(file.len().unwrap(), 7 + 12000);
-        let mut got = vec![0; 12000];
-        file.read_exact_at(&mut got, 7).unwrap();
-        assert_eq!(got, many.concat());
-    }
-
-    #[test]
-    fn what_was_just_written_is_read_without_waiting() {
-        let dir = tempfile::tempdir().unwrap();
-        let disk = DiskStorage::new(SyncMode::Durable);
-        let file = disk.open(&dir.path().join("f"), OpenMode::CreateNew).unwrap();
-        file.write_all_at(b"abcdef", 0).unwrap();
-        let mut buf = [0; 4];
-        assert_eq!(file.read_at_now(&mut buf, 1).unwrap(), Some(4));
-        assert_eq!(&buf, b"bcde");
-        assert_eq!(file.read_at_now(&mut buf, 6).unwrap(), Some(0));
-    }
 
     #[test]
     fn atomic_write_replaces_and_leaves_no_temporary_file() {

@@ -23,4 +23,4 @@ pub mod server;
 pub mod share;
 pub mod telemetry;
 
-pub use ottla_client::time;
+pub use ottla_net::time;

@@ -12,7 +12,7 @@ use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_broker::boot::{Signals, write_ready_file};
-use rustix::process::{Pid, Signal, kill_process};
+use ottla_os::signal::Signal;
 use std::fmt::Write as _;
 use std::io;
 use std::net::TcpListener;
@@ -245,9 +245,9 @@ impl Node {
     }
 
     fn signal(&self, signal: Signal) -> io::Result<()> {
-        let id = self.child.as_ref().and_then(Child::id).and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
+        let id = self.child.as_ref().and_then(Child::id);
         let id = id.ok_or_else(|| io::Error::other(format!("node {} does not run", self.id)))?;
-        Ok(kill_process(id, signal)?)
+        signal.send_to(id)
     }
 
     /// Stops it, if it runs.
@@ -545,8 +545,7 @@ fn ports(arguments: &ClusterArguments) -> io::Result<Vec<u16>> {
         None => {
             // Below those that the system gives to clients: while a node is down, a client that tries its port again and again could
             // be given that very port, connect to itself, and keep the node from it.
-            let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
-            let end: u16 = range.split_whitespace().next().and_then(|port| port.parse().ok()).unwrap_or(32_768);
+            let end = ottla_os::socket::ephemeral_port_min();
             let span = u64::from(end.max(12_000) - 10_000);
             let mut rng = Rng::from_entropy();
             let mut found = Vec::new();

@@ -5,7 +5,6 @@
 //! of `kafka-storage`. `ottla cluster` runs several nodes for development. Exit code 1, with one sentence on standard error, when a node cannot start or its configuration is not
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
 
-mod allocator;
 mod cluster;
 mod logging;
 mod scripts;
@@ -15,8 +14,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use ottla_broker::boot::Options;
 use ottla_broker::telemetry::lines::LINES;
+use ottla_os::output::{has_reader_gone, is_one_place};
 use std::io::{self, IsTerminal, Write};
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -180,13 +179,10 @@ fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
 
 /// Asks for a signal at the end of the parent. False if that has come already, and no signal will: nobody reads the output any more.
 fn stop_with_parent() -> bool {
-    use rustix::event::{PollFd, PollFlags, Timespec, poll};
-    if let Err(error) = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM)) {
+    if let Err(error) = ottla_os::parent::terminate_at_its_end() {
         eprintln!("ottla: the end of the parent process will not be noticed: {error}");
     }
-    let out = io::stdout();
-    // Without flags, only that the other end is gone is an event.
-    poll(&mut [PollFd::new(&out, PollFlags::empty())], Some(&Timespec::default())) != Ok(1)
+    !has_reader_gone(io::stdout())
 }
 
 /// A second file is taken for a command by the parser, and its sentence would speak of one.
@@ -215,7 +211,6 @@ fn mistaken(properties: Option<&Path>) -> Option<String> {
 fn run(mut options: Options) -> ExitCode {
     let named = std::env::var_os(READY_FILE_VARIABLE).filter(|path| !path.is_empty());
     options.ready_file = options.ready_file.or(named.map(PathBuf::from));
-    options.release_memory = Some(allocator::release);
     if let Err(error) = logging::init() {
         eprintln!("ottla: the log cannot be written: {error}");
         return ExitCode::FAILURE;
@@ -239,12 +234,6 @@ fn run(mut options: Options) -> ExitCode {
         eprintln!("ottla: {reason}");
     }
     ExitCode::FAILURE
-}
-
-/// Whether two outputs end in the same terminal, file or pipe.
-fn is_one_place(one: impl AsFd, other: impl AsFd) -> bool {
-    let place = |output: &dyn AsFd| rustix::fs::fstat(output.as_fd()).map(|stat| (stat.st_dev, stat.st_ino));
-    matches!((place(&one), place(&other)), (Ok(one), Ok(other)) if one == other)
 }
 
 fn print_config(options: &Options) -> ExitCode {
@@ -289,15 +278,6 @@ mod tests {
         };
         assert_eq!(configuration.properties, Some(PathBuf::from("s.properties")));
         assert_eq!(configuration.overrides, ["a=b"]);
-    }
-
-    #[test]
-    fn outputs_that_end_in_one_place_are_told_from_others() {
-        let (read, write) = io::pipe().unwrap();
-        let (_, other) = io::pipe().unwrap();
-        assert!(is_one_place(&write, write.try_clone().unwrap()));
-        assert!(is_one_place(&write, &read));
-        assert!(!is_one_place(&write, &other));
     }
 
     #[test]

@@ -6,10 +6,10 @@
 //! up leaves the connection unusable: it is to be dropped.
 
 use super::names;
-use crate::time::{self, Instant};
-use crate::transport::Transport;
 use crate::{Error, login};
 use bytes::{BufMut, Bytes, BytesMut};
+use ottla_net::time::{self, Instant};
+use ottla_net::transport::Transport;
 use ottla_protocol::api::Api;
 use ottla_protocol::frame::finish_frame;
 use ottla_security::{Credentials, sasl};
@@ -90,7 +90,7 @@ impl Connection {
         timeout: Duration,
     ) -> io::Result<Connection> {
         let stream = reach(host, port, timeout).await?;
-        socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))?;
+        ottla_os::socket::limit_unacknowledged(&stream, UNACKNOWLEDGED_MAX)?;
         let securing = Box::pin(Connection::over(stream, host, client_id, credentials));
         Ok(time::timeout(timeout.max(SECURING_TIME_MIN), securing).await??)
     }
@@ -243,7 +243,7 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use socket2::{Domain, Socket, Type};
+    use ottla_os::socket::{SocketOptions, listen};
     use std::net::TcpListener;
 
     #[tokio::test]
@@ -252,9 +252,7 @@ mod tests {
         let port = there.local_addr().unwrap().port();
         let at = |host: [u8; 4]| SocketAddr::from((host, port));
         // Where nobody accepts, and one waits already, nobody else gets an answer.
-        let silent = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-        silent.bind(&at([127, 0, 0, 2]).into()).unwrap();
-        silent.listen(0).unwrap();
+        let _silent = listen(at([127, 0, 0, 2]), SocketOptions { backlog: 0, receive_buffer_bytes: None }).unwrap();
         let _waits = std::net::TcpStream::connect(at([127, 0, 0, 2])).unwrap();
         let addresses = [at([127, 0, 0, 2]), at([127, 0, 0, 3]), at([127, 0, 0, 1])];
         let stream = connect(&addresses, port, Instant::now() + Duration::from_secs(3)).await.unwrap();

@@ -107,7 +107,7 @@ impl From<io::Error> for Error {
         if let Some(own) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
             return own.clone();
         }
-        if crate::transport::is_refusal(&error) {
+        if ottla_net::transport::is_refusal(&error) {
             let cause = Error::new("javax.net.ssl.SSLHandshakeException", error.to_string());
             return Error::new(SSL_AUTHENTICATION, "SSL handshake failed").caused_by(cause);
         }

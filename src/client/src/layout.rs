@@ -3,8 +3,8 @@
 use crate::call::Missing;
 use crate::error::name_of;
 use crate::messages::MetadataResponse;
-use crate::time::{self, Instant};
 use crate::{Backoff, Client, Error, Result, To, TopicPartition, codes};
+use ottla_net::time::{self, Instant};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@
 
 use crate::call::{Missing, timed_out};
 use crate::layout::Layout;
-use crate::time::Instant;
 use crate::{Backoff, Call, Client, Error, Result, To, TopicPartition, codes};
+use ottla_net::time::Instant;
 use std::collections::BTreeMap;
 
 impl Client {

@@ -1,9 +1,8 @@
 //! A client of any broker that speaks Kafka's protocol. The tools stand on all of it, the broker on its connection.
 //!
-//! From the bottom: [`time`] (the clock), `names` (where hosts are), [`transport`] (TLS), [`connection`] (frames), `login` (SASL),
-//! `session` (versions, messages), `cluster`
-//! (nodes, and connections that are not in use), `call` (a request with its retries), `leaders` (a question for several partitions),
-//! `layout` (who leads what), `offsets`, [`producer`] and [`consumer`].
+//! From the bottom: `names` (where hosts are), [`connection`] (frames), `login` (SASL), `session` (versions, messages),
+//! `cluster` (nodes, and connections that are not in use), `call` (a request with its retries), `leaders` (a question
+//! for several partitions), `layout` (who leads what), `offsets`, [`producer`] and [`consumer`].
 //! [`config`] reads the properties of Java's clients, and [`error`] has their exceptions.
 //!
 //! Runs in the task that asks. Producers and consumers have tasks of their own, which end when they are dropped.
@@ -28,8 +27,6 @@ pub mod producer;
 mod session;
 #[cfg(test)]
 mod tests;
-pub mod time;
-pub mod transport;
 
 pub use call::{Backoff, Call};
 pub use cluster::{Client, Node, To};

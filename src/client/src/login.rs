@@ -3,9 +3,9 @@
 use crate::connection::Connection;
 use crate::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use crate::session::{decode, encode};
-use crate::time::Instant;
 use crate::{Error, Request, Result, codes, text};
 use ottla_base::clock::{Clock, SystemClock};
+use ottla_net::time::Instant;
 use ottla_security::sasl;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const TOKEN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client) -> Result<Option<Instant>> {
     // Asked at intervals, so that a login that is given up leaves no thread behind that waits for the identity provider.
     while !sasl.is_ready(SystemClock::new().now().wall_ms) {
-        crate::time::sleep(TOKEN_POLL_INTERVAL).await;
+        ottla_net::time::sleep(TOKEN_POLL_INTERVAL).await;
     }
     let mechanism = sasl.mechanism();
     let answer = ask(connection, &SaslHandshakeRequest::default().with_mechanism(text(mechanism))).await?;

@@ -5,7 +5,7 @@
 //!
 //! Runs on the blocking pool. What was found is kept for the whole process: these are the hosts of one cluster.
 
-use crate::time;
+use ottla_net::time;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;

@@ -4,10 +4,10 @@
 
 use crate::connection::{Connection, left_until, reach};
 use crate::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::time::{self, Instant};
 use crate::{Config, Error, Node, Request, Result, codes, text};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Decodable;
+use ottla_net::time::{self, Instant};
 use ottla_protocol::api::{API_VERSIONS, Api};
 use ottla_protocol::audit::audit_response;
 use std::io;

@@ -20,10 +20,8 @@ impl Failure {
     /// room is told like a write, and whoever had data synced must not take it for one.)
     pub fn of(error: &io::Error) -> Failure {
         use io::ErrorKind as Kind;
-        /// ENOMEM, ENFILE, EMFILE. The last two have no kind of their own.
-        const OF_THE_PROCESS: [i32; 3] = [12, 23, 24];
         match error.kind() {
-            _ if error.raw_os_error().is_some_and(|code| OF_THE_PROCESS.contains(&code)) => Failure::Process,
+            _ if ottla_os::limits::is_exhausted(error) => Failure::Process,
             Kind::OutOfMemory | Kind::Interrupted => Failure::Process,
             Kind::StorageFull | Kind::QuotaExceeded => Failure::Room,
             Kind::NotFound

@@ -2,12 +2,12 @@
 
 use super::config::is_quorum_of_one;
 use super::error::{StartError, failed};
-use super::host;
 use crate::node::config::NodeConfig;
-use crate::server::listener::SocketOptions;
 use crate::server::listeners::Bound;
 use ottla_base::config::Endpoint;
 use ottla_core::metadata::registration::Endpoint as MetadataEndpoint;
+use ottla_os::host;
+use ottla_os::socket::SocketOptions;
 
 /// Binds all listeners. With `any_port` (`--port 0`), several nodes may be started side by side from one file: a node
 /// whose controller port is taken chooses a free one, unless other controllers would look for it there.

@@ -1,13 +1,13 @@
 //! Reads the configuration of a node: the file, variables, overrides and `config.providers`.
 
 use super::error::{StartError, failed};
-use super::host;
 use super::options::Options;
 use crate::node::config::NodeConfig;
 use ottla_base::config::explain::{Explained, explain};
 use ottla_base::config::notices::Notice;
 use ottla_base::config::providers::{self, Machine};
 use ottla_base::config::{BrokerConfig, Settings, Sources};
+use ottla_os::host;
 use std::path::Path;
 use tracing::{info, warn};
 

@@ -1,11 +1,10 @@
 //! Periodic work of a node: retention, flushes by time, checkpoints. Each interval is a configuration key of Kafka's.
-//! Also work that follows an event: probing a full disk, reporting directory assignments, returning memory.
+//! Also work that follows an event: probing a full disk, reporting directory assignments.
 //!
 //! Runs on the control runtime; disk work goes to the blocking pool. Work that has nothing to do until something is
 //! written sleeps until then, so that an idle node does not wake up.
 
 use crate::controller::Notice;
-use crate::limits::connection_limits::ConnectionCounts;
 use crate::node::Node;
 use crate::time;
 use ottla_base::ids::Uuid;
@@ -13,10 +12,8 @@ use ottla_core::broker_lifecycle::BrokerLifecycle;
 use ottla_core::controller::requests::{AssignReplicasToDirs, Request};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
-use tokio::runtime::Handle;
 
 /// The pause before a full log directory, or a log that could not be opened, is tried again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -86,37 +83,6 @@ pub async fn assignments(node: Arc<Node>) {
             node.replicas.requeue_assignments(taken);
             time::sleep(PROBE_INTERVAL).await;
         }
-    }
-}
-
-/// Gives memory back when many connections have closed, until dropped. An allocator looks for what it can spare only
-/// while it is used, and only in the memory of the thread that uses it.
-pub(super) async fn memory(connections: Arc<ConnectionCounts>, data: Handle, release: fn()) {
-    /// For the others that are closing.
-    const PAUSE: Duration = Duration::from_secs(1);
-    const LOOK_INTERVAL: Duration = Duration::from_micros(200);
-    const LOOKS_MAX: usize = 50;
-    loop {
-        connections.ebbed().await;
-        time::sleep(PAUSE).await;
-        let workers = data.metrics().num_workers();
-        let begun = Arc::new(AtomicUsize::new(0));
-        let on_a_worker = |_| {
-            let begun = Arc::clone(&begun);
-            data.spawn(async move {
-                begun.fetch_add(1, Ordering::Relaxed);
-                release();
-                // It keeps its worker, so that each of the other tasks gets another.
-                for _ in (0..LOOKS_MAX).take_while(|_| begun.load(Ordering::Relaxed) < workers) {
-                    std::thread::sleep(LOOK_INTERVAL);
-                }
-            })
-        };
-        for task in (0..workers).map(on_a_worker).collect::<Vec<_>>() {
-            // It fails only when the node stops.
-            let _ = task.await;
-        }
-        release();
     }
 }
 

@@ -24,8 +24,6 @@ pub struct Options {
     pub ephemeral: bool,
     /// A clock in place of the machine's, for tests.
     pub clock: Option<Arc<MovableClock>>,
-    /// Makes the allocator return to the system what the calling thread has freed.
-    pub release_memory: Option<fn()>,
 }
 
 impl Options {

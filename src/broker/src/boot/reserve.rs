@@ -1,7 +1,6 @@
 //! Disk space that is set aside for the next start. A node has to write metadata before it serves, and only a node that
 //! serves makes room, by retention. Without a reserve, one whose metadata shares a full disk with its logs never starts.
 
-use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::File;
 use std::path::Path;
 
@@ -20,7 +19,7 @@ pub(super) fn release(metadata_dir: &Path) {
 /// Sets as much aside as there is room for, before clients can fill the disk. A file system that cannot do so has no reserve.
 pub(super) fn take(metadata_dir: &Path) {
     let Ok(file) = File::create(metadata_dir.join(FILE_NAME)) else { return };
-    let allocate = |offset, bytes| fallocate(&file, FallocateFlags::empty(), offset, bytes);
+    let allocate = |offset, bytes| ottla_os::file::allocate(&file, offset, bytes);
     let in_steps = |_| (0..BYTES).step_by(STEP_BYTES).try_for_each(|offset| allocate(offset, STEP_BYTES as u64));
     if let Err(error) = allocate(0, BYTES).or_else(in_steps) {
         tracing::debug!(%error, "less than {BYTES} bytes are set aside for the next start");

@@ -1,51 +1,51 @@
 //! The signals that end a node.
 
 use crate::telemetry::lines;
+use ottla_os::signal::{Listener, Signal};
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 use tracing::info;
 
 /// What ends a node from outside.
 #[derive(Debug)]
 pub struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
+    terminate: Listener,
+    interrupt: Listener,
     /// A terminal that is closed, a session that ends. `None` for who was started to outlive that (`nohup`).
-    hang_up: Option<Signal>,
+    hang_up: Option<Listener>,
 }
 
 impl Signals {
     /// From now on they end nothing by themselves.
     pub fn new() -> io::Result<Signals> {
         Ok(Signals {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-            hang_up: if ignores_hang_up() { None } else { Some(signal(SignalKind::hangup())?) },
+            terminate: Signal::TERM.listen()?,
+            interrupt: Signal::INT.listen()?,
+            hang_up: if Signal::HUP.is_ignored() { None } else { Some(Signal::HUP.listen()?) },
         })
     }
 
     /// The next one, with its name.
-    pub async fn next(&mut self) -> (SignalKind, &'static str) {
+    pub async fn next(&mut self) -> (Signal, &'static str) {
         let hang_up = async {
             match &mut self.hang_up {
-                Some(signal) => signal.recv().await,
+                Some(signal) => signal.arrived().await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
-            _ = self.terminate.recv() => (SignalKind::terminate(), "SIGTERM"),
-            _ = self.interrupt.recv() => (SignalKind::interrupt(), "SIGINT"),
-            _ = hang_up => (SignalKind::hangup(), "SIGHUP"),
+            _ = self.terminate.arrived() => (Signal::TERM, "SIGTERM"),
+            _ = self.interrupt.arrived() => (Signal::INT, "SIGINT"),
+            _ = hang_up => (Signal::HUP, "SIGHUP"),
         }
     }
 
-    pub(super) async fn wait(&mut self) -> SignalKind {
-        let (kind, name) = self.next().await;
+    pub(super) async fn wait(&mut self) -> Signal {
+        let (signal, name) = self.next().await;
         info!(target: "org.apache.kafka.common.utils.LoggingSignalHandler", "Terminating process due to signal {name}");
-        kind
+        signal
     }
 
     /// A node that starts has nothing to stop cleanly: a signal ends it as a kill would, but for the directory of an ephemeral one. The
@@ -55,11 +55,11 @@ impl Signals {
         mut served: oneshot::Receiver<()>,
         ephemeral: Option<PathBuf>,
     ) -> Signals {
-        let kind = tokio::select! {
+        let signal = tokio::select! {
             biased;
             // A start that failed ends the process by itself.
             _ = &mut served => return self,
-            kind = self.wait() => kind,
+            signal = self.wait() => signal,
         };
         lines::LINES.finish();
         if let Some(dir) = ephemeral {
@@ -70,14 +70,6 @@ impl Signals {
             {
             }
         }
-        std::process::exit(128 + kind.as_raw_value())
+        std::process::exit(128 + signal.number())
     }
-}
-
-/// Whether whoever started this process had it ignore SIGHUP. Where that cannot be told, nothing is changed.
-fn ignores_hang_up() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    ignored.is_none_or(|mask| mask >> (SignalKind::hangup().as_raw_value() - 1) & 1 == 1)
 }

@@ -11,6 +11,7 @@ use super::directories::Directories;
 use super::error::{StartError, failed};
 use super::housekeeping;
 use super::lifecycle;
+use super::memory::{self, ReleaseRounds};
 use super::options::Options;
 use super::ready_file;
 use super::registration::{self, Registration};
@@ -23,7 +24,6 @@ use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::security::Security;
 use crate::server::admin;
-use crate::server::listener::SocketOptions;
 use crate::server::listeners::{Bound, Listeners};
 use crate::telemetry::metrics::Metrics;
 use crate::time;
@@ -32,6 +32,7 @@ use ottla_base::config::{explain, keys};
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_os::socket::SocketOptions;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,7 +114,8 @@ fn start_with(
     log_start(&config);
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
-    let data = data_runtime(&options)?;
+    let release_rounds = Arc::new(ReleaseRounds::default());
+    let data = data_runtime(&options, &release_rounds)?;
 
     let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
     let admin = admin.map(admin::bind).transpose().map_err(failed)?;
@@ -157,7 +159,7 @@ fn start_with(
         reserve::take(&dirs.metadata_dir);
     }
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
-    spawn_background_tasks(&wired, &registration, &options, control.handle(), data.handle());
+    spawn_background_tasks(&wired, &registration, release_rounds, control.handle(), data.handle());
 
     Ok(RunningNode {
         node: wired.node,
@@ -222,15 +224,13 @@ async fn register_in_time(node: &Arc<Node>, registration: &Registration) -> Resu
 fn spawn_background_tasks(
     wired: &Wired,
     registration: &Registration,
-    options: &Options,
+    release_rounds: Arc<ReleaseRounds>,
     control: &Handle,
     data: &Handle,
 ) {
     let node = &wired.node;
     control.spawn(housekeeping::run(Arc::clone(node)));
-    if let Some(release) = options.release_memory {
-        control.spawn(housekeeping::memory(Arc::clone(&node.connections), data.clone(), release));
-    }
+    control.spawn(memory::run(Arc::clone(&node.connections), data.clone(), release_rounds));
     control.spawn(crate::replica::cleaner::run(Arc::clone(&node.replicas)));
     control.spawn(crate::replica::moves::run(Arc::clone(&node.replicas)));
     control.spawn(housekeeping::probes(Arc::clone(node), wired.notices.clone()));
@@ -264,10 +264,11 @@ fn control_runtime(options: &Options) -> Result<Runtime, StartError> {
 }
 
 /// The runtime for connections and handlers, with a worker for each core.
-fn data_runtime(options: &Options) -> Result<Runtime, StartError> {
+fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Result<Runtime, StartError> {
     Builder::new_multi_thread()
         .thread_name("data")
         .on_thread_start(time::thread_start(options.clock.clone()))
+        .on_thread_park(release_rounds.on_park())
         .enable_all()
         .build()
         .map_err(failed)
@@ -282,13 +283,9 @@ fn ephemeral_dir(options: &Options) -> Option<PathBuf> {
     options.ephemeral.then(|| std::env::temp_dir().join(name()))
 }
 
-/// The soft limit of open files is raised to the hard one: every partition has several.
+/// Every partition has several open files.
 fn raise_open_files_limit() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let limit = getrlimit(Resource::Nofile);
-    if limit.current != limit.maximum
-        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
-    {
+    if let Err(error) = ottla_os::limits::raise_open_files_max() {
         warn!(%error, "the limit of open files cannot be raised");
     }
 }

@@ -30,7 +30,7 @@ use crate::server::request_time::{Counted, Timed};
 use crate::time::{self, Instant, Sleep};
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
-use ottla_client::transport::Transport;
+use ottla_net::transport::Transport;
 use ottla_protocol::audit::audit_request;
 use ottla_protocol::header::{RequestHeader, parse_header};
 use std::collections::VecDeque;

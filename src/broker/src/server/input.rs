@@ -9,7 +9,7 @@
 
 use crate::limits::budget::{Budget, Reservation};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ottla_client::transport::Transport;
+use ottla_net::transport::Transport;
 use std::cell::Cell;
 use std::io;
 use std::pin::{Pin, pin};

@@ -9,54 +9,15 @@ use crate::controller::failure_detection;
 use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time;
-use socket2::{Domain, Protocol, SockRef, Socket, Type};
-use std::io;
-use std::net::{SocketAddr, TcpListener};
-use std::os::fd::{AsFd, AsRawFd};
+use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
+use ottla_os::socket::configure_accepted;
+use std::net::TcpListener;
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
-
-/// How the sockets of a node are made.
-#[derive(Clone, Copy, Debug)]
-pub struct SocketOptions {
-    /// `socket.listen.backlog.size`.
-    pub backlog: i32,
-    /// `socket.receive.buffer.bytes`; `None` leaves it to the system, which sizes it as it sees fit.
-    pub receive_buffer_bytes: Option<usize>,
-}
-
-/// Binds one address for a listener.
-pub fn bind(addr: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
-    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
-    socket.set_reuse_address(true)?;
-    if addr.is_ipv6() {
-        // The wildcard serves both families, as Java's does; a specific address serves its own.
-        socket.set_only_v6(!addr.ip().is_unspecified())?;
-    }
-    socket.set_nonblocking(true)?;
-    if let Some(bytes) = options.receive_buffer_bytes {
-        // Before listening: accepted sockets inherit it, and the window's scale is agreed upon in the handshake.
-        socket.set_recv_buffer_size(bytes)?;
-    }
-    socket.bind(&addr.into())?;
-    socket.listen(options.backlog)?;
-    Ok(socket.into())
-}
-
-/// Gives an accepted socket what Kafka's `Acceptor.configureAcceptedSocketChannel` gives it.
-fn configure(stream: &tokio::net::TcpStream, send_buffer_bytes: Option<usize>) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    let socket = SockRef::from(stream);
-    socket.set_keepalive(true)?;
-    match send_buffer_bytes {
-        Some(bytes) => socket.set_send_buffer_size(bytes),
-        None => Ok(()),
-    }
-}
 
 /// Of the descriptors that the process may have, the last ones are kept for what the node itself opens: one in so many, and no more than this.
 const KEPT_SHARE: u64 = 8;
@@ -70,10 +31,10 @@ fn is_kept(descriptor: u64, limit: u64, connections: usize) -> bool {
 
 /// Returns when there are descriptors enough for another client. `new` is one that was just opened: the lowest number that is free is given
 /// first, so it tells how many are in use.
-async fn wait_for_descriptors(new: &impl AsFd, listener: &str, connections: impl Fn() -> usize) {
-    let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current else { return };
-    let is_kept = |number: i32| is_kept(u64::try_from(number).unwrap_or(0), limit, connections());
-    let mut number = new.as_fd().as_raw_fd();
+async fn wait_for_descriptors(new: &tokio::net::TcpStream, listener: &str, connections: impl Fn() -> usize) {
+    let Some(limit) = open_files_max() else { return };
+    let is_kept = |number: u64| is_kept(number, limit, connections());
+    let mut number = descriptor_number(new);
     if is_kept(number) {
         warn!(
             "listener {listener} takes no more connections for now: of {limit} open files the last ones are kept for the node itself"
@@ -81,7 +42,7 @@ async fn wait_for_descriptors(new: &impl AsFd, listener: &str, connections: impl
     }
     while is_kept(number) {
         time::sleep(PAUSE).await;
-        number = rustix::io::fcntl_dupfd_cloexec(new, 0).map_or(i32::MAX, |next| next.as_raw_fd());
+        number = next_descriptor_number(new).unwrap_or(u64::MAX);
     }
 }
 
@@ -159,7 +120,7 @@ pub async fn accept_loop(
             continue;
         };
         let send_buffer_bytes = node.config.send_buffer_bytes;
-        let std_stream = match configure(&stream, send_buffer_bytes).and_then(|()| stream.into_std()) {
+        let std_stream = match configure_accepted(&stream, send_buffer_bytes).and_then(|()| stream.into_std()) {
             Ok(stream) => stream,
             Err(error) => {
                 debug!(%error, "connection from {peer} was gone at once");
@@ -218,28 +179,10 @@ pub async fn accept_loop(
 mod tests {
     use super::*;
 
-    const ANY_PORT: ([u8; 4], u16) = ([127, 0, 0, 1], 0);
-
     #[test]
     fn clients_leave_the_last_descriptors_to_the_node() {
         assert!(!is_kept(223, 256, 200) && is_kept(224, 256, 200) && is_kept(255, 256, 32));
         assert!(!is_kept(255, 256, 31), "logs have them");
         assert!(!is_kept(64_000, 65_536, 60_000) && is_kept(64_512, 65_536, 60_000));
-    }
-
-    #[tokio::test]
-    async fn sockets_get_the_buffers_that_were_asked_for() {
-        // The kernel doubles what it is asked for, to have room for its own bookkeeping.
-        let options = SocketOptions { backlog: 5, receive_buffer_bytes: Some(20_000) };
-        let listener = bind(SocketAddr::from(ANY_PORT), options).unwrap();
-        let address = listener.local_addr().unwrap();
-        let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-        let client = tokio::net::TcpStream::connect(address);
-        let (_client, accepted) = tokio::join!(client, listener.accept());
-        let (stream, _) = accepted.unwrap();
-        configure(&stream, Some(30_000)).unwrap();
-        let socket = SockRef::from(&stream);
-        assert_eq!((socket.recv_buffer_size().unwrap(), socket.send_buffer_size().unwrap()), (40_000, 60_000));
-        assert!(socket.keepalive().unwrap() && stream.nodelay().unwrap());
     }
 }

@@ -4,11 +4,12 @@
 //! Owner: the node. The start binds and opens them, the metadata publisher changes them. A listener that goes takes its
 //! connections along. Controller listeners neither come nor go.
 
-use super::listener::{self, SocketOptions};
+use super::listener;
 use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time::Instant;
 use ottla_base::config::{BrokerConfig, Endpoint};
+use ottla_os::socket::{SocketOptions, is_unavailable, listen};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
@@ -191,8 +192,8 @@ fn bind_endpoint(endpoint: &Endpoint, options: SocketOptions) -> std::io::Result
         // Every interface: a dual-stack socket where there is IPv6, else IPv4.
         let wildcard =
             |ip: &str| ip.parse().map(|ip| SocketAddr::new(ip, endpoint.port)).map_err(std::io::Error::other);
-        let socket = listener::bind(wildcard("::")?, options)
-            .or_else(|e| if is_unavailable(&e) { listener::bind(wildcard("0.0.0.0")?, options) } else { Err(e) })?;
+        let socket = listen(wildcard("::")?, options)
+            .or_else(|e| if is_unavailable(&e) { listen(wildcard("0.0.0.0")?, options) } else { Err(e) })?;
         return Ok(vec![socket]);
     };
     let mut addresses: Vec<SocketAddr> = (host.as_str(), endpoint.port).to_socket_addrs()?.collect();
@@ -210,19 +211,13 @@ fn bind_endpoint(endpoint: &Endpoint, options: SocketOptions) -> std::io::Result
         if let Some(first) = sockets.first() {
             address.set_port(first.local_addr()?.port());
         }
-        match listener::bind(address, options) {
+        match listen(address, options) {
             Ok(socket) => sockets.push(socket),
             Err(error) if is_unavailable(&error) && !sockets.is_empty() => {}
             Err(error) => return Err(error),
         }
     }
     if sockets.is_empty() { Err(std::io::ErrorKind::AddrNotAvailable.into()) } else { Ok(sockets) }
-}
-
-/// The machine has no such address or no such family.
-fn is_unavailable(error: &std::io::Error) -> bool {
-    error.kind() == std::io::ErrorKind::AddrNotAvailable
-        || error.raw_os_error() == Some(rustix::io::Errno::AFNOSUPPORT.raw_os_error())
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 use crate::limits::budget::Budget;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_base::storage::File;
-use rustix::net::SendFlags;
+use ottla_os::socket::{SENDS_FILES, send_before_file, send_file};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -208,6 +208,7 @@ impl Output {
     fn starts_with_cached_file(&mut self) -> io::Result<bool> {
         let range = self.parts.iter().take(2).find(|part| matches!(part, Part::FileRange { .. }));
         if let (0, Some(Part::FileRange { file, position, len: len @ SENDFILE_MIN.. })) = (self.cached, range)
+            && SENDS_FILES
             && file.as_std().is_some()
         {
             let len = (*len).min(CACHED_MAX);
@@ -223,13 +224,13 @@ impl Output {
         match self.parts.front_mut() {
             Some(Part::Bytes(head)) => {
                 // It waits for the records, and they share a packet.
-                let n = rustix::net::send(socket, head, SendFlags::MORE | SendFlags::NOSIGNAL)?;
+                let n = send_before_file(socket, head)?;
                 self.advance(n);
                 Ok(n)
             }
             Some(Part::FileRange { file, position, len }) => {
                 let file = file.as_std().ok_or(io::ErrorKind::Unsupported)?;
-                let n = rustix::fs::sendfile(socket, file, Some(position), self.cached)?;
+                let n = send_file(socket, file, position, self.cached)?;
                 (self.cached, *len) = (self.cached - n, *len - n);
                 if *len == 0 {
                     self.pop();
@@ -497,7 +498,7 @@ mod tests {
         file.write_all_at(&content, 0).unwrap();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        socket2::SockRef::from(&near).set_send_buffer_size(10_000).unwrap();
+        ottla_os::socket::configure_accepted(&near, Some(10_000)).unwrap();
         let (mut far, _) = listener.accept().await.unwrap();
         let reader = tokio::spawn(async move {
             let mut got = Vec::new();
@@ -512,7 +513,7 @@ mod tests {
         push(&mut output);
         while !output.is_empty() {
             std::future::poll_fn(|cx| output.poll_send(cx, &mut near)).await.unwrap();
-            assert_eq!(output.chunk.capacity(), 0);
+            assert!(output.chunk.capacity() == 0 || !SENDS_FILES);
         }
         push(&mut output);
         assert_eq!(std::future::poll_fn(|cx| output.poll_send(cx, &mut near)).await.unwrap(), 4);
@@ -552,6 +553,10 @@ mod tests {
         output.push(Part::FileRange { file, position: 0, len: 10 });
         output.push(Part::Bytes(Bytes::from_static(b"tail")));
         let (mut near, _far) = tokio::io::duplex(10_000);
+        if !ottla_os::file::READS_CACHED {
+            // The head leaves before the file is read.
+            assert_eq!(std::future::poll_fn(|cx| output.poll_write(cx, &mut near)).await.unwrap(), 4);
+        }
         let result = std::future::poll_fn(|cx| output.poll_write(cx, &mut near)).await;
         assert_eq!(result.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
         assert!(budget.outgoing() >= 4);

@@ -4,10 +4,9 @@
 //! program, so signals reach it, and `kafka-server-stop` sees the command line that a link gives.
 
 use super::names;
+use ottla_os::file::{create_executable, symlink};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{OpenOptionsExt, symlink};
 use std::path::Path;
 
 /// Scripts that begin so may be replaced. Later releases know them by these bytes.
@@ -26,12 +25,12 @@ pub fn make(dir: &Path) -> io::Result<()> {
     for name in names() {
         let [link, script] = paths(name);
         remove(&link)?;
-        symlink(&program, link)?;
+        symlink(&program, &link)?;
         remove(&script)?;
         if has_shell {
-            File::options().write(true).create_new(true).mode(0o777).open(script)?.write_all(&text(&program, name))?;
+            create_executable(&script)?.write_all(&text(&program, name))?;
         } else {
-            symlink(&program, script)?;
+            symlink(&program, &script)?;
         }
     }
     Ok(())
@@ -55,7 +54,7 @@ fn remove(path: &Path) -> io::Result<()> {
 /// The script prefers the link beside it, because `kafka-server-start -daemon` logs beside the link's directory. There
 /// is none if somebody has copied the script, or linked to it.
 fn text(program: &Path, name: &str) -> Vec<u8> {
-    let parts: Vec<&[u8]> = program.as_os_str().as_bytes().split(|byte| *byte == b'\'').collect();
+    let parts: Vec<&[u8]> = program.as_os_str().as_encoded_bytes().split(|byte| *byte == b'\'').collect();
     let quoted = parts.join(br"'\''".as_slice());
     let rest = format!(
         r#"case $0 in */*) link=${{0%/*}}/{name} ;; *) link=./{name} ;; esac

@@ -7,7 +7,6 @@ use ottla_tools::generated::SERVER_START as SYNTAX;
 use ottla_tools::jopt;
 use std::fs::File;
 use std::io;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
@@ -68,14 +67,11 @@ fn daemon(program: &str, arguments: &[String]) -> ExitCode {
 }
 
 fn spawn(arguments: &[String], log: File) -> io::Result<()> {
-    Command::new(std::env::current_exe()?)
-        .arg0(SERVER_START)
+    ottla_os::process::as_daemon(&mut Command::new(std::env::current_exe()?), SERVER_START)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
-        // Neither Ctrl-C nor the end of the terminal reaches a group of its own.
-        .process_group(0)
         .spawn()
         .map(drop)
 }

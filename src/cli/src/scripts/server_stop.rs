@@ -6,9 +6,9 @@
 use super::server_start::Arguments;
 use super::{SERVER_START, SERVER_STOP, called, linked_as, refused};
 use ottla_base::config::{Settings, Sources, keys};
-use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process};
-use std::path::{Path, PathBuf};
+use ottla_os::process::{self, Process};
+use ottla_os::signal::Signal;
+use std::path::Path;
 use std::process::ExitCode;
 
 const SIGNALS: [(&str, Signal); 7] = [
@@ -32,8 +32,8 @@ fn stop(arguments: &[String]) -> Result<ExitCode, String> {
     if id.is_some() && roles.is_some() {
         println!("When both node-id and process-role are provided, the value for node-id will take precedence");
     }
-    let processes = std::fs::read_dir("/proc").map_err(|error| format!("/proc cannot be read: {error}"))?;
-    let servers: Vec<Server> = processes.filter_map(|entry| Server::of(entry.ok()?.path())).collect();
+    let processes = process::all().map_err(|error| error.to_string())?;
+    let servers: Vec<Server> = processes.into_iter().filter_map(Server::of).collect();
     if servers.is_empty() {
         println!("No kafka server to stop");
         return Ok(ExitCode::FAILURE);
@@ -41,7 +41,7 @@ fn stop(arguments: &[String]) -> Result<ExitCode, String> {
     let mut code = ExitCode::SUCCESS;
     for server in servers {
         if let Err(reason) = server.signal_if(id.or(roles), signal) {
-            code = refused(&format!("{SERVER_STOP}: process {}: {reason}", server.pid.as_raw_nonzero()));
+            code = refused(&format!("{SERVER_STOP}: process {}: {reason}", server.process.id));
         }
     }
     Ok(code)
@@ -51,7 +51,7 @@ fn signal() -> Result<Signal, String> {
     let Some(text) = std::env::var("SIGNAL").ok().filter(|text| !text.is_empty()) else { return Ok(Signal::TERM) };
     let name = text.to_uppercase();
     let by_name = SIGNALS.iter().find(|(known, _)| *known == name.trim_start_matches("SIG")).map(|(_, signal)| *signal);
-    by_name.or_else(|| Signal::from_named_raw(text.parse().ok()?)).ok_or_else(|| {
+    by_name.or_else(|| Signal::from_number(text.parse().ok()?)).ok_or_else(|| {
         format!("SIGNAL is {text:?}; allowed are {}, and a signal's number", SIGNALS.map(|(name, _)| name).join(", "))
     })
 }
@@ -65,24 +65,20 @@ fn value_of<'a>(flag: &str, arguments: &'a [String]) -> Option<&'a str> {
 }
 
 struct Server {
-    pid: Pid,
-    /// Its directory in `/proc`.
-    process: PathBuf,
+    process: Process,
     arguments: Arguments,
 }
 
 impl Server {
-    fn of(process: PathBuf) -> Option<Server> {
-        let pid = Pid::from_raw(process.file_name()?.to_str()?.parse().ok()?)?;
-        let line = std::fs::read(process.join("cmdline")).ok()?;
-        let line: Vec<String> = String::from_utf8_lossy(&line).split_terminator('\0').map(str::to_owned).collect();
-        let (_, arguments) = called(&line).filter(|(name, _)| *name == SERVER_START)?;
+    fn of(process: Process) -> Option<Server> {
+        let line = &process.command_line;
+        let (_, arguments) = called(line).filter(|(name, _)| *name == SERVER_START)?;
         // `less kafka-server-start.sh …` has the name in the same place as `ottla kafka-server-start …`.
         let is_ours = linked_as(&line[0]).is_some()
             || Path::new(&line[0]).ends_with("ottla")
-            || process.join("exe").read_link().ok()? == std::env::current_exe().ok()?;
+            || process.program().ok()? == std::env::current_exe().ok()?;
         let arguments = Arguments::read(arguments).ok().filter(|_| is_ours)?;
-        Some(Server { pid, process, arguments })
+        Some(Server { process, arguments })
     }
 
     /// `wanted` is a key with the value that the node must have.
@@ -92,21 +88,14 @@ impl Server {
         {
             return Ok(());
         }
-        match kill_process(self.pid, signal) {
-            // It has ended meanwhile.
-            Ok(()) | Err(Errno::SRCH) => Ok(()),
-            Err(error) => Err(error.to_string()),
-        }
+        signal.send_to(self.process.id).map_err(|error| error.to_string())
     }
 
     fn settings(&self) -> Result<Settings, String> {
         let Arguments { file, overrides } = &self.arguments;
-        // As the node sees it, which may be in a container.
-        let path = match file.strip_prefix("/") {
-            Ok(below_root) => self.process.join("root").join(below_root),
-            Err(_) => self.process.join("cwd").join(file),
-        };
-        let content = std::fs::read(&path).map_err(|error| format!("{} cannot be read: {error}", file.display()))?;
+        let unreadable = |error| format!("{} cannot be read: {error}", file.display());
+        let path = self.process.resolve(file).map_err(unreadable)?;
+        let content = std::fs::read(&path).map_err(unreadable)?;
         let sources = Sources { file: Some((path, &content)), overrides: overrides.clone(), ..Sources::default() };
         Settings::load(sources).map_err(|error| error.to_string())
     }

@@ -12,10 +12,10 @@ use crate::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
     DeleteTopicsResponse, DescribeTopicPartitionsRequest,
 };
-use crate::time::Instant;
 use crate::{Client, Error, Properties, Result, To, codes, text};
 use kafka_protocol::messages::BrokerId;
 use ottla_base::ids::Uuid;
+use ottla_net::time::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// As in `DescribeTopicsOptions`.

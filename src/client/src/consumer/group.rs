@@ -13,11 +13,12 @@ use crate::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
     SyncGroupResponse,
 };
-use crate::{Call, Client, Committed, Error, Member, Result, To, TopicPartition, by_topic, codes, text, time};
+use crate::{Call, Client, Committed, Error, Member, Result, To, TopicPartition, by_topic, codes, text};
 use bytes::Bytes;
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::wire::WireError;
+use ottla_net::time;
 use ottla_record::generated::consumer_protocol::{
     ConsumerProtocolAssignment as Assignment, ConsumerProtocolAssignmentTopicPartition as Assigned,
     ConsumerProtocolSubscription as Subscription, ConsumerProtocolSubscriptionTopicPartition as Owned,

@@ -19,12 +19,12 @@ pub use share::{AcknowledgeType, ShareConsumer};
 
 use crate::layout::{Layout, Lookups};
 use crate::offsets::Stability;
-use crate::time::{self, Instant};
 use crate::{Client, Error, Result, TopicPartition, codes};
 use fetcher::Fetcher;
 use group::Group;
 use ottla_base::ids::is_internal_topic;
 use ottla_base::pattern::Pattern;
+use ottla_net::time::{self, Instant};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,9 +5,9 @@ use super::queue::{Identity, Queue};
 use super::transaction::Transaction;
 use super::{ProducerConfig, Receipt};
 use crate::layout::Leader;
-use crate::time::Instant;
 use crate::{Error, Result};
 use bytes::Bytes;
+use ottla_net::time::Instant;
 use ottla_record::batch::{RECORD_BATCH_OVERHEAD, Record};
 
 /// A batch that is under way.

@@ -17,10 +17,10 @@ mod transaction;
 pub use config::ProducerConfig;
 pub use ottla_record::batch::Record;
 
-use crate::time::{self, Instant};
 use crate::{Client, Error, Result, codes};
 use accumulator::Accumulator;
 use ottla_base::rng::Rng;
+use ottla_net::time::{self, Instant};
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 use parking_lot::Mutex;
 use std::fmt;

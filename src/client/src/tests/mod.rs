@@ -6,7 +6,8 @@ mod consuming;
 mod producing;
 mod transactions;
 
-use crate::{Properties, time};
+use crate::Properties;
+use ottla_net::time;
 use std::time::Duration;
 
 /// `key=value`, with blanks between them.

@@ -17,7 +17,7 @@ pub(crate) mod share_consumer;
 use ottla_client::consumer::{Consumer, ConsumerConfig, Source};
 use ottla_client::producer::{Delivery, Producer, ProducerConfig};
 use ottla_client::{Config, Properties};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use ottla_os::signal::{Listener, Signal};
 
 use crate::failure::{Exception, Failure, Outcome};
 use crate::jopt::Options;
@@ -97,22 +97,24 @@ fn log_error(logger: &str, message: &str, trace: &str) {
 
 /// SIGINT and SIGTERM. From its making on they do not end the process, so that a tool can send or commit what it has.
 struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
+    interrupt: Listener,
+    terminate: Listener,
 }
 
 impl Signals {
     fn new() -> Outcome<Signals> {
-        let listen = |kind| signal(kind).map_err(|error| Failure::said(format!("Signals cannot be handled: {error}")));
-        Ok(Signals { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
+        let listen = |signal: Signal| {
+            signal.listen().map_err(|error| Failure::said(format!("Signals cannot be handled: {error}")))
+        };
+        Ok(Signals { interrupt: listen(Signal::INT)?, terminate: listen(Signal::TERM)? })
     }
 
     /// Gives up `work` at the next signal, with a JVM's exit code.
     async fn or<T>(&mut self, work: impl Future<Output = T>) -> Outcome<T> {
         tokio::select! {
             biased;
-            _ = self.interrupt.recv() => Err(Failure::Exit(130)),
-            _ = self.terminate.recv() => Err(Failure::Exit(143)),
+            _ = self.interrupt.arrived() => Err(Failure::Exit(130)),
+            _ = self.terminate.arrived() => Err(Failure::Exit(143)),
             done = work => Ok(done),
         }
     }

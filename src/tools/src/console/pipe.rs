@@ -5,9 +5,7 @@ use std::io::stdout;
 use std::sync::Arc;
 
 use ottla_client::TopicPartition;
-use rustix::event::{PollFd, PollFlags, poll};
-use rustix::fs::{FileType, fstat};
-use rustix::io::{Errno, ioctl_fionread, retry_on_intr};
+use ottla_os::output;
 
 /// A record in the output.
 pub(super) struct Line {
@@ -21,39 +19,22 @@ pub(super) struct Line {
 
 /// Blocks. Returns how many bytes were written: all, unless it has failed.
 pub(super) fn write(bytes: &[u8]) -> usize {
-    let mut size = 0;
-    while size < bytes.len() {
-        match rustix::io::write(stdout(), &bytes[size..]) {
-            Ok(more @ 1..) => size += more,
-            Err(Errno::INTR) => {}
-            // Another process may have made a shared pipe or terminal non-blocking.
-            Err(Errno::AGAIN) if wait_for(PollFlags::OUT) == PollFlags::OUT => {}
-            Ok(0) | Err(_) => break,
-        }
-    }
-    size
+    output::write(stdout(), bytes)
 }
 
 pub(super) fn is_pipe() -> bool {
-    fstat(stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
+    output::is_pipe(stdout())
 }
 
 /// What is in the pipe. Precondition: [`is_pipe`].
 pub(super) fn unread_bytes() -> u64 {
-    ioctl_fionread(stdout()).unwrap_or(0)
+    output::unread_bytes(stdout())
 }
 
 /// Ends when the other end of a pipe, a socket or a terminal is closed. For a file it never does.
 pub(super) async fn reader_has_gone() {
-    let events = tokio::task::spawn_blocking(|| wait_for(PollFlags::empty())).await;
-    if !events.is_ok_and(|events| events.intersects(PollFlags::ERR | PollFlags::HUP)) {
+    let has_gone = tokio::task::spawn_blocking(|| output::wait_until_reader_has_gone(stdout())).await;
+    if !has_gone.unwrap_or(false) {
         std::future::pending::<()>().await;
     }
-}
-
-/// Blocks. Errors and hang-ups are reported without being asked for.
-fn wait_for(events: PollFlags) -> PollFlags {
-    let stdout = stdout();
-    let mut watched = [PollFd::new(&stdout, events)];
-    retry_on_intr(|| poll(&mut watched, None)).map_or(PollFlags::empty(), |_| watched[0].revents())
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::consumer::{ConsumerRecord, Visit};
-use ottla_client::time;
+use ottla_net::time;
 
 use super::formatter::Formatter;
 use super::pipe::{self, Line};

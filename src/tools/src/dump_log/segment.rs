@@ -6,7 +6,6 @@ use ottla_record::batch::{
     for_each_record,
 };
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 
 /// That of an empty message of magic 0.
 const LENGTH_MIN: i32 = 14;
@@ -57,7 +56,8 @@ impl Segment {
     }
 
     fn read(&self, into: &mut [u8], position: u64) -> Result<(), Exception> {
-        self.file.read_exact_at(into, position).map_err(|error| Exception::of_file(&self.path, &error))
+        ottla_os::file::read_exact_at(&self.file, into, position)
+            .map_err(|error| Exception::of_file(&self.path, &error))
     }
 }
 

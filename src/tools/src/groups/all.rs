@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_client::admin::groups::GroupListing;
-use ottla_client::time;
+use ottla_net::time;
 
 use super::list::{listings, spelled};
 use super::table::Width::Fixed;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chrono::Local;
 use ottla_client::Properties;
 use ottla_client::consumer::{Consumer, ConsumerRecord};
-use ottla_client::time::{self, Instant};
+use ottla_net::time::{self, Instant};
 
 use super::{MEGABYTE, dates, per_second, print_metrics};
 use crate::console::{open_consumer, random_group, subscription};

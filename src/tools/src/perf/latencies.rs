@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::producer::Receipt;
-use ottla_client::time::Instant;
+use ottla_net::time::Instant;
 
 use super::{MEGABYTE, per_second};
 

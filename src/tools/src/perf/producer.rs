@@ -6,8 +6,8 @@ use std::time::Duration;
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_client::producer::{Producer, Receipt, Record};
-use ottla_client::time::{self, Instant};
 use ottla_client::{Error, Properties};
+use ottla_net::time::{self, Instant};
 use parking_lot::Mutex;
 
 use super::latencies::Tally;

@@ -2,10 +2,9 @@
 
 use super::page::Page;
 use ottla_base::clock::Now;
+use ottla_os::{limits, usage};
 use parking_lot::Mutex;
-use rustix::process::{Resource, getrlimit};
-use rustix::time::{ClockId, clock_gettime};
-use std::{fmt, fs};
+use std::fmt;
 use tokio::runtime::Handle;
 
 /// The idle share is that of at least so much time, once the node has run for so long.
@@ -32,16 +31,16 @@ impl Process {
         page.gauge("kafka.network:SocketServer:NetworkProcessorAvgIdle-Percent", idle)?;
         page.gauge("kafka.server:app-info:start-time-ms", self.start_ms as f64)?;
         page.gauge("process_start_time_seconds", self.start_ms as f64 / 1e3)?;
-        let cpu = clock_gettime(ClockId::ProcessCPUTime);
-        page.counter("process_cpu_seconds", cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9)?;
+        page.counter("process_cpu_seconds", usage::cpu_time().as_secs_f64())?;
+        let usage = usage::read();
         let known = [
-            ("process_max_fds", getrlimit(Resource::Nofile).current.map(|limit| limit as f64)),
-            ("process_open_fds", fs::read_dir("/proc/self/fd").ok().map(|open| open.count() as f64)),
-            ("process_resident_memory_bytes", number("/proc/self/status", "VmRSS:").map(|kib| kib * 1024.0)),
-            ("kafka.server:KafkaServer:linux-disk-read-bytes", number("/proc/self/io", "read_bytes:")),
-            ("kafka.server:KafkaServer:linux-disk-write-bytes", number("/proc/self/io", "write_bytes:")),
+            ("process_max_fds", limits::open_files_max()),
+            ("process_open_fds", usage.open_files),
+            ("process_resident_memory_bytes", usage.resident_bytes),
+            ("kafka.server:KafkaServer:linux-disk-read-bytes", usage.disk_read_bytes),
+            ("kafka.server:KafkaServer:linux-disk-write-bytes", usage.disk_written_bytes),
         ];
-        known.into_iter().try_for_each(|(name, value)| value.map_or(Ok(()), |value| page.gauge(name, value)))
+        known.into_iter().try_for_each(|(name, value)| value.map_or(Ok(()), |value| page.gauge(name, value as f64)))
     }
 
     fn idle_share(&self, now_ms: u64) -> f64 {
@@ -56,10 +55,4 @@ impl Process {
         let (then_ms, busy_then_ms) = readings[0];
         (1.0 - (busy_ms - busy_then_ms) / now_ms.saturating_sub(then_ms).max(1) as f64).clamp(0.0, 1.0)
     }
-}
-
-/// The number behind `key` in a file of the kernel's.
-fn number(file: &str, key: &str) -> Option<f64> {
-    let text = fs::read_to_string(file).ok()?;
-    text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
 }

@@ -100,7 +100,7 @@ fn partition(replica: &Replica) -> DescribeLogDirsPartition {
 
 /// (size, room for this process) of the volume, in bytes; `None` when it cannot be asked.
 fn room(path: &Path) -> Option<(i64, i64)> {
-    let volume = rustix::fs::statvfs(path).ok()?;
-    let bytes = |blocks: u64| i64::try_from(blocks.saturating_mul(volume.f_frsize)).unwrap_or(i64::MAX);
-    Some((bytes(volume.f_blocks), bytes(volume.f_bavail)))
+    let space = ottla_os::file::space(path).ok()?;
+    let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+    Some((signed(space.total_bytes), signed(space.usable_bytes)))
 }

@@ -14,7 +14,6 @@ use kafka_protocol::messages::{BrokerId, FetchSnapshotRequest, FetchSnapshotResp
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_core::errors::KafkaError;
 use ottla_core::raft::checkpoint::SnapshotId;
-use std::os::unix::fs::FileExt;
 
 typed_api!("FetchSnapshot", 59, 0..=1, FetchSnapshotRequest, handle; ClusterAction Cluster else fetch_snapshot);
 
@@ -85,7 +84,7 @@ fn read(view: &MetadataLogView, asked: &Asked, limit: u64) -> PartitionSnapshot 
         return out;
     };
     let mut bytes = vec![0; usize::try_from(rest.min(limit)).unwrap_or(0)];
-    match file.read_exact_at(&mut bytes, size - rest) {
+    match ottla_os::file::read_exact_at(&file, &mut bytes, size - rest) {
         Ok(()) => {
             out.size = i64::try_from(size).unwrap_or(i64::MAX);
             out.unaligned_records = Bytes::from(bytes);

@@ -3,8 +3,9 @@
 //! Every heartbeat names the subscription, so every answer has the assignment, and none that is lost matters.
 
 use crate::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use crate::{Backoff, Client, Error, Result, StrBytes, To, codes, text, time};
+use crate::{Backoff, Client, Error, Result, StrBytes, To, codes, text};
 use ottla_base::ids::Uuid;
+use ottla_net::time;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::watch;

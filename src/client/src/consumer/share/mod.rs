@@ -11,11 +11,11 @@ mod session;
 
 use super::{ConsumerConfig, Visit};
 use crate::layout::{Layout, Lookups};
-use crate::time::{self, Instant};
 use crate::{Client, Error, Result, TopicPartition, text};
 use member::{Assignment, Member};
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
+use ottla_net::time::{self, Instant};
 use session::ShareSession;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,11 +1,12 @@
 //! The lock on a log directory (`.lock`): one process, one node. Real disks only.
 //!
-//! Java's `FileChannel.tryLock` is a POSIX record lock (fcntl), Rust's `File::try_lock` is flock; on Linux neither sees
-//! the other. Both are taken: the first keeps Apache Kafka out, the second a second node. A record lock falls as soon as
-//! *any* descriptor of the file is closed in this process, so the list of what this process holds is asked before the file
-//! is opened.
+//! Java's `FileChannel.tryLock` is a POSIX record lock (fcntl), so each variant takes one to keep Apache Kafka out.
+//! A record lock does not keep out its own process, and ends as soon as *any* descriptor of the file is closed there.
+//! So the list of what this process holds is asked before the file is opened.
 
+use crate::variant;
 use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
@@ -39,8 +40,8 @@ pub enum LockError {
 #[derive(Debug)]
 pub struct DirLock {
     key: PathBuf,
-    // Closing it releases both locks, if no child of this process holds a copy.
-    file: fs::File,
+    /// `None` only while it is dropped.
+    file: Option<fs::File>,
 }
 
 impl DirLock {
@@ -55,27 +56,33 @@ impl DirLock {
         }
         let open = fs::OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(LOCK_FILE));
         let file = open.map_err(error)?;
-        match file.try_lock() {
+        match variant::try_lock(&file) {
             Ok(()) => {}
             Err(fs::TryLockError::WouldBlock) => return Err(held()),
             Err(fs::TryLockError::Error(source)) => return Err(error(source)),
         }
-        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => {}
-            Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => return Err(held()),
-            Err(errno) => return Err(error(errno.into())),
-        }
         all.insert(key.clone());
-        Ok(DirLock { key, file })
+        Ok(DirLock { key, file: Some(file) })
     }
 }
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        // A child that was just forked has a copy of the file until it runs its program.
-        let _ = self.file.unlock();
+        // The file is closed first: later, that would end the record lock of the next holder in this process.
+        if let Some(file) = self.file.take() {
+            // A child that was just forked has a copy of the file, and of its flock, until it runs its program.
+            let _ = file.unlock();
+        }
         HELD.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.key);
     }
+}
+
+/// Takes a record lock on the whole file, without waiting.
+pub(crate) fn try_record_lock(file: &fs::File) -> Result<(), fs::TryLockError> {
+    fcntl_lock(file, FlockOperation::NonBlockingLockExclusive).map_err(|error| match error {
+        Errno::AGAIN | Errno::ACCESS => fs::TryLockError::WouldBlock,
+        other => fs::TryLockError::Error(other.into()),
+    })
 }
 
 #[cfg(test)]
@@ -96,7 +103,7 @@ mod tests {
     fn a_directory_is_free_although_a_child_still_has_its_file() {
         let dir = tempfile::tempdir().unwrap();
         let lock = DirLock::acquire(dir.path()).unwrap();
-        let _of_child = lock.file.try_clone().unwrap();
+        let _of_child = lock.file.as_ref().unwrap().try_clone().unwrap();
         drop(lock);
         DirLock::acquire(dir.path()).unwrap();
     }

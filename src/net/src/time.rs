@@ -3,7 +3,8 @@
 //! A node runs on the machine's time, unless it is started with a [`MovableClock`]. That clock belongs to the node's threads, as a runtime
 //! does, so nodes in one process have each their own, and nothing has to be handed to every place that waits.
 //!
-//! Invariant: nothing else in this crate or the broker reads the machine's clock or uses tokio's timers (`clippy.toml` holds it).
+//! Invariant: nothing else in this crate, the client or the broker reads the machine's clock or uses tokio's timers.
+//! Their `clippy.toml` holds that.
 //! Deliberately absent: a move does not wake threads that block. The controller's notices at its next message or deadline.
 
 #![allow(clippy::disallowed_methods)]

@@ -66,7 +66,7 @@ impl Transport {
 
     /// Bytes that wait in the kernel to be read, as far as that can be told.
     pub fn arrived(&self) -> usize {
-        rustix::io::ioctl_fionread(self.socket()).ok().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(0)
+        ottla_os::socket::arrived_bytes(self.socket())
     }
 
     /// The other side's, which the handshake has verified.

@@ -1,9 +1,10 @@
-//! This machine's names. Pure but for what the system says about itself.
+//! This machine's names. No resolver is asked, so nothing here waits for a network.
 
 use std::net::IpAddr;
 
-/// What others are told to connect to when no host is configured. They may know the machine by its full name only, as the pods of a
-/// Kubernetes cluster do; Java has it from the resolver (`getCanonicalHostName`), of which `/etc/hosts` is the part that is read here.
+/// The name that others are told to connect to when no host is configured. They may know the machine by its full name
+/// only, as the pods of Kubernetes do. Java gets that from the resolver (`getCanonicalHostName`), Ottla from
+/// `/etc/hosts`.
 pub fn own_name() -> String {
     let name = node_name();
     if name.is_empty() {
@@ -33,7 +34,8 @@ fn canonical_name<'a>(hosts: &'a str, name: &str) -> Option<&'a str> {
     own.clone().find_map(first)
 }
 
-/// Whether a host can only be this machine. No name is looked up: one that several machines share would have an address here too.
+/// Whether a host can only be this machine. No name is looked up: one that several machines share would have an
+/// address here too.
 pub fn is_local(host: &str) -> bool {
     // A name without its last parts is completed by the resolver.
     let own = own_name().to_lowercase();

@@ -1,0 +1,34 @@
+//! What Ottla asks of the operating system beyond the portable parts of `std` and tokio. Any thread calls it.
+//!
+//! The public modules have one job each. Calls that differ between systems are in two variants with the same functions:
+//! `linux`, and `portable`, which macOS takes and which the feature `portable` chooses on Linux. `apple` has the few
+//! calls that `portable` makes on macOS only.
+//!
+//! Invariant: no other crate of the product names rustix, libc, socket2, `std::os` or `/proc` (`tests/floors.rs`).
+//! Deliberately absent: log lines. The caller knows the logger, and what a failure means.
+
+pub mod file;
+pub mod host;
+pub mod limits;
+pub mod lock;
+pub mod memory;
+pub mod output;
+pub mod parent;
+pub mod process;
+pub mod signal;
+pub mod socket;
+pub mod usage;
+
+#[cfg(target_vendor = "apple")]
+mod apple;
+#[cfg(all(target_os = "linux", any(test, not(feature = "portable"))))]
+mod linux;
+#[cfg(any(test, feature = "portable", not(target_os = "linux")))]
+mod portable;
+#[cfg(test)]
+mod variant_tests;
+
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+use linux as variant;
+#[cfg(any(feature = "portable", not(target_os = "linux")))]
+use portable as variant;

@@ -1,0 +1,151 @@
+//! The Linux variant. The public functions that call these say what they promise.
+
+use crate::process::Process;
+use crate::usage::Usage;
+use rustix::fs::{FallocateFlags, fallocate, sendfile, syncfs};
+use rustix::io::{Errno, ReadWriteFlags, ioctl_fionread, preadv2};
+use rustix::net::{SendFlags, send};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
+use socket2::Socket;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, IoSliceMut};
+use std::os::fd::BorrowedFd;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+pub const READS_CACHED: bool = true;
+pub const SENDS_FILES: bool = true;
+
+pub fn read_cached_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+    match preadv2(file, &mut [IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) {
+        Ok(read) => Ok(Some(read)),
+        Err(Errno::AGAIN | Errno::INTR) => Ok(None),
+        // A file system or a kernel that cannot tell is read as if everything were in memory.
+        Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => crate::file::read_at(file, buf, offset).map(Some),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub fn sync_data(file: &File) -> io::Result<()> {
+    file.sync_data()
+}
+
+pub fn sync_all(file: &File) -> io::Result<()> {
+    file.sync_all()
+}
+
+pub fn sync_tree(dir: &Path) -> io::Result<()> {
+    Ok(syncfs(File::open(dir)?)?)
+}
+
+pub fn allocate(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
+    Ok(fallocate(file, FallocateFlags::empty(), offset, bytes)?)
+}
+
+pub fn is_lasting_mount(point: &str) -> bool {
+    has_lasting_mount(&fs::read_to_string("/proc/self/mountinfo").unwrap_or_default(), point)
+}
+
+/// A tmpfs of the container's own does not last. With `--read-only`, podman mounts one on /tmp unasked.
+fn has_lasting_mount(mountinfo: &str, wanted: &str) -> bool {
+    mountinfo.lines().any(|line| {
+        let mut fields = line.split(' ').skip(3);
+        let (root, point) = (fields.next(), fields.next());
+        point == Some(wanted) && !(root == Some("/") && line.contains(" - tmpfs "))
+    })
+}
+
+/// Takes flock and a record lock, of which neither sees the other on Linux. The record lock keeps Apache Kafka out.
+/// flock keeps a second node out, also if something in this process has closed another descriptor of the file.
+pub fn try_lock(file: &File) -> Result<(), TryLockError> {
+    file.try_lock()?;
+    crate::lock::try_record_lock(file)
+}
+
+pub fn limit_unacknowledged(socket: &Socket, limit: Duration) -> io::Result<()> {
+    socket.set_tcp_user_timeout(Some(limit))
+}
+
+pub fn send_before_file(socket: BorrowedFd<'_>, head: &[u8]) -> io::Result<usize> {
+    Ok(send(socket, head, SendFlags::MORE | SendFlags::NOSIGNAL)?)
+}
+
+pub fn send_file(socket: BorrowedFd<'_>, file: &File, position: &mut u64, len: usize) -> io::Result<usize> {
+    Ok(sendfile(socket, file, Some(position), len)?)
+}
+
+pub fn ephemeral_port_min() -> Option<u16> {
+    fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?.split_whitespace().next()?.parse().ok()
+}
+
+pub fn unread_bytes(pipe: BorrowedFd<'_>) -> u64 {
+    ioctl_fionread(pipe).unwrap_or(0)
+}
+
+pub fn open_files_max() -> Option<u64> {
+    getrlimit(Resource::Nofile).current
+}
+
+pub fn raise_open_files_max() -> io::Result<()> {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current != maximum {
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    }
+    Ok(())
+}
+
+pub fn usage() -> Usage {
+    Usage {
+        open_files: fs::read_dir("/proc/self/fd").ok().map(|open| open.count() as u64),
+        resident_bytes: number_behind("VmRSS:", "/proc/self/status").map(|kib| kib * 1024),
+        disk_read_bytes: number_behind("read_bytes:", "/proc/self/io"),
+        disk_written_bytes: number_behind("write_bytes:", "/proc/self/io"),
+    }
+}
+
+fn number_behind(key: &str, file: &str) -> Option<u64> {
+    let text = fs::read_to_string(file).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
+}
+
+pub fn terminate_at_end_of_parent() -> io::Result<()> {
+    Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
+}
+
+pub fn processes() -> io::Result<Vec<Process>> {
+    let unreadable = |error: io::Error| io::Error::new(error.kind(), format!("/proc cannot be read: {error}"));
+    let process = |entry: io::Result<fs::DirEntry>| {
+        let entry = entry.ok()?;
+        let id = entry.file_name().to_str()?.parse().ok()?;
+        let line = fs::read(entry.path().join("cmdline")).ok()?;
+        let command_line = String::from_utf8_lossy(&line).split_terminator('\0').map(str::to_owned).collect();
+        Some(Process { id, command_line })
+    };
+    Ok(fs::read_dir("/proc").map_err(unreadable)?.filter_map(process).collect())
+}
+
+pub fn program_of(id: u32) -> io::Result<PathBuf> {
+    fs::read_link(format!("/proc/{id}/exe"))
+}
+
+pub fn resolve_for(id: u32, path: &Path) -> io::Result<PathBuf> {
+    let (link, rest) = path.strip_prefix("/").map_or(("cwd", path), |below_root| ("root", below_root));
+    Ok(Path::new(&format!("/proc/{id}/{link}")).join(rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_lasts_and_a_tmpfs_of_the_container_does_not() {
+        for (line, lasts) in [
+            ("36 35 8:1 /volumes/a/_data /tmp rw - ext4 /dev/sda1 rw", true),
+            ("36 35 0:40 /shared /tmp rw - tmpfs tmpfs rw", true),
+            ("36 35 0:40 / /tmp rw - tmpfs tmpfs rw", false),
+            ("36 35 8:1 /volumes/a/_data /tmp/a rw - ext4 /dev/sda1 rw", false),
+        ] {
+            assert_eq!(has_lasting_mount(line, "/tmp"), lasts, "{line}");
+        }
+    }
+}

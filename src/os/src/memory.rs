@@ -1,0 +1,29 @@
+//! The allocator, and how its free memory goes back to the system. Both follow from the C library, not the variant.
+
+/// musl's allocator has one lock for all threads, and asks the kernel for each large buffer.
+#[cfg(target_env = "musl")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Whether [`release`] reaches only the memory of the calling thread, so that each thread has to call it.
+pub const IS_PER_THREAD: bool = cfg!(target_env = "musl");
+
+// SAFETY: these are the signatures of mimalloc.h and malloc.h. Neither takes a pointer, and any thread may call them at
+// any time.
+#[allow(unsafe_code)]
+unsafe extern "C" {
+    #[cfg(target_env = "musl")]
+    safe fn mi_collect(force: bool);
+    #[cfg(target_env = "gnu")]
+    safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
+}
+
+/// Gives freed memory back to the system.
+pub fn release() {
+    #[cfg(target_env = "musl")]
+    mi_collect(true);
+    #[cfg(target_env = "gnu")]
+    malloc_trim(0);
+    #[cfg(target_vendor = "apple")]
+    crate::apple::release_memory();
+}

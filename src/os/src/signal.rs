@@ -1,0 +1,93 @@
+//! Signals: sending them, and waiting for them.
+
+use rustix::io::Errno;
+use rustix::process::{self, Pid, kill_process};
+use std::io;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Signal(process::Signal);
+
+impl Signal {
+    pub const CONT: Signal = Signal(process::Signal::CONT);
+    pub const HUP: Signal = Signal(process::Signal::HUP);
+    pub const INT: Signal = Signal(process::Signal::INT);
+    pub const KILL: Signal = Signal(process::Signal::KILL);
+    pub const QUIT: Signal = Signal(process::Signal::QUIT);
+    pub const STOP: Signal = Signal(process::Signal::STOP);
+    pub const TERM: Signal = Signal(process::Signal::TERM);
+
+    /// `None` unless the system has a name for this number.
+    pub fn from_number(number: i32) -> Option<Signal> {
+        process::Signal::from_named_raw(number).map(Signal)
+    }
+
+    pub fn number(self) -> i32 {
+        self.0.as_raw()
+    }
+
+    /// Sends it to one process. That the process has ended meanwhile is no error.
+    pub fn send_to(self, process_id: u32) -> io::Result<()> {
+        let id = i32::try_from(process_id).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidInput)?;
+        match kill_process(id, self.0) {
+            Ok(()) | Err(Errno::SRCH) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Whether this process ignores it, as one does SIGHUP under `nohup`. Listening for a signal ends that.
+    #[allow(unsafe_code)]
+    pub fn is_ignored(self) -> bool {
+        // SAFETY: zeros are a valid `sigaction`. Without a new action the call only writes the current one to it.
+        unsafe {
+            let mut action: libc::sigaction = std::mem::zeroed();
+            libc::sigaction(self.number(), std::ptr::null(), &raw mut action) == 0
+                && action.sa_sigaction == libc::SIG_IGN
+        }
+    }
+
+    /// From now on it does not end the process. Precondition: inside a runtime of tokio.
+    #[cfg(feature = "tokio")]
+    pub fn listen(self) -> io::Result<Listener> {
+        use tokio::signal::unix::{SignalKind, signal};
+        signal(SignalKind::from_raw(self.number())).map(Listener)
+    }
+}
+
+/// The arrivals of one signal.
+#[cfg(feature = "tokio")]
+#[derive(Debug)]
+pub struct Listener(tokio::signal::unix::Signal);
+
+#[cfg(feature = "tokio")]
+impl Listener {
+    /// Waits for the next arrival. None is lost if the wait is given up.
+    pub async fn arrived(&mut self) {
+        self.0.recv().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::{Command, Stdio};
+
+    #[test]
+    fn a_signal_reaches_its_process_and_never_a_group() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+        let _input = child.stdin.take();
+        Signal::KILL.send_to(child.id()).unwrap();
+        assert_eq!(child.wait().unwrap().signal().and_then(Signal::from_number), Some(Signal::KILL));
+        // The system would take these for this process's group, and for all processes.
+        for id in [0, u32::MAX] {
+            assert_eq!(Signal::CONT.send_to(id).unwrap_err().kind(), io::ErrorKind::InvalidInput);
+        }
+    }
+
+    #[test]
+    fn an_ignored_signal_is_told_from_others() {
+        // Rust's runtime ignores SIGPIPE, and nobody can ignore SIGKILL.
+        assert!(Signal(process::Signal::PIPE).is_ignored());
+        assert!(!Signal::KILL.is_ignored());
+    }
+}

@@ -1,0 +1,107 @@
+//! TCP sockets: listening, options that `std` and tokio lack, and sending a file.
+
+use crate::variant;
+use rustix::io::{Errno, ioctl_fionread};
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use std::fs::File;
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::AsFd;
+use std::time::Duration;
+
+/// Whether there is [`send_file`]. Where there is not, the caller reads the file and writes what it has read.
+pub const SENDS_FILES: bool = variant::SENDS_FILES;
+
+/// How the listening sockets of a node are made.
+#[derive(Clone, Copy, Debug)]
+pub struct SocketOptions {
+    /// `socket.listen.backlog.size`.
+    pub backlog: i32,
+    /// `socket.receive.buffer.bytes`; `None` leaves the size to the system.
+    pub receive_buffer_bytes: Option<usize>,
+}
+
+/// A socket that listens on `address`, and does not block.
+pub fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+    socket.set_reuse_address(true)?;
+    if address.is_ipv6() {
+        // The wildcard serves both families, as Java's does; a specific address serves its own.
+        socket.set_only_v6(!address.ip().is_unspecified())?;
+    }
+    socket.set_nonblocking(true)?;
+    if let Some(bytes) = options.receive_buffer_bytes {
+        // Before listening: accepted sockets inherit it, and the window's scale is agreed upon in the handshake.
+        socket.set_recv_buffer_size(bytes)?;
+    }
+    socket.bind(&address.into())?;
+    socket.listen(options.backlog)?;
+    Ok(socket.into())
+}
+
+/// Whether [`listen`] has failed because the machine has no such address, or no such family of addresses.
+pub fn is_unavailable(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::AddrNotAvailable || Errno::from_io_error(error) == Some(Errno::AFNOSUPPORT)
+}
+
+/// Gives an accepted socket what Kafka's `Acceptor.configureAcceptedSocketChannel` gives it.
+pub fn configure_accepted(socket: &impl AsFd, send_buffer_bytes: Option<usize>) -> io::Result<()> {
+    let socket = SockRef::from(socket);
+    socket.set_tcp_nodelay(true)?;
+    socket.set_keepalive(true)?;
+    send_buffer_bytes.map_or(Ok(()), |bytes| socket.set_send_buffer_size(bytes))
+}
+
+/// Has the connection fail when the other machine leaves bytes unacknowledged for about `limit`.
+pub fn limit_unacknowledged(socket: &impl AsFd, limit: Duration) -> io::Result<()> {
+    variant::limit_unacknowledged(&SockRef::from(socket), limit)
+}
+
+/// The bytes that wait in the kernel to be read; 0 if that cannot be told.
+pub fn arrived_bytes(socket: &impl AsFd) -> usize {
+    ioctl_fionread(socket).ok().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(0)
+}
+
+/// Sends some of `head`, which waits for the file behind it so that both share a packet. Returns how many bytes.
+/// Fails with `Unsupported` unless [`SENDS_FILES`].
+pub fn send_before_file(socket: &impl AsFd, head: &[u8]) -> io::Result<usize> {
+    variant::send_before_file(socket.as_fd(), head)
+}
+
+/// Sends up to `len` bytes of `file` without copying them, and moves `position` on. Returns how many: 0 at the end of
+/// the file. Fails with `Unsupported` unless [`SENDS_FILES`].
+pub fn send_file(socket: &impl AsFd, file: &File, position: &mut u64, len: usize) -> io::Result<usize> {
+    variant::send_file(socket.as_fd(), file, position, len)
+}
+
+/// The system gives no lower port than this to a client's socket.
+pub fn ephemeral_port_min() -> u16 {
+    /// Linux's default. That of macOS is higher.
+    const USUAL: u16 = 32_768;
+    variant::ephemeral_port_min().unwrap_or(USUAL)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpStream;
+
+    #[test]
+    fn sockets_get_the_buffers_that_were_asked_for() {
+        let options = SocketOptions { backlog: 5, receive_buffer_bytes: Some(20_000) };
+        let listener = listen(SocketAddr::from(([127, 0, 0, 1], 0)), options).unwrap();
+        listener.set_nonblocking(false).unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (stream, _) = listener.accept().unwrap();
+        configure_accepted(&stream, Some(30_000)).unwrap();
+        let socket = SockRef::from(&stream);
+        assert!(socket.keepalive().unwrap() && stream.nodelay().unwrap());
+        let sizes = (socket.recv_buffer_size().unwrap(), socket.send_buffer_size().unwrap());
+        if cfg!(target_os = "linux") {
+            // Linux doubles what it is asked for, to have room for its own bookkeeping.
+            assert_eq!(sizes, (40_000, 60_000));
+        } else {
+            assert!(sizes.0 >= 20_000 && sizes.1 >= 30_000, "{sizes:?}");
+        }
+    }
+}
