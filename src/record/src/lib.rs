@@ -15,3 +15,4 @@ pub mod codec;
 pub mod compression;
 pub mod control;
 pub mod generated;
+mod scratch;

@@ -12,6 +12,8 @@ use super::record::{
 };
 use super::{BatchError, BatchHeader, RECORDS_OFFSET};
 use crate::compression::{CompressionType, Decompressor, is_limit_reached};
+use crate::scratch::Scratch;
+use std::cell::Cell;
 use std::io::{self, Read};
 use std::ops::RangeInclusive;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -24,6 +26,10 @@ const LARGE: usize = 64 << 20;
 static LARGE_BUFFER: Mutex<()> = Mutex::new(());
 const ABOVE_LIMIT: BatchError =
     BatchError::InvalidRecord("Invalid record size: negative, or above max.decompressed.message.bytes");
+
+thread_local! {
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// What a record is, without its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +52,7 @@ pub struct RecordStream<'a> {
     /// The sizes that a record may say that it has.
     sizes: RangeInclusive<i32>,
     /// Decompressed and not read yet: `buffer[start..end]`.
-    buffer: Vec<u8>,
+    buffer: Scratch,
     start: usize,
     end: usize,
     left: i32,
@@ -69,12 +75,13 @@ impl<'a> RecordStream<'a> {
         let (codec, payload) =
             if header.record_count == 0 { (CompressionType::None, &[][..]) } else { (codec, payload) };
         let source = Decompressor::new(codec, payload, limit).map_err(|e| failed(&e, limit))?;
-        let chunk = payload.len().saturating_mul(4).clamp(256, CHUNK);
+        let mut buffer = Scratch::take(&SPARE);
+        buffer.resize(CHUNK, 0);
         Ok(RecordStream {
             source,
             limit,
             sizes: i32::MIN..=i32::MAX,
-            buffer: vec![0; chunk],
+            buffer,
             start: 0,
             end: 0,
             left: header.record_count,
@@ -282,7 +289,7 @@ impl<'a> RecordStream<'a> {
                 self.large = Some(LARGE_BUFFER.lock().unwrap_or_else(PoisonError::into_inner));
             }
             // Doubles with what has come out, never with what a length announces.
-            self.buffer.resize(self.buffer.len() * 2, 0);
+            self.buffer.resize(self.end * 2, 0);
         }
         loop {
             match self.source.read(self.buffer.get_mut(self.end..).unwrap_or(&mut [])) {

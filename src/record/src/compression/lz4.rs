@@ -8,7 +8,9 @@
 //! Invariant: one block (at most 4 MiB, and at most what its bytes can expand to) is in memory at a time.
 
 use super::corrupt;
+use crate::scratch::Scratch;
 use lz4::block::{CompressionMode, compress_bound, compress_to_buffer};
+use std::cell::Cell;
 use std::io::{self, Read, Write};
 
 const MAGIC: u32 = 0x184D_2204;
@@ -16,13 +18,18 @@ const INCOMPRESSIBLE: u32 = 0x8000_0000;
 /// A match of any length costs a byte per 255 bytes, after its first few.
 const MAX_EXPANSION: usize = 256;
 
+thread_local! {
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
 pub(super) struct Decoder<'a> {
     rest: &'a [u8],
     max_block: usize,
     block_checksum: bool,
     content_checksum: bool,
-    /// The current block where it was compressed; a stored block is read from the input.
-    buffer: Vec<u8>,
+    /// Its first `filled` bytes are the current block, if that was compressed. A stored block is read from the input.
+    buffer: Scratch,
+    filled: usize,
     stored: Option<&'a [u8]>,
     position: usize,
     finished: bool,
@@ -77,7 +84,8 @@ impl<'a> Decoder<'a> {
             max_block,
             block_checksum: flg & 0x10 != 0,
             content_checksum: flg & 0x04 != 0,
-            buffer: Vec::new(),
+            buffer: Scratch::take(&SPARE),
+            filled: 0,
             stored: None,
             position: 0,
             finished: false,
@@ -85,13 +93,13 @@ impl<'a> Decoder<'a> {
     }
 
     fn block(&self) -> &[u8] {
-        self.stored.unwrap_or(&self.buffer).get(self.position..).unwrap_or(&[])
+        self.stored.unwrap_or(&self.buffer[..self.filled]).get(self.position..).unwrap_or(&[])
     }
 
     fn next_block(&mut self) -> io::Result<()> {
         self.position = 0;
         self.stored = None;
-        self.buffer.clear();
+        self.filled = 0;
         let word = le32(&mut self.rest)?;
         let size = (word & !INCOMPRESSIBLE) as usize;
         if size == 0 {
@@ -109,9 +117,8 @@ impl<'a> Decoder<'a> {
         if word & INCOMPRESSIBLE != 0 {
             self.stored = Some(block);
         } else {
-            self.buffer.resize(self.max_block.min(size.saturating_mul(MAX_EXPANSION)), 0);
-            let n = lz4_flex::block::decompress_into(block, &mut self.buffer).map_err(io::Error::other)?;
-            self.buffer.truncate(n);
+            let room = self.buffer.room(self.max_block.min(size.saturating_mul(MAX_EXPANSION)));
+            self.filled = lz4_flex::block::decompress_into(block, room).map_err(io::Error::other)?;
         }
         if self.block_checksum && le32(&mut self.rest)? != xxh32(block) {
             return Err(corrupt("lz4: block checksum mismatch"));

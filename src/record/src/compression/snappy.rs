@@ -5,6 +5,8 @@
 //! expand to and the caller's limit allow.
 
 use super::{corrupt, limit_reached};
+use crate::scratch::Scratch;
+use std::cell::Cell;
 use std::io::{self, Read, Write};
 
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
@@ -14,10 +16,16 @@ const BLOCK_SIZE: usize = 32 * 1024;
 /// A copy element of 3 bytes gives at most 64 bytes.
 const MAX_EXPANSION: usize = 22;
 
+thread_local! {
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
 pub(super) struct Decoder<'a> {
     rest: &'a [u8],
     framed: bool,
-    block: Vec<u8>,
+    /// Its first `filled` bytes are the current block.
+    block: Scratch,
+    filled: usize,
     position: usize,
     left: usize,
 }
@@ -34,7 +42,7 @@ impl<'a> Decoder<'a> {
         } else {
             input
         };
-        Ok(Decoder { rest, framed, block: Vec::new(), position: 0, left: limit })
+        Ok(Decoder { rest, framed, block: Scratch::take(&SPARE), filled: 0, position: 0, left: limit })
     }
 
     /// The next block's compressed bytes; `None` at the end.
@@ -68,11 +76,11 @@ impl<'a> Decoder<'a> {
                 return Err(corrupt("snappy: length is a lie"));
             }
             self.left = self.left.checked_sub(size).ok_or_else(limit_reached)?;
-            self.block.resize(size, 0);
             self.position = 0;
-            let n = snap::raw::Decoder::new().decompress(compressed, &mut self.block).map_err(io::Error::other)?;
-            self.block.truncate(n);
-            if n > 0 {
+            self.filled = 0;
+            let room = self.block.room(size);
+            self.filled = snap::raw::Decoder::new().decompress(compressed, room).map_err(io::Error::other)?;
+            if self.filled > 0 {
                 return Ok(true);
             }
         }
@@ -82,10 +90,10 @@ impl<'a> Decoder<'a> {
 
 impl Read for Decoder<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        if self.position == self.block.len() && !self.fill()? {
+        if self.position == self.filled && !self.fill()? {
             return Ok(0);
         }
-        let n = self.block.get(self.position..).unwrap_or(&[]).read(out)?;
+        let n = self.block.get(self.position..self.filled).unwrap_or(&[]).read(out)?;
         self.position += n;
         Ok(n)
     }

@@ -1,0 +1,56 @@
+//! Buffers for decompression that a thread keeps from batch to batch. Allocating and zeroing one costs more than
+//! decompressing a small batch.
+
+use std::cell::Cell;
+use std::ops::{Deref, DerefMut};
+use std::thread::LocalKey;
+
+/// A larger buffer is not kept. Kafka's clients write blocks of 64 KiB at most.
+const KEEP_BYTES: usize = 256 * 1024;
+
+/// Where a thread keeps one buffer.
+pub(crate) type Spare = LocalKey<Cell<Vec<u8>>>;
+
+/// A buffer that goes back to its thread when dropped. It begins with the length and the bytes of its last use.
+#[derive(Debug)]
+pub(crate) struct Scratch {
+    bytes: Vec<u8>,
+    spare: &'static Spare,
+}
+
+impl Scratch {
+    pub(crate) fn take(spare: &'static Spare) -> Scratch {
+        Scratch { bytes: spare.take(), spare }
+    }
+
+    /// The first `len` bytes, to be written over.
+    pub(crate) fn room(&mut self, len: usize) -> &mut [u8] {
+        if self.bytes.len() < len {
+            self.bytes.resize(len, 0);
+        }
+        &mut self.bytes[..len]
+    }
+}
+
+impl Deref for Scratch {
+    type Target = Vec<u8>;
+
+    fn deref(&self) -> &Vec<u8> {
+        &self.bytes
+    }
+}
+
+impl DerefMut for Scratch {
+    fn deref_mut(&mut self) -> &mut Vec<u8> {
+        &mut self.bytes
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        if self.bytes.capacity() <= KEEP_BYTES {
+            // A thread that is ending keeps nothing.
+            let _ = self.spare.try_with(|spare| spare.set(std::mem::take(&mut self.bytes)));
+        }
+    }
+}
