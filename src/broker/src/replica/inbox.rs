@@ -3,24 +3,21 @@
 //! Whoever finds the state idle drains the inbox on the thread that it is on, so an idle actor answers without a thread
 //! hop; under contention the owner takes what others left behind, several at a time.
 //!
-//! Reading requests is faster than writing them. Whoever gets far ahead of the owner waits for it a moment: else all that a thousand producers
-//! have sent lies in memory, and has left the processor's cache when it is written.
+//! Reading requests is faster than writing them. Whoever gets far ahead of the owner waits for it, without holding a thread:
+//! else all that a thousand producers have sent lies in memory, and has left the processor's cache when it is written.
 //!
 //! Invariants: messages are handled in the order in which they entered the inbox; a message that was accepted is
 //! handled; no lock is held across an await; the inbox holds at most its capacity.
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
-use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How many messages are handled before others may take over.
 const MAX_GROUP: usize = 64;
-/// With so many bytes a group is full too, and whoever enters more waits until the owner takes one.
+/// With so many bytes a group is full too, and so is the inbox.
 const GROUP_BYTES: usize = 2 << 20;
-/// An owner that takes none for so long is held up by its disk. Nobody waits for it until it does.
-const PATIENCE: Duration = Duration::from_millis(5);
 
 /// State that handles messages, several at a time.
 pub trait Handle {
@@ -38,7 +35,6 @@ pub trait Handle {
 struct Inbox<M> {
     messages: VecDeque<M>,
     bytes: usize,
-    is_held_up: bool,
 }
 
 /// State `S` with its inbox.
@@ -48,14 +44,13 @@ pub struct Actor<S: Handle> {
     inbox: Mutex<Inbox<S::Message>>,
     capacity: usize,
     room: Notify,
-    taken: Condvar,
 }
 
 impl<S: Handle> Actor<S> {
     /// An idle actor.
     pub fn new(state: S, capacity: usize) -> Actor<S> {
-        let inbox = Mutex::new(Inbox { messages: VecDeque::new(), bytes: 0, is_held_up: false });
-        Actor { state: Mutex::new(state), inbox, capacity, room: Notify::new(), taken: Condvar::new() }
+        let inbox = Mutex::new(Inbox { messages: VecDeque::new(), bytes: 0 });
+        Actor { state: Mutex::new(state), inbox, capacity, room: Notify::new() }
     }
 
     /// Enters `message` and, if nobody else is at it, handles everything in the inbox. Gives the message back when the
@@ -70,7 +65,7 @@ impl<S: Handle> Actor<S> {
     /// the inbox is full.
     pub fn enter(&self, message: S::Message) -> Result<(), S::Message> {
         let mut inbox = self.inbox.lock();
-        if inbox.messages.len() >= self.capacity {
+        if inbox.messages.len() >= self.capacity || inbox.bytes >= GROUP_BYTES {
             return Err(message);
         }
         inbox.bytes += S::bytes(&message);
@@ -86,6 +81,8 @@ impl<S: Handle> Actor<S> {
                 Ok(()) => return,
                 Err(back) => message = back,
             }
+            // What fills the inbox may have been entered by this very caller, and not be drained yet.
+            self.drain();
             room.await;
         }
     }
@@ -100,7 +97,7 @@ impl<S: Handle> Actor<S> {
         self.len() == 0
     }
 
-    /// Handles what is in the inbox unless somebody else is at it. If much waits for that one, it blocks for up to 5 ms.
+    /// Handles what is in the inbox unless somebody else is at it.
     pub fn drain(&self) {
         // An owner that is about to leave may have looked at the inbox before our message came: look again after it
         // has left, until the inbox is empty or somebody else owns the state.
@@ -118,10 +115,6 @@ impl<S: Handle> Actor<S> {
                 return;
             }
         }
-        let mut inbox = self.inbox.lock();
-        if inbox.bytes >= GROUP_BYTES && !inbox.is_held_up && self.taken.wait_for(&mut inbox, PATIENCE).timed_out() {
-            inbox.is_held_up = true;
-        }
     }
 
     fn take_group(&self) -> SmallVec<[S::Message; 1]> {
@@ -131,8 +124,6 @@ impl<S: Handle> Actor<S> {
             (count, bytes) = (count + 1, bytes + S::bytes(next));
         }
         inbox.bytes -= bytes;
-        inbox.is_held_up = false;
-        self.taken.notify_all();
         inbox.messages.drain(..count).collect()
     }
 
@@ -159,7 +150,7 @@ mod tests {
         type Message = (usize, usize);
 
         fn bytes((_, number): &(usize, usize)) -> usize {
-            100 * number
+            number % 100
         }
 
         fn handle(&mut self, messages: &mut dyn Iterator<Item = (usize, usize)>) {
@@ -221,17 +212,17 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_is_waited_for_only_when_much_waits_for_it_and_not_for_ever() {
-        let (actor, half) = (Actor::new(Groups::default(), 10), GROUP_BYTES / 2);
+    fn a_sender_far_ahead_of_the_owner_waits_without_blocking() {
+        let actor = Actor::new(Groups::default(), 10);
+        let half = GROUP_BYTES / 2;
+        let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
+        let mut third = std::pin::pin!(actor.send(1));
         actor.with(|_| {
-            for (bytes, was_waited_for) in [(half, false), (half, true), (3 * half, true), (1, true)] {
-                assert_eq!(actor.try_send(bytes), Ok(()));
-                assert_eq!(actor.inbox.lock().is_held_up, was_waited_for);
-            }
+            assert_eq!([half, half, 1].map(|bytes| actor.try_send(bytes)), [Ok(()), Ok(()), Err(1)]);
+            assert!(third.as_mut().poll(&mut cx).is_pending());
         });
-        assert_eq!(actor.with(|state| state.0.clone()), [vec![half, half], vec![3 * half], vec![1]]);
-        let inbox = actor.inbox.lock();
-        assert_eq!((inbox.bytes, inbox.is_held_up), (0, false));
+        assert!(third.poll(&mut cx).is_ready());
+        assert_eq!(actor.with(|state| state.0.clone()), [vec![half, half], vec![1]]);
     }
 
     #[test]
