@@ -478,7 +478,7 @@ fn a_batch_that_takes_long_to_validate_keeps_its_place() {
     }
 }
 
-/// Requests of a stream gather in the kernel until there are several. Whatever ends the stream is not left there.
+/// Requests that were read together are appended together. Whatever ends the stream is not held back.
 #[test]
 fn the_end_of_a_stream_is_answered_in_order() {
     let broker = Broker::start();

@@ -7,7 +7,11 @@
 //! response names and under which session. Follows `FetchManager`, `FetchContext`, `FetchSession` and
 //! `FetchSessionCacheShard` of Kafka 4.3.1.
 //!
+//! A partition that had nothing to read is *settled*: fetches pass it over until its replica marks it in the session's
+//! [`Watch`], so a reader of thousands costs as much as the partitions that are written to.
+//!
 //! Invariants
+//! - All partitions are read when the metadata or the reader has changed, and at the latest after [`SETTLED_MS`].
 //! - A partition that returned records goes to the end of its session, so that a small `max_bytes` starves none.
 //! - A partition whose answer was an error is sent again when the error has gone.
 //! - Sessions and remembered partitions are bounded; who gets no session is answered with session id 0 and asks in full.
@@ -19,15 +23,20 @@
 
 mod cache;
 mod session;
+mod watch;
 
 use crate::errors::KafkaError;
+use crate::partition::ReadBound;
 use cache::{CacheShard, NewSession};
 use ottla_base::clock::Now;
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_base::rng::Rng;
-use session::{CachedPartition, Session};
+use session::Session;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::task::{Context, Poll};
+
+pub use watch::{Change, Slot, Watch};
 
 /// Session id of a fetch without session.
 pub const INVALID_SESSION_ID: i32 = 0;
@@ -43,6 +52,10 @@ const SESSION_ID_RANGE: i32 = i32::MAX / SHARDS;
 /// How long a session is safe from others of more worth, and after how long of silence it may go to anybody
 /// (`KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const MIN_EVICTION_MS: u64 = 120_000;
+
+/// For how long a settled partition is passed over at most. A leader has to know until when a follower had everything,
+/// and which replica is near a consumer can change without a mark.
+pub const SETTLED_MS: u64 = 250;
 
 /// First version of Fetch that names topics by id.
 const TOPIC_IDS_VERSION: i16 = 13;
@@ -106,6 +119,24 @@ pub struct PartitionRequest {
     pub last_fetched_epoch: Option<i32>,
 }
 
+/// Who fetches. What is settled for one reader need not be for another who goes on with its session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reader {
+    /// Tells connections apart, and with them principals.
+    pub connection: usize,
+    /// Negative for a consumer. A follower's session evicts those of consumers.
+    pub replica_id: i32,
+    pub bound: ReadBound,
+}
+
+/// When a fetch looks at its partitions.
+#[derive(Clone, Copy, Debug)]
+pub struct Moment {
+    pub now: Now,
+    /// The last offset of the metadata image in force. Rights, topics and handles may change with it.
+    pub metadata_offset: i64,
+}
+
 /// The part of a Fetch request that concerns sessions.
 #[derive(Clone, Debug)]
 pub struct SessionRequest {
@@ -115,8 +146,7 @@ pub struct SessionRequest {
     pub session_id: i32,
     /// From the request; -1 below version 7.
     pub session_epoch: i32,
-    /// Whether a replica fetches (replica id ≥ 0). Its session evicts those of consumers.
-    pub from_follower: bool,
+    pub reader: Reader,
     /// In request order. Of duplicates the last one counts, at the place of the first.
     pub partitions: Vec<(FetchPartition, PartitionRequest)>,
     /// To be dropped from the session.
@@ -138,42 +168,70 @@ pub struct PartitionOutcome {
     pub has_preferred_read_replica: bool,
     /// Whether it tells the follower to truncate.
     pub has_diverging_epoch: bool,
-    /// Set when there was nothing to read, and nothing will be until its replica changes.
-    pub settled: Option<Settled>,
+    /// Whether there was nothing to read, and its replica will mark any change in the fetch's [`Watch`].
+    pub is_settled: bool,
 }
 
-/// When a partition was last found to have nothing for a fetcher. Such partitions are passed over, so that a follower of
-/// thousands costs its leader as much as those that are written to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settled {
-    /// Of the replica, as the caller counts its changes.
-    pub version: u64,
-    /// Monotonic clock.
-    pub at_ms: u64,
+/// A partition that a fetch has to read.
+#[derive(Clone, Debug)]
+pub struct Wanted<H> {
+    pub partition: FetchPartition,
+    pub request: PartitionRequest,
+    /// The way to its replica, once the caller has found it. A session keeps it until the metadata changes.
+    pub handle: Option<H>,
+    /// What its replica marks in the fetch's [`Watch`].
+    pub slot: Slot,
+    /// Partitions are read and answered by ascending place.
+    place: u64,
 }
 
-/// A fetch between its two calls.
+impl<H> Wanted<H> {
+    fn new(partition: FetchPartition, request: PartitionRequest, slot: Slot) -> Wanted<H> {
+        Wanted { partition, request, handle: None, slot, place: slot as u64 }
+    }
+}
+
+/// A fetch between [`FetchSessions::open`] and [`FetchSessions::finish`].
 #[derive(Debug)]
-pub struct FetchContext {
+pub struct FetchContext<H> {
     kind: Kind,
-    /// What to read, in this order.
-    pub partitions: Vec<(FetchPartition, PartitionRequest)>,
+    reader: Reader,
+    opened: Moment,
+    /// What to read. Positions stay: [`FetchSessions::look_again`] only appends.
+    pub partitions: Vec<Wanted<H>>,
     /// How many more the session has, all of them settled.
     pub settled: usize,
+    /// Where the replicas that are read are to mark their changes.
+    pub watch: Arc<Watch>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Error(KafkaError),
     Sessionless,
-    Full { uses_topic_ids: bool, from_follower: bool },
+    Full { uses_topic_ids: bool },
     Incremental { session_id: i32, expected_epoch: i32 },
 }
 
-impl FetchContext {
-    /// What a request names, and nothing else.
-    fn whole(kind: Kind, partitions: Vec<(FetchPartition, PartitionRequest)>) -> FetchContext {
-        FetchContext { kind, partitions: deduplicated(partitions), settled: 0 }
+impl<H> FetchContext<H> {
+    /// A fetch of what its request names, and nothing else.
+    fn whole(kind: Kind, request: SessionRequest, opened: Moment) -> FetchContext<H> {
+        let partitions = if matches!(kind, Kind::Error(_)) { Vec::new() } else { deduplicated(request.partitions) };
+        FetchContext { kind, reader: request.reader, opened, partitions, settled: 0, watch: Arc::default() }
+    }
+
+    /// The positions of [`FetchContext::partitions`], in the order in which they are to be read and answered.
+    pub fn order(&self) -> Vec<usize> {
+        let mut order: Vec<usize> = (0..self.partitions.len()).collect();
+        order.sort_by_key(|at| self.partitions[*at].place);
+        order
+    }
+
+    /// Ready when a replica has marked more records or another role. [`FetchSessions::look_again`] says which.
+    pub fn poll_news(&self, cx: &mut Context<'_>) -> Poll<()> {
+        let epoch =
+            if let Kind::Incremental { expected_epoch, .. } = self.kind { expected_epoch } else { INITIAL_EPOCH };
+        self.watch.poll_news(epoch, cx)
     }
 
     /// The error by which the whole request fails, without partitions.
@@ -223,19 +281,19 @@ pub struct SessionReply {
     pub include: Include,
 }
 
-/// All sessions of a node.
+/// All sessions of a node. `H` is the handle by which the caller reaches a replica.
 #[derive(Debug)]
-pub struct FetchSessions {
-    shards: Vec<CacheShard>,
+pub struct FetchSessions<H> {
+    shards: Vec<CacheShard<H>>,
     next_shard: usize,
     partitions_max: usize,
     evictions: u64,
 }
 
-impl FetchSessions {
+impl<H: Clone> FetchSessions<H> {
     /// `slots` is `max.incremental.fetch.session.cache.slots`; as in Kafka each of the 8 shards gets an eighth of it,
     /// rounded down. `partitions_max` bounds the partitions that all sessions remember together.
-    pub fn new(slots: usize, partitions_max: usize) -> FetchSessions {
+    pub fn new(slots: usize, partitions_max: usize) -> FetchSessions<H> {
         let shards = (0..SHARDS).map(|n| CacheShard::new(n, slots / SHARDS as usize)).collect();
         FetchSessions { shards, next_shard: 0, partitions_max, evictions: 0 }
     }
@@ -255,40 +313,63 @@ impl FetchSessions {
         self.evictions
     }
 
-    fn shard(&mut self, session_id: i32) -> Option<&mut CacheShard> {
+    fn shard(&mut self, session_id: i32) -> Option<&mut CacheShard<H>> {
         let shard = usize::try_from(session_id / SESSION_ID_RANGE).ok()?;
         self.shards.get_mut(shard)
     }
 
-    fn session(&mut self, session_id: i32) -> Option<&mut Session> {
+    fn session(&mut self, session_id: i32) -> Option<&mut Session<H>> {
         self.shard(session_id)?.get_mut(session_id)
     }
 
-    /// Begins a fetch. `resolve` gives the name of a topic id, for session partitions whose topic was not known before;
-    /// `is_settled` says whether a partition is still as it was when it had nothing to read.
+    /// Begins a fetch. `resolve` gives the name of a topic id, for session partitions whose topic was not known before.
     pub fn open(
         &mut self,
         request: SessionRequest,
-        now: Now,
+        moment: Moment,
         resolve: impl Fn(Uuid) -> Option<Arc<str>>,
-        is_settled: impl Fn(&FetchPartition, Settled) -> bool,
-    ) -> FetchContext {
-        if request.session_epoch == INITIAL_EPOCH || request.session_epoch == FINAL_EPOCH {
-            return self.open_full(request);
+    ) -> FetchContext<H> {
+        let kind = match request.session_epoch {
+            INITIAL_EPOCH | FINAL_EPOCH => self.open_full(&request),
+            _ => self.update_session(&request, moment.now).unwrap_or_else(Kind::Error),
+        };
+        let session = if let Kind::Incremental { session_id, .. } = kind { self.session(session_id) } else { None };
+        let Some(session) = session else { return FetchContext::whole(kind, request, moment) };
+        session.begin(request.reader, moment);
+        let mut partitions = Vec::new();
+        session.copy_unsettled(&mut partitions, resolve);
+        let settled = session.len() - partitions.len();
+        let watch = Arc::clone(&session.watch);
+        FetchContext { kind, reader: request.reader, opened: moment, partitions, settled, watch }
+    }
+
+    fn open_full(&mut self, request: &SessionRequest) -> Kind {
+        if request.session_id != INVALID_SESSION_ID
+            && let Some(shard) = self.shard(request.session_id)
+        {
+            // Any session that a full fetch names is closed.
+            shard.remove(request.session_id);
         }
-        let uses_topic_ids = request.api_version >= TOPIC_IDS_VERSION;
-        let cached_elsewhere = self.cached_partitions();
+        match request.session_epoch {
+            FINAL_EPOCH => Kind::Sessionless,
+            _ => Kind::Full { uses_topic_ids: request.api_version >= TOPIC_IDS_VERSION },
+        }
+    }
+
+    /// Applies an incremental fetch to its session.
+    fn update_session(&mut self, request: &SessionRequest, now: Now) -> Result<Kind, KafkaError> {
+        let cached_before = self.cached_partitions();
         let partitions_max = self.partitions_max;
         let session_id = request.session_id;
-        let Some(shard) = self.shard(session_id) else { return failed(KafkaError::FetchSessionIdNotFound) };
-        let Some(session) = shard.get_mut(session_id) else { return failed(KafkaError::FetchSessionIdNotFound) };
+        let shard = self.shard(session_id).ok_or(KafkaError::FetchSessionIdNotFound)?;
+        let session = shard.get_mut(session_id).ok_or(KafkaError::FetchSessionIdNotFound)?;
         if session.epoch != request.session_epoch {
-            return failed(KafkaError::InvalidFetchSessionEpoch);
+            return Err(KafkaError::InvalidFetchSessionEpoch);
         }
-        if session.uses_topic_ids != uses_topic_ids {
-            return failed(KafkaError::FetchSessionTopicIdError);
+        if session.uses_topic_ids != (request.api_version >= TOPIC_IDS_VERSION) {
+            return Err(KafkaError::FetchSessionTopicIdError);
         }
-        let cached_elsewhere = cached_elsewhere.saturating_sub(session.len());
+        let cached_elsewhere = cached_before.saturating_sub(session.len());
         for (partition, data) in &request.partitions {
             session.add_or_update(partition, *data);
         }
@@ -297,59 +378,52 @@ impl FetchSessions {
         }
         if session.is_empty() {
             shard.remove(session_id);
-            return FetchContext::whole(Kind::Sessionless, request.partitions);
+            return Ok(Kind::Sessionless);
         }
         if cached_elsewhere + session.len() > partitions_max {
             // The client fetches in full next and gets no session.
             shard.remove(session_id);
-            return failed(KafkaError::FetchSessionIdNotFound);
+            return Err(KafkaError::FetchSessionIdNotFound);
         }
         session.epoch = next_epoch(session.epoch);
-        let kind = Kind::Incremental { session_id, expected_epoch: session.epoch };
-        let partitions = session.unsettled(resolve, is_settled);
-        let settled = session.len() - partitions.len();
+        let expected_epoch = session.epoch;
         shard.touch(session_id, now);
-        FetchContext { kind, partitions, settled }
+        Ok(Kind::Incremental { session_id, expected_epoch })
     }
 
-    /// A fetch that has waited reads anew: what is no longer settled too.
+    /// Takes the changes since the last look, for a fetch that has waited. `changed` gets the position of each partition
+    /// that has to be read anew; settled ones are appended to the context for that. Returns the heaviest change, and
+    /// `None` if the session is gone or has gone on without this fetch.
     pub fn look_again(
         &mut self,
-        context: &mut FetchContext,
+        context: &mut FetchContext<H>,
+        moment: Moment,
         resolve: impl Fn(Uuid) -> Option<Arc<str>>,
-        is_settled: impl Fn(&FetchPartition, Settled) -> bool,
-    ) {
-        if let Kind::Incremental { session_id, expected_epoch } = context.kind
-            && let Some(session) = self.session(session_id).filter(|session| session.epoch == expected_epoch)
-        {
-            context.partitions = session.unsettled(resolve, is_settled);
-            context.settled = session.len() - context.partitions.len();
-        }
-    }
-
-    fn open_full(&mut self, request: SessionRequest) -> FetchContext {
-        if request.session_id != INVALID_SESSION_ID
-            && let Some(shard) = self.shard(request.session_id)
-        {
-            // Any session that a full fetch names is closed.
-            shard.remove(request.session_id);
-        }
-        let kind = if request.session_epoch == FINAL_EPOCH {
-            Kind::Sessionless
-        } else {
-            Kind::Full {
-                uses_topic_ids: request.api_version >= TOPIC_IDS_VERSION,
-                from_follower: request.from_follower,
+        mut changed: impl FnMut(usize),
+    ) -> Option<Change> {
+        if moment.metadata_offset != context.opened.metadata_offset {
+            context.opened = moment;
+            for (at, wanted) in context.partitions.iter_mut().enumerate() {
+                wanted.handle = None;
+                changed(at);
             }
+        }
+        let Kind::Incremental { session_id, expected_epoch } = context.kind else {
+            return Some(context.watch.take(INITIAL_EPOCH, changed));
         };
-        FetchContext::whole(kind, request.partitions)
+        let session = self.session(session_id).filter(|session| session.epoch == expected_epoch)?;
+        let heaviest = session.take_changes(context.reader, moment, changed);
+        session.copy_unsettled(&mut context.partitions, resolve);
+        context.settled = session.len() - context.partitions.len();
+        Some(heaviest)
     }
 
-    /// Ends a fetch: remembers `outcomes`, which are in the response's order, and says which of them to name.
+    /// Ends a fetch: remembers `outcomes`, and says which of them to name. They are in the response's order, each with
+    /// its position in the context.
     pub fn finish(
         &mut self,
-        context: &FetchContext,
-        outcomes: &[(FetchPartition, PartitionOutcome)],
+        context: &FetchContext<H>,
+        outcomes: &[(usize, PartitionOutcome)],
         now: Now,
         rng: &mut Rng,
     ) -> SessionReply {
@@ -357,9 +431,9 @@ impl FetchSessions {
         match context.kind {
             Kind::Error(error) => reply(error, INVALID_SESSION_ID, Include::Nothing),
             Kind::Sessionless => reply(KafkaError::None, INVALID_SESSION_ID, Include::All),
-            Kind::Full { uses_topic_ids, from_follower } => {
-                let session_id = self.create(context, outcomes, uses_topic_ids, from_follower, now, rng);
-                reply(KafkaError::None, session_id, Include::All)
+            Kind::Full { uses_topic_ids } => {
+                let session_id = self.create(context, outcomes, uses_topic_ids, now, rng);
+                reply(KafkaError::None, session_id.unwrap_or(INVALID_SESSION_ID), Include::All)
             }
             Kind::Incremental { session_id, expected_epoch } => match self.session(session_id) {
                 None => reply(KafkaError::None, session_id, Include::All),
@@ -367,8 +441,15 @@ impl FetchSessions {
                     reply(KafkaError::InvalidFetchSessionEpoch, session_id, Include::Nothing)
                 }
                 Some(session) => {
-                    let which =
-                        outcomes.iter().map(|(p, outcome)| session.update_response(&p.key(), outcome)).collect();
+                    let mut which = Vec::with_capacity(outcomes.len());
+                    for (at, outcome) in outcomes {
+                        let read = &context.partitions[*at];
+                        which.push(session.update_response(read, outcome));
+                        if outcome.has_records {
+                            session.move_to_end(read.slot);
+                        }
+                    }
+                    session.end();
                     reply(KafkaError::None, session_id, Include::Changed(which))
                 }
             },
@@ -376,7 +457,7 @@ impl FetchSessions {
     }
 
     /// What [`FetchSessions::finish`] would name, without remembering anything: for the size that a quota is asked about.
-    pub fn preview(&mut self, context: &FetchContext, outcomes: &[(FetchPartition, PartitionOutcome)]) -> Include {
+    pub fn preview(&mut self, context: &FetchContext<H>, outcomes: &[(usize, PartitionOutcome)]) -> Include {
         match context.kind {
             Kind::Error(_) => Include::Nothing,
             Kind::Sessionless | Kind::Full { .. } => Include::All,
@@ -384,7 +465,10 @@ impl FetchSessions {
                 None => Include::All,
                 Some(session) if session.epoch != expected_epoch => Include::Nothing,
                 Some(session) => Include::Changed(
-                    outcomes.iter().map(|(p, outcome)| session.would_respond(&p.key(), outcome)).collect(),
+                    outcomes
+                        .iter()
+                        .map(|(at, told)| session.would_respond(context.partitions[*at].slot, told))
+                        .collect(),
                 ),
             },
         }
@@ -392,7 +476,7 @@ impl FetchSessions {
 
     /// Ends a fetch that a quota throttles: the response names nothing. What an incremental session has told is left as it
     /// was; a full fetch gets no session.
-    pub fn throttled(&mut self, context: &FetchContext) -> SessionReply {
+    pub fn throttled(&mut self, context: &FetchContext<H>) -> SessionReply {
         let (error, session_id) = match context.kind {
             Kind::Incremental { session_id, expected_epoch } => match self.session(session_id) {
                 Some(session) if session.epoch != expected_epoch => (KafkaError::InvalidFetchSessionEpoch, session_id),
@@ -403,54 +487,46 @@ impl FetchSessions {
         SessionReply { error, session_id, include: Include::Nothing }
     }
 
+    /// The id of a new session with the partitions of a full fetch; `None` if the cache has no room for it.
     fn create(
         &mut self,
-        context: &FetchContext,
-        outcomes: &[(FetchPartition, PartitionOutcome)],
+        context: &FetchContext<H>,
+        outcomes: &[(usize, PartitionOutcome)],
         uses_topic_ids: bool,
-        from_follower: bool,
         now: Now,
         rng: &mut Rng,
-    ) -> i32 {
-        if self.cached_partitions() + outcomes.len() > self.partitions_max {
-            return INVALID_SESSION_ID;
+    ) -> Option<i32> {
+        let size = context.partitions.len();
+        if self.cached_partitions() + size > self.partitions_max {
+            return None;
         }
         let at = self.next_shard;
         self.next_shard = (at + 1) % self.shards.len();
-        let Some(shard) = self.shards.get_mut(at) else { return INVALID_SESSION_ID };
-        let new = NewSession { privileged: from_follower, uses_topic_ids, size: outcomes.len() };
-        let evictions = &mut self.evictions;
-        let Some(session) = shard.try_create(new, now, rng, evictions) else { return INVALID_SESSION_ID };
-        let asked: HashMap<Key, PartitionRequest> =
-            context.partitions.iter().map(|(p, data)| (p.key(), *data)).collect();
-        for (partition, outcome) in outcomes {
-            if let Some(data) = asked.get(&partition.key()) {
-                session.add(CachedPartition::answered(partition.clone(), *data, outcome));
-            }
+        let shard = self.shards.get_mut(at)?;
+        let new = NewSession { privileged: context.reader.replica_id >= 0, uses_topic_ids, size };
+        let session = shard.try_create(new, now, rng, &mut self.evictions)?;
+        session.adopt(&context.watch, &context.partitions, (context.reader, context.opened));
+        for (at, outcome) in outcomes {
+            let read = &context.partitions[*at];
+            session.update_response(read, outcome);
+            session.move_to_end(read.slot);
         }
+        session.end();
         let id = session.id;
         shard.touch(id, now);
-        id
+        Some(id)
     }
 }
 
-fn failed(error: KafkaError) -> FetchContext {
-    FetchContext::whole(Kind::Error(error), Vec::new())
-}
-
 /// As a Java `LinkedHashMap` keeps them: the place of the first, the value of the last.
-fn deduplicated(partitions: Vec<(FetchPartition, PartitionRequest)>) -> Vec<(FetchPartition, PartitionRequest)> {
+fn deduplicated<H>(partitions: Vec<(FetchPartition, PartitionRequest)>) -> Vec<Wanted<H>> {
     let mut places = HashMap::with_capacity(partitions.len());
-    let mut out: Vec<(FetchPartition, PartitionRequest)> = Vec::with_capacity(partitions.len());
-    for (partition, data) in partitions {
-        match places.insert(partition.key(), out.len()) {
-            None => out.push((partition, data)),
-            Some(place) => {
-                places.insert(partition.key(), place);
-                if let Some(first) = out.get_mut(place) {
-                    first.1 = data;
-                }
-            }
+    let mut out: Vec<Wanted<H>> = Vec::with_capacity(partitions.len());
+    for (partition, request) in partitions {
+        let place = *places.entry(partition.key()).or_insert(out.len());
+        match out.get_mut(place) {
+            Some(first) => first.request = request,
+            None => out.push(Wanted::new(partition, request, place)),
         }
     }
     out

@@ -66,7 +66,7 @@ pub struct Node {
     /// The shards of all three.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Incremental fetch sessions.
-    pub fetch_sessions: Mutex<FetchSessions>,
+    pub fetch_sessions: Mutex<FetchSessions<std::sync::Weak<crate::replica::Replica>>>,
     pub shares: shares::Shares,
     /// For ids.
     pub rng: Mutex<Rng>,

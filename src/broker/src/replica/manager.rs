@@ -20,10 +20,10 @@ use super::changes::ChangeWaiter;
 use super::cleaner::CleanerState;
 use super::directories::Directories;
 use super::effects::EffectRunner;
+use super::local::{LocalReplicas, TopicReplicas};
 use super::moves::Moves;
 use super::replica::Replica;
 use super::throttles::Throttles;
-use super::waiter::Followers;
 use ottla_base::clock::Clock;
 use ottla_base::config::{BrokerConfig, TopicDefaults, keys};
 use ottla_base::ids::Uuid;
@@ -100,8 +100,6 @@ pub struct ReplicaManager {
     cache: Arc<TailCache>,
     /// What leaders know of the other brokers.
     peers: Arc<Peers>,
-    /// Brokers that fetch from here.
-    pub followers: Followers,
     effects: Arc<EffectRunner>,
     pub(super) rng: Mutex<Rng>,
     pub(super) cleaner: CleanerState,
@@ -111,7 +109,7 @@ pub struct ReplicaManager {
     found: Mutex<BTreeMap<(String, i32), KnownLog>>,
     /// The first image has been applied: what comes now and has no directory is new.
     settled: AtomicBool,
-    replicas: RwLock<HashMap<Key, Arc<Replica>>>,
+    replicas: RwLock<LocalReplicas>,
     failed: RwLock<HashMap<Key, FailedLog>>,
     /// Wakes the retry of logs that failed for lack of memory or file descriptors.
     transient_failure: Notify,
@@ -177,7 +175,6 @@ impl ReplicaManager {
             config: parts.config,
             cache: Arc::new(TailCache::new(parts.tail_cache_bytes)),
             peers,
-            followers: Followers::default(),
             effects: Arc::clone(&parts.effects),
             rng: Mutex::new(parts.rng),
             found: Mutex::new(found.logs),
@@ -195,6 +192,11 @@ impl ReplicaManager {
     /// A local replica.
     pub fn get(&self, topic_id: Uuid, index: i32) -> Option<Arc<Replica>> {
         self.replicas.read().get(&(topic_id, index)).cloned()
+    }
+
+    /// The replicas of one topic that are served now.
+    pub fn of_topic(&self, topic_id: Uuid) -> TopicReplicas {
+        self.replicas.read().of_topic(topic_id)
     }
 
     /// Why a replica that metadata places here is not served.

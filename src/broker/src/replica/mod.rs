@@ -16,6 +16,7 @@ pub mod effects;
 pub mod fetchers;
 pub mod inbox;
 pub mod isr;
+pub mod local;
 pub mod manager;
 pub mod moves;
 pub mod producer_bound;
@@ -24,6 +25,7 @@ pub mod replica;
 pub mod throttles;
 pub mod validation;
 pub mod waiter;
+mod watchers;
 
 pub use manager::ReplicaManager;
 pub use replica::Replica;

@@ -7,6 +7,7 @@ use super::effects::EffectRunner;
 use super::inbox::{Actor, Handle};
 use super::producer_bound::CountedProducers;
 use super::waiter::{FetchWaiter, Parked};
+use super::watchers::Watchers;
 use crate::telemetry::metrics::{BatchSize, TopicMeter, TopicMeters};
 use arc_swap::ArcSwap;
 use ottla_base::clock::{Clock, Now};
@@ -14,6 +15,7 @@ use ottla_base::config::TopicSettings;
 use ottla_base::ids::{Uuid, is_internal_topic};
 use ottla_core::controller::requests::AlteredPartition;
 use ottla_core::errors::KafkaError;
+use ottla_core::fetch_session::{Slot, Watch};
 use ottla_core::log::moving::MoveError;
 use ottla_core::log::{
     AppendError, AppendInfo, FlushToken, Log, LogEffect, LogError, Producer, ReadError, StorageError, TxnCheck,
@@ -24,8 +26,8 @@ use ottla_core::partition::{
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use tokio::sync::{Notify, oneshot};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use tokio::sync::oneshot;
 
 /// Messages that may wait at one partition.
 const INBOX_CAPACITY: usize = 4096;
@@ -49,14 +51,20 @@ pub enum Message {
     },
 }
 
+/// What readers reach without the owner.
+#[derive(Debug)]
+struct Published {
+    view: ArcSwap<PartitionView>,
+    watchers: Watchers,
+}
+
 /// What the owner holds.
 #[derive(Debug)]
 pub struct State {
     partition: Partition<ProduceToken, Parked>,
-    view: Arc<ArcSwap<PartitionView>>,
-    version: Arc<AtomicU64>,
-    /// Whom to tell that there is something to fetch: the other replicas, if this one leads.
-    followers: Vec<Arc<Notify>>,
+    published: Arc<Published>,
+    /// Whether it leads other replicas.
+    has_followers: bool,
     clock: Arc<dyn Clock>,
     effects: Arc<EffectRunner>,
     /// (topic id, partition), for effects that come back.
@@ -75,18 +83,11 @@ pub struct State {
 impl State {
     fn publish(&mut self) {
         let view = self.partition.view();
-        let before = self.view.load();
-        if !view.is_same(&before) {
-            let has_news = view.log.log_end_offset > before.log.log_end_offset
-                || (view.leader_epoch, view.is_leader) != (before.leader_epoch, before.is_leader);
-            drop(before);
-            self.view.store(Arc::new(view));
-            // After the view: who sees this version sees what belongs to it.
-            self.version.fetch_add(1, Ordering::Release);
+        if !view.is_same(&self.published.view.load()) {
+            let view = Arc::new(view);
+            let before = self.published.view.swap(Arc::clone(&view));
+            self.published.watchers.mark(&before, &view);
             self.effects.changes.mark();
-            if has_news {
-                self.followers.iter().for_each(|follower| follower.notify_waiters());
-            }
         }
         let high_watermark = self.partition.log().high_watermark();
         if let Some(told) = &mut self.told_coordinator
@@ -310,8 +311,7 @@ pub struct Replica {
     /// Id of the log directory that it lies in.
     directory: Mutex<Uuid>,
     actor: Actor<State>,
-    view: Arc<ArcSwap<PartitionView>>,
-    version: Arc<AtomicU64>,
+    published: Arc<Published>,
     settings: ArcSwap<TopicSettings>,
     /// Those of its topic.
     pub meters: Arc<TopicMeters>,
@@ -333,14 +333,12 @@ impl Replica {
     ) -> Replica {
         let first = partition.view();
         let topic_id = first.topic_id;
-        let view = Arc::new(ArcSwap::from_pointee(first));
-        let version = Arc::new(AtomicU64::new(0));
+        let published = Arc::new(Published { view: ArcSwap::from_pointee(first), watchers: Watchers::default() });
         let meters = effects.metrics.topic(topic_id, &topic);
         let state = State {
             partition,
-            view: Arc::clone(&view),
-            version: Arc::clone(&version),
-            followers: Vec::new(),
+            published: Arc::clone(&published),
+            has_followers: false,
             producers: CountedProducers::new(&effects.producer_bound),
             clock,
             effects,
@@ -356,8 +354,7 @@ impl Replica {
             index,
             directory: Mutex::new(directory),
             actor: Actor::new(state, INBOX_CAPACITY),
-            view,
-            version,
+            published,
             settings: ArcSwap::from_pointee(settings),
             meters,
             leader_high_watermark: AtomicI64::new(0),
@@ -366,22 +363,28 @@ impl Replica {
 
     /// What readers see now.
     pub fn view(&self) -> Arc<PartitionView> {
-        self.view.load_full()
+        self.published.view.load_full()
+    }
+
+    /// As [`Replica::view`], for a fetcher that reads up to `bound`. Later changes are marked under `slot` of its `watch`.
+    pub fn watch(&self, watch: &Arc<Watch>, slot: Slot, bound: ReadBound) -> Arc<PartitionView> {
+        self.published.watchers.add(watch, slot, bound);
+        self.view()
+    }
+
+    /// Whether it leads or follows now.
+    pub fn has_role(&self) -> bool {
+        self.published.view.load().leader_epoch >= 0
     }
 
     /// Whether it leads now.
     pub fn is_leader(&self) -> bool {
-        self.view.load().is_leader
+        self.published.view.load().is_leader
     }
 
     /// Whether it leads others.
     pub fn has_followers(&self) -> bool {
-        self.actor.with(|state| !state.followers.is_empty())
-    }
-
-    /// Counts how often the view has changed. To be read before the view.
-    pub fn version(&self) -> u64 {
-        self.version.load(Ordering::Acquire)
+        self.actor.with(|state| state.has_followers)
     }
 
     /// Id of the log directory that it lies in.
@@ -573,9 +576,9 @@ impl Replica {
         })
     }
 
-    /// Leads from now on, or goes on leading with a changed ISR. `followers` are told when there is something to fetch.
-    pub fn lead(&self, leadership: &Leadership, followers: Vec<Arc<Notify>>) -> Result<(), LogError> {
-        self.actor.with(|state| state.followers = followers);
+    /// Leads from now on, or goes on leading with a changed ISR.
+    pub fn lead(&self, leadership: &Leadership) -> Result<(), LogError> {
+        self.actor.with(|state| state.has_followers = leadership.replicas.len() > 1);
         self.answering(|partition, now| match partition.lead(leadership, now) {
             Ok(done) => (done, Ok(())),
             Err(error) => (Vec::new(), Err(error)),
@@ -587,7 +590,7 @@ impl Replica {
         self.actor.with(|state| {
             let done = state.partition.follow(leader, epoch);
             state.publish();
-            state.followers = Vec::new();
+            state.has_followers = false;
             state.answer(done);
             state.answer_unflushed();
         });

@@ -50,7 +50,7 @@ pub async fn validate(
 }
 
 /// `None` for a batch that takes long.
-pub fn validate_at_once(
+fn validate_at_once(
     replica: &Replica,
     settings: &TopicSettings,
     records: &Bytes,

@@ -1,9 +1,6 @@
-//! A fetch that waits for more bytes (`DelayedFetch`): a consumer's has a counter that its partitions decrement, a
-//! follower's is told when any of its partitions has something new.
+//! A ShareFetch that waits for more bytes (`DelayedShareFetch`): a counter that its partitions decrement.
 
 use ottla_core::partition::FetchWait;
-use parking_lot::RwLock;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::Notify;
@@ -68,22 +65,5 @@ pub struct CancelOnDrop(pub Arc<FetchWaiter>);
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.cancel();
-    }
-}
-
-/// Brokers that have replicas of what is led here. A follower waits for news of any of its partitions in one place, not at each of
-/// thousands.
-#[derive(Debug, Default)]
-pub struct Followers(RwLock<HashMap<i32, Arc<Notify>>>);
-
-impl Followers {
-    /// Where to tell these brokers that there is something to fetch. Ids come from metadata, so that there are few.
-    pub fn enlist<'a>(&self, ids: impl Iterator<Item = &'a i32>) -> Vec<Arc<Notify>> {
-        ids.map(|id| self.get(*id).unwrap_or_else(|| Arc::clone(self.0.write().entry(*id).or_default()))).collect()
-    }
-
-    /// Where a broker waits for news; `None` if it follows nothing here.
-    pub fn get(&self, id: i32) -> Option<Arc<Notify>> {
-        self.0.read().get(&id).cloned()
     }
 }

@@ -112,11 +112,6 @@ impl Cork {
         self.is_on.store(true, Ordering::Relaxed);
     }
 
-    /// Whether appends are held back now.
-    pub fn is_on(&self) -> bool {
-        self.is_on.load(Ordering::Relaxed)
-    }
-
     /// Writes what was held back.
     pub fn take_off(&self) {
         if self.is_on.swap(false, Ordering::Relaxed) {

@@ -22,10 +22,10 @@ pub(super) struct NewSession {
 }
 
 #[derive(Debug)]
-pub(super) struct CacheShard {
+pub(super) struct CacheShard<H> {
     number: i32,
     slots: usize,
-    sessions: BTreeMap<i32, Session>,
+    sessions: BTreeMap<i32, Session<H>>,
     last_used: BTreeSet<(u64, i32)>,
     /// Sessions that anybody may evict.
     evictable_by_all: BTreeSet<Worth>,
@@ -34,8 +34,8 @@ pub(super) struct CacheShard {
     partitions: usize,
 }
 
-impl CacheShard {
-    pub(super) fn new(number: i32, slots: usize) -> CacheShard {
+impl<H> CacheShard<H> {
+    pub(super) fn new(number: i32, slots: usize) -> CacheShard<H> {
         CacheShard {
             number,
             slots,
@@ -60,7 +60,7 @@ impl CacheShard {
         self.sessions.values().map(Session::len)
     }
 
-    pub(super) fn get_mut(&mut self, id: i32) -> Option<&mut Session> {
+    pub(super) fn get_mut(&mut self, id: i32) -> Option<&mut Session<H>> {
         self.sessions.get_mut(&id)
     }
 
@@ -72,7 +72,7 @@ impl CacheShard {
         now: Now,
         rng: &mut Rng,
         evictions: &mut u64,
-    ) -> Option<&mut Session> {
+    ) -> Option<&mut Session<H>> {
         if self.sessions.len() >= self.slots {
             self.evict_for(new, now)?;
             *evictions += 1;

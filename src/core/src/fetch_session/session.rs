@@ -1,41 +1,34 @@
-//! One fetch session: its partitions in order, and what their fetcher was told last.
+//! One fetch session: its partitions, what their fetcher was told last, and which of them have to be read.
 //!
-//! Owned by its [`super::cache::CacheShard`]. Invariant: `order` and `places` hold the same partitions.
+//! Owned by its [`super::cache::CacheShard`].
+//!
+//! Invariants
+//! - `slot_of` names exactly the slots that are in use, and `free` the others.
+//! - While a fetch is open, `unsettled` has the slots of [`FetchContext::partitions`](super::FetchContext), in the same
+//!   order.
 
-use super::{FetchPartition, Key, PartitionOutcome, PartitionRequest, Settled};
+use super::watch::{Change, Slot, Watch};
+use super::{FetchPartition, Key, Moment, PartitionOutcome, PartitionRequest, Reader, SETTLED_MS, Wanted};
 use ottla_base::ids::Uuid;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
-/// A partition of a session.
-#[derive(Clone, Debug)]
-pub(super) struct CachedPartition {
-    partition: FetchPartition,
-    request: PartitionRequest,
+/// So many more slots may be free than in use, before a session gives their memory back.
+const FREE_SLOTS_SLACK: usize = 64;
+
+/// A partition of a session (`FetchSession.CachedPartition`).
+#[derive(Debug)]
+struct CachedPartition<H> {
+    wanted: Wanted<H>,
     /// As last told; -1 before, and after an error.
     high_watermark: i64,
     /// As last told; -1 before.
     log_start_offset: i64,
-    /// `None`: it has to be looked at.
-    settled: Option<Settled>,
+    /// Its position in `Session::unsettled`. `None` while it is settled.
+    unsettled_at: Option<usize>,
 }
 
-impl CachedPartition {
-    /// One that the fetcher has just been told about.
-    pub(super) fn answered(
-        partition: FetchPartition,
-        request: PartitionRequest,
-        outcome: &PartitionOutcome,
-    ) -> CachedPartition {
-        CachedPartition {
-            partition,
-            request,
-            high_watermark: outcome.high_watermark,
-            log_start_offset: outcome.log_start_offset,
-            settled: outcome.settled,
-        }
-    }
-
+impl<H> CachedPartition<H> {
     /// `CachedPartition.maybeUpdateResponseData` without the update.
     fn would_respond(&self, outcome: &PartitionOutcome) -> bool {
         outcome.has_records
@@ -47,11 +40,11 @@ impl CachedPartition {
     }
 }
 
-/// A session.
+/// A session. `H` is the handle by which the caller reaches a replica.
 #[derive(Debug)]
-pub(super) struct Session {
+pub(super) struct Session<H> {
     pub(super) id: i32,
-    /// A follower's.
+    /// Whether a follower has made it.
     pub(super) privileged: bool,
     pub(super) uses_topic_ids: bool,
     pub(super) created_ms: u64,
@@ -60,13 +53,18 @@ pub(super) struct Session {
     pub(super) cached_size: Option<usize>,
     /// The epoch that the next fetch must have.
     pub(super) epoch: i32,
-    order: BTreeMap<u64, CachedPartition>,
-    places: HashMap<Key, u64>,
+    pub(super) watch: Arc<Watch>,
+    /// For whom, and when, all partitions were last read.
+    refreshed: Option<(Reader, Moment)>,
+    slots: Vec<Option<CachedPartition<H>>>,
+    free: Vec<Slot>,
+    slot_of: HashMap<Key, Slot>,
+    unsettled: Vec<Slot>,
     next_place: u64,
 }
 
-impl Session {
-    pub(super) fn new(id: i32, privileged: bool, uses_topic_ids: bool, now_ms: u64) -> Session {
+impl<H> Session<H> {
+    pub(super) fn new(id: i32, privileged: bool, uses_topic_ids: bool, now_ms: u64) -> Session<H> {
         Session {
             id,
             privileged,
@@ -75,89 +73,181 @@ impl Session {
             last_used_ms: now_ms,
             cached_size: None,
             epoch: super::next_epoch(super::INITIAL_EPOCH),
-            order: BTreeMap::new(),
-            places: HashMap::new(),
+            watch: Arc::default(),
+            refreshed: None,
+            slots: Vec::new(),
+            free: Vec::new(),
+            slot_of: HashMap::new(),
+            unsettled: Vec::new(),
             next_place: 0,
         }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.order.len()
+        self.slot_of.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.order.is_empty()
+        self.slot_of.is_empty()
     }
 
-    /// Adds at the end; a partition that is there keeps its place and what was told.
-    pub(super) fn add(&mut self, cached: CachedPartition) {
-        let key = cached.partition.key();
-        if self.places.contains_key(&key) {
-            return;
-        }
-        self.places.insert(key, self.next_place);
-        self.order.insert(self.next_place, cached);
-        self.next_place += 1;
+    fn cached(&mut self, slot: Slot) -> Option<&mut CachedPartition<H>> {
+        self.slots.get_mut(slot)?.as_mut()
     }
 
+    /// A new partition goes to the end; a known one keeps its place and what was told of it.
     pub(super) fn add_or_update(&mut self, partition: &FetchPartition, request: PartitionRequest) {
-        match self.places.get(&partition.key()).and_then(|place| self.order.get_mut(place)) {
-            Some(cached) => (cached.request, cached.settled) = (request, None),
-            None => self.add(CachedPartition {
-                partition: partition.clone(),
-                request,
-                high_watermark: -1,
-                log_start_offset: -1,
-                settled: None,
-            }),
+        let slot = match self.slot_of.get(&partition.key()) {
+            Some(slot) => *slot,
+            None => {
+                let wanted = Wanted::new(partition.clone(), request, 0);
+                self.insert(CachedPartition { wanted, high_watermark: -1, log_start_offset: -1, unsettled_at: None })
+            }
+        };
+        if let Some(cached) = self.cached(slot) {
+            cached.wanted.request = request;
         }
+        self.unsettle(slot);
+    }
+
+    fn insert(&mut self, mut cached: CachedPartition<H>) -> Slot {
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
+        });
+        cached.wanted.slot = slot;
+        cached.wanted.place = self.take_place();
+        self.slot_of.insert(cached.wanted.partition.key(), slot);
+        self.slots[slot] = Some(cached);
+        slot
+    }
+
+    fn take_place(&mut self) -> u64 {
+        self.next_place += 1;
+        self.next_place
     }
 
     pub(super) fn remove(&mut self, key: &Key) {
-        if let Some(place) = self.places.remove(key) {
-            self.order.remove(&place);
+        if let Some(slot) = self.slot_of.remove(key) {
+            self.slots[slot] = None;
+            self.free.push(slot);
         }
     }
 
-    /// Partitions in order, without those that are still settled. A name that was not known is looked up; once known it stays.
-    pub(super) fn unsettled(
-        &mut self,
-        resolve: impl Fn(Uuid) -> Option<Arc<str>>,
-        is_settled: impl Fn(&FetchPartition, Settled) -> bool,
-    ) -> Vec<(FetchPartition, PartitionRequest)> {
-        let mut out = Vec::new();
-        for cached in self.order.values_mut() {
-            if cached.settled.is_some_and(|settled| is_settled(&cached.partition, settled)) {
-                continue;
-            }
-            if cached.partition.topic.is_none() {
-                cached.partition.topic = resolve(cached.partition.topic_id);
-            }
-            out.push((cached.partition.clone(), cached.request));
+    /// Numbers the slots anew, if most are free: the node's bound counts only those in use.
+    fn compact(&mut self) {
+        if self.free.len() <= self.len() + FREE_SLOTS_SLACK {
+            return;
         }
-        out
+        let mut all: Vec<_> = std::mem::take(&mut self.slots).into_iter().flatten().collect();
+        all.sort_unstable_by_key(|cached| cached.wanted.place);
+        self.free = Vec::new();
+        self.slot_of = HashMap::new();
+        self.unsettled = Vec::new();
+        // Replicas know the old numbers.
+        self.watch = Arc::default();
+        self.refreshed = None;
+        for cached in all {
+            self.insert(CachedPartition { unsettled_at: None, ..cached });
+        }
     }
 
-    /// Whether the response must name this partition. Partitions that the session does not have are left out.
-    pub(super) fn would_respond(&self, key: &Key, outcome: &PartitionOutcome) -> bool {
-        self.places.get(key).and_then(|place| self.order.get(place)).is_some_and(|c| c.would_respond(outcome))
+    /// Has the partition in `slot` read. Returns its position among the unsettled ones; `None` for a free slot.
+    fn unsettle(&mut self, slot: Slot) -> Option<usize> {
+        let cached = self.slots.get_mut(slot)?.as_mut()?;
+        Some(*cached.unsettled_at.get_or_insert_with(|| {
+            self.unsettled.push(slot);
+            self.unsettled.len() - 1
+        }))
     }
 
-    /// As [`Session::would_respond`], and remembers what is told. With records it goes to the end.
-    pub(super) fn update_response(&mut self, key: &Key, outcome: &PartitionOutcome) -> bool {
-        let Some(place) = self.places.get_mut(key) else { return false };
-        let Some(cached) = self.order.get_mut(place) else { return false };
+    /// Unsettles what replicas have marked, or everything when that is due. `changed` gets the positions.
+    pub(super) fn take_changes(&mut self, reader: Reader, moment: Moment, mut changed: impl FnMut(usize)) -> Change {
+        let watch = Arc::clone(&self.watch);
+        let heaviest = watch.take(self.epoch, |slot| self.unsettle(slot).into_iter().for_each(&mut changed));
+        let keeps_handles = self.refreshed.is_some_and(|(_, then)| then.metadata_offset == moment.metadata_offset);
+        let is_fresh =
+            |(of, then): (Reader, Moment)| of == reader && moment.now.mono_ms < then.now.mono_ms + SETTLED_MS;
+        if keeps_handles && self.refreshed.is_some_and(is_fresh) {
+            return heaviest;
+        }
+        self.refreshed = Some((reader, moment));
+        for slot in 0..self.slots.len() {
+            self.unsettle(slot).into_iter().for_each(&mut changed);
+            if !keeps_handles && let Some(cached) = self.cached(slot) {
+                cached.wanted.handle = None;
+            }
+        }
+        heaviest
+    }
+
+    /// Begins a fetch: puts the unsettled partitions in the session's order.
+    pub(super) fn begin(&mut self, reader: Reader, moment: Moment) {
+        self.compact();
+        self.take_changes(reader, moment, drop);
+        let slots = &mut self.slots;
+        self.unsettled.retain(|slot| slots[*slot].is_some());
+        self.unsettled.sort_unstable_by_key(|slot| slots[*slot].as_ref().map(|cached| cached.wanted.place));
+        for (at, slot) in self.unsettled.iter().enumerate() {
+            if let Some(cached) = &mut slots[*slot] {
+                cached.unsettled_at = Some(at);
+            }
+        }
+    }
+
+    /// Whether the response must name this partition.
+    pub(super) fn would_respond(&mut self, slot: Slot, outcome: &PartitionOutcome) -> bool {
+        self.cached(slot).is_some_and(|cached| cached.would_respond(outcome))
+    }
+
+    /// Ends a fetch: what [`Session::update_response`] has settled leaves the list.
+    pub(super) fn end(&mut self) {
+        let slots = &self.slots;
+        self.unsettled.retain(|slot| slots[*slot].as_ref().is_some_and(|cached| cached.unsettled_at.is_some()));
+    }
+}
+
+impl<H: Clone> Session<H> {
+    /// Takes over the partitions of the full fetch that makes this session, under the slots that replicas know.
+    pub(super) fn adopt(&mut self, watch: &Arc<Watch>, partitions: &[Wanted<H>], read: (Reader, Moment)) {
+        self.watch = Arc::clone(watch);
+        self.refreshed = Some(read);
+        for wanted in partitions {
+            self.add_or_update(&wanted.partition, wanted.request);
+        }
+    }
+
+    /// Appends the unsettled partitions that `out` lacks. A name that was not known is looked up; once known it stays.
+    pub(super) fn copy_unsettled(&mut self, out: &mut Vec<Wanted<H>>, resolve: impl Fn(Uuid) -> Option<Arc<str>>) {
+        let missing = self.unsettled.get(out.len()..).unwrap_or_default();
+        out.reserve(missing.len());
+        for slot in missing {
+            let Some(CachedPartition { wanted, .. }) = &mut self.slots[*slot] else { continue };
+            if wanted.partition.topic.is_none() {
+                wanted.partition.topic = resolve(wanted.partition.topic_id);
+            }
+            out.push(wanted.clone());
+        }
+    }
+
+    /// Moves the partition in `slot` to the end of the session's order.
+    pub(super) fn move_to_end(&mut self, slot: Slot) {
+        let place = self.take_place();
+        if let Some(cached) = self.cached(slot) {
+            cached.wanted.place = place;
+        }
+    }
+
+    /// As [`Session::would_respond`], and remembers what is told.
+    pub(super) fn update_response(&mut self, read: &Wanted<H>, outcome: &PartitionOutcome) -> bool {
+        let Some(cached) = self.cached(read.slot) else { return false };
         let respond = cached.would_respond(outcome);
         // -1 differs from what comes after the error: the partition is then sent again.
         cached.high_watermark = if outcome.is_error { -1 } else { outcome.high_watermark };
         cached.log_start_offset = outcome.log_start_offset;
-        cached.settled = outcome.settled;
-        if outcome.has_records
-            && let Some(cached) = self.order.remove(place)
-        {
-            *place = self.next_place;
-            self.order.insert(self.next_place, cached);
-            self.next_place += 1;
+        cached.wanted.handle.clone_from(&read.handle);
+        if outcome.is_settled {
+            cached.unsettled_at = None;
         }
         respond
     }

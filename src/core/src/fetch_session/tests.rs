@@ -30,7 +30,7 @@ fn told(high_watermark: i64, has_records: bool) -> PartitionOutcome {
         is_error: false,
         has_preferred_read_replica: false,
         has_diverging_epoch: false,
-        settled: None,
+        is_settled: false,
     }
 }
 
@@ -41,18 +41,18 @@ const ERROR: PartitionOutcome = PartitionOutcome {
     is_error: true,
     has_preferred_read_replica: false,
     has_diverging_epoch: false,
-    settled: None,
+    is_settled: false,
 };
 
 /// A node's sessions and the steps of a fetch.
 struct Fixture {
-    sessions: FetchSessions,
+    sessions: FetchSessions<u8>,
     rng: Rng,
     now: Now,
     version: i16,
     follower: bool,
-    /// The version of all replicas.
-    replicas_at: u64,
+    metadata_offset: i64,
+    connection: usize,
 }
 
 impl Fixture {
@@ -60,7 +60,15 @@ impl Fixture {
     fn new(slots: usize) -> Fixture {
         let mut sessions = FetchSessions::new(slots * SHARDS as usize, 1_000);
         sessions.shards.truncate(1);
-        Fixture { sessions, rng: Rng::from_seed(1), now: NOW, version: 12, follower: false, replicas_at: 0 }
+        Fixture {
+            sessions,
+            rng: Rng::from_seed(1),
+            now: NOW,
+            version: 12,
+            follower: false,
+            metadata_offset: 0,
+            connection: 0,
+        }
     }
 
     fn open(
@@ -69,20 +77,52 @@ impl Fixture {
         epoch: i32,
         partitions: &[(FetchPartition, i64)],
         forgotten: &[FetchPartition],
-    ) -> FetchContext {
+    ) -> FetchContext<u8> {
         let request = SessionRequest {
             api_version: self.version,
             session_id: id,
             session_epoch: epoch,
-            from_follower: self.follower,
+            reader: self.reader(),
             partitions: partitions.iter().map(|(p, offset)| (p.clone(), ask(*offset))).collect(),
             forgotten: forgotten.to_vec(),
         };
-        self.sessions.open(request, self.now, |_| None, |_, settled| settled.version == self.replicas_at)
+        self.sessions.open(request, self.moment(), |_| None)
     }
 
-    fn finish(&mut self, context: &FetchContext, outcomes: &[(FetchPartition, PartitionOutcome)]) -> SessionReply {
-        self.sessions.finish(context, outcomes, self.now, &mut self.rng)
+    fn reader(&self) -> Reader {
+        let replica_id = if self.follower { 1 } else { -1 };
+        Reader { connection: self.connection, replica_id, bound: ReadBound::HighWatermark }
+    }
+
+    fn moment(&self) -> Moment {
+        Moment { now: self.now, metadata_offset: self.metadata_offset }
+    }
+
+    /// The heaviest change, and the partitions that are to be read anew.
+    fn look_again(&mut self, context: &mut FetchContext<u8>) -> (Option<Change>, Vec<i32>) {
+        let mut changed = Vec::new();
+        let heaviest = self.sessions.look_again(context, self.moment(), |_| None, |at| changed.push(at));
+        (heaviest, changed.iter().map(|at| context.partitions[*at].partition.partition).collect())
+    }
+
+    fn finish(&mut self, context: &FetchContext<u8>, outcomes: &[(FetchPartition, PartitionOutcome)]) -> SessionReply {
+        self.sessions.finish(context, &positioned(context, outcomes), self.now, &mut self.rng)
+    }
+
+    /// Ends a fetch that has found a handle and nothing to read for each partition.
+    fn settle(&mut self, mut context: FetchContext<u8>) -> i32 {
+        context.partitions.iter_mut().for_each(|wanted| wanted.handle = Some(7));
+        let outcome = PartitionOutcome { is_settled: true, ..told(10, false) };
+        let outcomes: Vec<_> = context.order().into_iter().map(|at| (at, outcome)).collect();
+        self.sessions.finish(&context, &outcomes, self.now, &mut self.rng).session_id
+    }
+
+    /// A session whose partitions are all settled, each in the slot of its index.
+    fn create_settled(&mut self, size: i32) -> (i32, Arc<Watch>) {
+        let partitions: Vec<_> = (0..size).map(|i| (named("t", i), 0)).collect();
+        let context = self.open(0, 0, &partitions, &[]);
+        let watch = Arc::clone(&context.watch);
+        (self.settle(context), watch)
     }
 
     /// A full fetch of that many partitions; the session's id.
@@ -98,8 +138,21 @@ impl Fixture {
     }
 }
 
-fn names(context: &FetchContext) -> Vec<(i32, i64)> {
-    context.partitions.iter().map(|(p, r)| (p.partition, r.fetch_offset)).collect()
+fn positioned(
+    context: &FetchContext<u8>,
+    outcomes: &[(FetchPartition, PartitionOutcome)],
+) -> Vec<(usize, PartitionOutcome)> {
+    let position = |p: &FetchPartition| context.partitions.iter().position(|wanted| wanted.partition == *p).unwrap();
+    outcomes.iter().map(|(partition, outcome)| (position(partition), *outcome)).collect()
+}
+
+fn names(context: &FetchContext<u8>) -> Vec<(i32, i64)> {
+    let in_order = context.order().into_iter().map(|at| &context.partitions[at]);
+    in_order.map(|wanted| (wanted.partition.partition, wanted.request.fetch_offset)).collect()
+}
+
+fn has_news(context: &FetchContext<u8>) -> bool {
+    context.poll_news(&mut Context::from_waker(std::task::Waker::noop())).is_ready()
 }
 
 #[test]
@@ -121,7 +174,7 @@ fn a_full_fetch_makes_a_session_and_the_next_one_names_only_changes() {
     let context = f.open(id, 1, &[(a.clone(), 10)], &[]);
     assert_eq!(names(&context), [(0, 10), (1, 6)]);
     let quiet = [(a.clone(), told(10, false)), (b.clone(), told(20, false))];
-    assert_eq!(f.sessions.preview(&context, &quiet), Include::Changed(vec![false, false]));
+    assert_eq!(f.sessions.preview(&context, &positioned(&context, &quiet)), Include::Changed(vec![false, false]));
     let reply = f.finish(&context, &quiet);
     assert_eq!(
         reply,
@@ -130,7 +183,7 @@ fn a_full_fetch_makes_a_session_and_the_next_one_names_only_changes() {
 
     let context = f.open(id, 2, &[], &[]);
     let news = [(a.clone(), told(11, false)), (b.clone(), told(20, false))];
-    assert_eq!(f.sessions.preview(&context, &news), Include::Changed(vec![true, false]));
+    assert_eq!(f.sessions.preview(&context, &positioned(&context, &news)), Include::Changed(vec![true, false]));
     assert_eq!(f.finish(&context, &news).include, Include::Changed(vec![true, false]));
     let context = f.open(id, 3, &[], &[]);
     assert_eq!(f.finish(&context, &news).include, Include::Changed(vec![false, false]));
@@ -144,26 +197,77 @@ fn a_full_fetch_makes_a_session_and_the_next_one_names_only_changes() {
 #[test]
 fn settled_partitions_are_passed_over_until_they_change_or_are_asked_for() {
     let mut f = Fixture::new(2);
-    let id = f.create(3);
-    let settled = |version| PartitionOutcome { settled: Some(Settled { version, at_ms: 0 }), ..told(10, false) };
-    let context = f.open(id, 1, &[], &[]);
-    assert_eq!((context.partitions.len(), context.settled), (3, 0));
-    let outcomes = [(named("t", 0), settled(7)), (named("t", 1), settled(7)), (named("t", 2), told(10, false))];
-    f.finish(&context, &outcomes);
+    let (id, watch) = f.create_settled(4);
+    watch.mark(3, Change::Offsets);
+    watch.mark(3, Change::Records);
+    let context = f.open(id, 1, &[(named("t", 1), 5)], &[]);
+    assert_eq!((names(&context), context.settled), (vec![(1, 5), (3, 0)], 2));
+    assert!(context.partitions.iter().all(|wanted| wanted.handle == Some(7)));
+    assert!(!has_news(&context));
+    f.settle(context);
 
-    f.replicas_at = 7;
-    let context = f.open(id, 2, &[(named("t", 1), 5)], &[]);
-    assert_eq!((names(&context), context.settled), (vec![(1, 5), (2, 0)], 1));
-    f.finish(&context, &[(named("t", 1), settled(7)), (named("t", 2), settled(7))]);
+    let mut context = f.open(id, 2, &[], &[]);
+    assert_eq!((context.partitions.len(), context.settled), (0, 4));
+    watch.mark(2, Change::Offsets);
+    assert!(!has_news(&context));
+    watch.mark(0, Change::Records);
+    assert!(has_news(&context));
+    assert_eq!(f.look_again(&mut context), (Some(Change::Records), vec![2, 0]));
+    assert_eq!((names(&context), context.settled, has_news(&context)), (vec![(0, 0), (2, 0)], 2, false));
+    // A change between the read and the response is not lost.
+    watch.mark(0, Change::Records);
+    f.settle(context);
+    assert_eq!(names(&f.open(id, 3, &[], &[])), [(0, 0)]);
+}
 
-    let mut context = f.open(id, 3, &[], &[]);
-    assert_eq!((context.partitions.len(), context.settled), (0, 3));
-    f.sessions.look_again(&mut context, |_| None, |p, _| p.partition != 1);
-    assert_eq!((names(&context), context.settled), (vec![(1, 5)], 2));
-    // What is left out of the answer stays as it was told.
-    assert_eq!(f.finish(&context, &[(named("t", 1), told(11, false))]).include, Include::Changed(vec![true]));
-    f.replicas_at = 8;
-    assert_eq!(f.open(id, 4, &[], &[]).partitions.len(), 3);
+#[test]
+fn all_partitions_are_read_after_a_while_or_for_other_metadata_or_another_reader() {
+    let changes: [(fn(&mut Fixture), Option<u8>); 3] =
+        [(|f| f.later(SETTLED_MS), Some(7)), (|f| f.metadata_offset += 1, None), (|f| f.connection += 1, Some(7))];
+    for (change, handle) in changes {
+        let mut f = Fixture::new(2);
+        let (id, _) = f.create_settled(3);
+        change(&mut f);
+        let context = f.open(id, 1, &[], &[]);
+        assert_eq!(context.partitions.iter().map(|wanted| wanted.handle).collect::<Vec<_>>(), [handle; 3]);
+        f.settle(context);
+        assert_eq!(f.open(id, 2, &[], &[]).settled, 3);
+    }
+}
+
+#[test]
+fn a_fetch_without_a_session_reads_anew_what_is_marked() {
+    let mut f = Fixture::new(2);
+    let mut context = f.open(0, -1, &[(named("t", 4), 0), (named("t", 5), 0)], &[]);
+    context.watch.mark(context.partitions[1].slot, Change::Role);
+    assert!(has_news(&context));
+    assert_eq!(f.look_again(&mut context), (Some(Change::Role), vec![5]));
+    f.metadata_offset += 1;
+    assert_eq!(f.look_again(&mut context), (Some(Change::Offsets), vec![4, 5]));
+}
+
+#[test]
+fn a_replaced_fetch_takes_no_news_from_its_successor() {
+    let mut f = Fixture::new(2);
+    let (id, watch) = f.create_settled(1);
+    let (mut first, mut second) = (f.open(id, 1, &[], &[]), f.open(id, 2, &[], &[]));
+    watch.mark(0, Change::Records);
+    assert_eq!((has_news(&first), f.look_again(&mut first)), (false, (None, vec![])));
+    assert_eq!((has_news(&second), f.look_again(&mut second)), (true, (Some(Change::Records), vec![0])));
+}
+
+#[test]
+fn a_session_that_has_forgotten_most_numbers_the_rest_anew() {
+    let mut f = Fixture::new(2);
+    let (id, _) = f.create_settled(200);
+    let forgotten: Vec<_> = (0..198).map(|i| named("t", i)).collect();
+    let context = f.open(id, 1, &[], &forgotten);
+    assert_eq!(names(&context), [(198, 0), (199, 0)]);
+    assert_eq!(context.partitions.iter().map(|wanted| wanted.slot).collect::<Vec<_>>(), [0, 1]);
+    let watch = Arc::clone(&context.watch);
+    f.settle(context);
+    watch.mark(1, Change::Records);
+    assert_eq!(names(&f.open(id, 2, &[], &[])), [(199, 0)]);
 }
 
 #[test]
@@ -252,7 +356,7 @@ fn partitions_that_returned_records_go_to_the_end() {
         &[(named("t", 0), told(11, true)), (named("t", 1), told(11, false)), (named("t", 2), told(11, true))],
     );
     let context = f.open(id, 2, &[(named("t", 9), 0)], &[]);
-    assert_eq!(context.partitions.iter().map(|(p, _)| p.partition).collect::<Vec<_>>(), [1, 3, 0, 2, 9]);
+    assert_eq!(names(&context).iter().map(|(index, _)| *index).collect::<Vec<_>>(), [1, 3, 0, 2, 9]);
 }
 
 #[test]
@@ -279,12 +383,12 @@ fn an_unknown_id_is_named_once_it_is_known() {
             api_version: 13,
             session_id: id,
             session_epoch: epoch,
-            from_follower: false,
+            reader: f.reader(),
             partitions: Vec::new(),
             forgotten: Vec::new(),
         };
-        let context = f.sessions.open(request, f.now, |_| known.map(Arc::from), |_, _| false);
-        assert_eq!(context.partitions[0].0.topic.as_deref(), expected);
+        let context = f.sessions.open(request, f.moment(), |_| known.map(Arc::from));
+        assert_eq!(context.partitions[0].partition.topic.as_deref(), expected);
     }
 }
 
@@ -361,7 +465,7 @@ fn shards_take_turns_and_ids_say_where() {
         assert_eq!(id / SESSION_ID_RANGE, n as i32);
     }
     assert_eq!(ids[8], 0, "the ninth comes to the first shard again");
-    assert_eq!(FetchSessions::new(7, 1_000).sessions(), 0);
+    assert_eq!(FetchSessions::<u8>::new(7, 1_000).sessions(), 0);
 }
 
 #[test]
@@ -395,8 +499,11 @@ fn random_use_keeps_the_counts() {
             let p = named("t", rng.below(8) as i32);
             let forgotten = if rng.one_in(3) { vec![p.clone()] } else { Vec::new() };
             let context = f.open(id, epoch, &[(p.clone(), 3)], &forgotten);
-            let outcomes: Vec<_> =
-                context.partitions.iter().map(|(p, _)| (p.clone(), told(rng.below(5) as i64, rng.one_in(2)))).collect();
+            let outcomes: Vec<_> = context
+                .partitions
+                .iter()
+                .map(|p| (p.partition.clone(), told(rng.below(5) as i64, rng.one_in(2))))
+                .collect();
             if context.is_incremental() {
                 assert_eq!(f.finish(&context, &outcomes).error, KafkaError::None);
                 live[at].1 += 1;

@@ -72,8 +72,7 @@ impl ReplicaManager {
             isr: change.partition.isr.clone(),
             replicas: change.partition.replicas.clone(),
         };
-        let others = leadership.replicas.iter().filter(|id| **id != self.node_id);
-        if let Err(error) = replica.lead(&leadership, self.followers.enlist(others)) {
+        if let Err(error) = replica.lead(&leadership) {
             self.fail(&replica, &error);
             if let Some(error) = error.storage() {
                 self.directory_failed(self.directories.index_of(replica.directory()), error);

@@ -17,6 +17,8 @@ mod transactional;
 use self::transactional::Verdict;
 use super::{rights, take_denied, text, wait_for_latest_metadata};
 use crate::errors;
+use crate::node::Node;
+use crate::replica::local::TopicReplicas;
 use crate::replica::replica::{ProduceToken, Replica};
 use crate::replica::validation::validate;
 use crate::server::context::RequestContext;
@@ -39,12 +41,11 @@ use ottla_core::partition::{Acks, AppendResult, PartitionAppend};
 use ottla_record::batch::validate::{
     MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, ValidatedBatch, check_request, peek_transactional,
 };
+use smallvec::SmallVec;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -82,17 +83,51 @@ enum Outcome {
     Appending { index: i32, replica: Arc<Replica>, size: BatchSize, result: oneshot::Receiver<AppendResult> },
 }
 
-/// Counts this request among those whose batches are not all in their inboxes yet.
-struct Unordered(RequestContext);
+/// A topic of the request, looked up once for all its partitions.
+struct Target {
+    topic: Arc<TopicImage>,
+    replicas: TopicReplicas,
+}
 
-impl Unordered {
-    fn new(context: &RequestContext) -> Unordered {
-        context.connection.unordered.fetch_add(1, Ordering::AcqRel);
-        Unordered(context.clone())
+impl Target {
+    fn find(node: &Node, named: &TopicProduceData) -> Option<Target> {
+        let topic = Arc::clone(find_topic(&node.metadata.image(), &named.name, named.topic_id)?);
+        Some(Target { replicas: node.replicas.of_topic(topic.id), topic })
     }
 }
 
-impl Drop for Unordered {
+/// Keeps a request with many partitions from holding its worker for longer than [`TURN`].
+#[derive(Default)]
+struct Turn {
+    /// When the second partition began: the clock is not read for a request with one.
+    since: Option<Instant>,
+    has_begun: bool,
+}
+
+impl Turn {
+    /// To be awaited before each partition.
+    async fn take(&mut self) {
+        if std::mem::replace(&mut self.has_begun, true) {
+            let now = Instant::now();
+            if now.duration_since(*self.since.get_or_insert(now)) > TURN {
+                tokio::task::yield_now().await;
+                self.since = None;
+            }
+        }
+    }
+}
+
+/// Counts this request among those whose batches are not all in their inboxes yet.
+struct Unordered<'a>(&'a RequestContext);
+
+impl Unordered<'_> {
+    fn new(context: &RequestContext) -> Unordered<'_> {
+        context.connection.unordered.fetch_add(1, Ordering::AcqRel);
+        Unordered(context)
+    }
+}
+
+impl Drop for Unordered<'_> {
     fn drop(&mut self) {
         self.0.connection.unordered.fetch_sub(1, Ordering::AcqRel);
     }
@@ -118,23 +153,20 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
         }
     }
     let mut record_errors_left = MAX_RECORD_ERRORS;
-    let mut turn = Instant::now();
+    let mut turn = Turn::default();
     let mut topics = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
+        let target = Target::find(context.node(), &topic);
         let mut outcomes = Vec::with_capacity(topic.partition_data.len());
         for partition in topic.partition_data {
             let outcome = match &whole {
                 Some((code, message)) => Outcome::Done(whole_response(partition.index, *code, message.as_deref())),
                 None => {
-                    let is_first = topics.is_empty() && outcomes.is_empty();
-                    if !is_first && turn.elapsed() > TURN {
-                        tokio::task::yield_now().await;
-                        turn = Instant::now();
-                    }
+                    turn.take().await;
                     let records =
                         (partition.records.unwrap_or_default(), verdicts.next().unwrap_or(Ok(TxnCheck::None)));
-                    let topic = (topic.name.as_str(), topic.topic_id);
-                    append(&context, topic, partition.index, records, acks, frame_bytes, &mut record_errors_left).await
+                    let target = target.as_ref();
+                    append(&context, target, partition.index, records, acks, frame_bytes, &mut record_errors_left).await
                 }
             };
             outcomes.push(outcome);
@@ -148,10 +180,6 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
         let outcomes =
             topic.partition_data.iter().map(|partition| Outcome::Done(whole_response(partition.index, code, message)));
         topics.push((topic.name, topic.topic_id, outcomes.collect()));
-    }
-    if context.connection.cork.is_on() {
-        // What is held back is written before this is polled again, which is soon: no need to set a timer.
-        yield_once().await;
     }
     respond(context, acks, request.timeout_ms, topics).await
 }
@@ -167,6 +195,7 @@ async fn respond(
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let mut deadline = None;
     let mut response = ProduceResponse::default();
+    response.responses.reserve_exact(topics.len());
     let mut failed = false;
     for (name, id, outcomes) in topics {
         let mut topic = TopicProduceResponse::default();
@@ -175,6 +204,7 @@ async fn respond(
         } else {
             topic.name = name;
         }
+        topic.partition_responses.reserve_exact(outcomes.len());
         for outcome in outcomes {
             let partition = match outcome {
                 Outcome::Done(response) => response,
@@ -206,12 +236,6 @@ fn record_quota(context: &RequestContext) -> i32 {
     let throttle_ms = context.node().quotas.produce.record(context.client(), context.frame_bytes as f64);
     context.throttle(throttle_ms);
     throttle_ms
-}
-
-/// Pending once, without a wake-up: the connection polls whatever it has started once more.
-async fn yield_once() {
-    let mut yielded = false;
-    poll_fn(|_| if std::mem::replace(&mut yielded, true) { Poll::Ready(()) } else { Poll::Pending }).await
 }
 
 /// The result of an append, `None` when it did not come in time: `timeout` after the request's first wait. Only the wait for other replicas has an end (acks=all),
@@ -281,7 +305,7 @@ fn unexpected_error(context: &RequestContext, request: &ProduceRequest) -> Optio
 
 /// A topic that a request names twice is one to Kafka, and of a partition that is there twice it takes the last.
 fn without_repetitions(mut request: ProduceRequest) -> ProduceRequest {
-    if request.topic_data.iter().map(|t| t.partition_data.len()).sum::<usize>() < 2 {
+    if !may_repeat(&request.topic_data) {
         return request;
     }
     let mut topic_at = HashMap::with_capacity(request.topic_data.len());
@@ -317,6 +341,21 @@ fn without_repetitions(mut request: ProduceRequest) -> ProduceRequest {
     request
 }
 
+/// False for what clients send, without a hash map: few topics, each once, and no partition index twice.
+fn may_repeat(topics: &[TopicProduceData]) -> bool {
+    const TOPICS_MAX: usize = 16;
+    let repeats_partition = |topic: &TopicProduceData| {
+        let mut indexes: SmallVec<[i32; 64]> = topic.partition_data.iter().map(|partition| partition.index).collect();
+        indexes.sort_unstable();
+        !indexes.is_sorted_by(|a, b| a < b)
+    };
+    let repeats = |(at, topic): (usize, &TopicProduceData)| {
+        topics[..at].iter().any(|other| other.topic_id == topic.topic_id && other.name == topic.name)
+            || repeats_partition(topic)
+    };
+    topics.len() > TOPICS_MAX || topics.iter().enumerate().any(repeats)
+}
+
 fn find_topic<'a>(image: &'a MetadataImage, name: &str, id: Uuid) -> Option<&'a Arc<TopicImage>> {
     if id == ZERO_UUID { image.topic(name) } else { image.topic_by_id(id) }
 }
@@ -330,7 +369,7 @@ fn exists(context: &RequestContext, name: &str, id: Uuid, index: i32) -> bool {
 /// Validates and enters one partition's records.
 async fn append(
     context: &RequestContext,
-    (name, id): (&str, Uuid),
+    target: Option<&Target>,
     index: i32,
     (records, verdict): (Bytes, Verdict),
     acks: i16,
@@ -340,14 +379,13 @@ async fn append(
     let node = context.node();
     let version = context.version();
     let refuse = |error| Outcome::Done(error_response(index, error));
-    let image = node.metadata.image();
-    let topic = find_topic(&image, name, id);
-    let Some(topic) = topic else {
+    let Some(Target { topic, replicas }) = target else {
         return refuse(if version > 12 { KafkaError::UnknownTopicId } else { KafkaError::UnknownTopicOrPartition });
     };
-    let Some(registration) = topic.partition(index) else {
+    // A topic's partitions are numbered without gaps.
+    if !usize::try_from(index).is_ok_and(|index| index < topic.partition_count()) {
         return refuse(KafkaError::UnknownTopicOrPartition);
-    };
+    }
     if let Err(error) = check_request(&records, version) {
         tracing::debug!(topic = %topic.name, partition = index, "{error}");
         return Outcome::Done(whole_response(index, error.code.code(), None));
@@ -358,9 +396,9 @@ async fn append(
     if is_internal_topic(&topic.name) && context.client_id() != ADMIN_CLIENT {
         return refuse(KafkaError::InvalidTopicException);
     }
-    let Some(replica) = node.replicas.get(topic.id, index) else {
+    let Some(replica) = replicas.get(index).cloned() else {
         let mut response = error_response(index, KafkaError::NotLeaderOrFollower);
-        if registration.replicas.contains(&node.id) {
+        if topic.partition(index).is_some_and(|registration| registration.replicas.contains(&node.id)) {
             response = error_response(index, node.replicas.why_absent(topic.id, index));
         }
         name_leader(context, topic.id, &mut response);

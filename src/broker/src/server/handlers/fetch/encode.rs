@@ -7,7 +7,6 @@ use crate::server::output::{FrameBuilder, Part};
 use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
-use ottla_core::fetch_session::Settled;
 
 /// One partition of the response.
 #[derive(Clone, Debug)]
@@ -33,8 +32,6 @@ pub struct Partition {
     pub preferred_read_replica: i32,
     /// Empty, never null (clients choke on null).
     pub records: Vec<Part>,
-    /// Not sent: for the fetch session.
-    pub settled: Option<Settled>,
 }
 
 impl Partition {
@@ -52,7 +49,6 @@ impl Partition {
             aborted: None,
             preferred_read_replica: -1,
             records: Vec::new(),
-            settled: None,
         }
     }
 

@@ -1,0 +1,350 @@
+//! Reads the partitions of a Fetch (`ReplicaManager.readFromLog`).
+//!
+//! Invariant: the read of a settled partition holds until its replica marks a change. Any other read is done again in
+//! each pass, for it depends on what the partitions before it have left of `max_bytes`.
+
+use super::encode::Partition;
+use super::{Opened, Params, served};
+use crate::replica::Replica;
+use crate::server::context::RequestContext;
+use crate::server::handlers::list_offsets::check_leader;
+use crate::telemetry::metrics::TopicMeter;
+use ottla_base::ids::ZERO_UUID;
+use ottla_core::acl::{Operation, Resource};
+use ottla_core::errors::KafkaError;
+use ottla_core::fetch_session::{FetchPartition, PartitionRequest, Wanted, Watch};
+use ottla_core::log::ReadError;
+use ottla_core::partition::{FollowerFetch, PartitionView, ReadBound};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+
+/// What the passes of one fetch have found.
+#[derive(Default)]
+pub(super) struct Reads {
+    /// By position in the fetch's partitions; `None` for one that has to be read.
+    pub all: Vec<Option<Read>>,
+    /// The positions in the order of the response.
+    pub order: Vec<usize>,
+    /// Bytes of records.
+    pub bytes: i64,
+    /// Whether something was found that ends a wait: an error, for one.
+    pub respond_now: bool,
+}
+
+/// One partition as it was read.
+pub(super) struct Read {
+    pub response: Partition,
+    /// `None` after an error.
+    pub replica: Option<Arc<Replica>>,
+    pub found: Found,
+}
+
+/// What lies at the fetch offset.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Found {
+    /// No records, until the replica marks a change.
+    Settled,
+    /// Records, of which the limits may have let none into the response.
+    Records,
+    /// An error, a throttle, or advice to go elsewhere.
+    Other,
+}
+
+impl Read {
+    fn failed(response: Partition) -> Read {
+        Read { response, replica: None, found: Found::Other }
+    }
+}
+
+/// What the partitions read so far have left to the next one.
+#[derive(Clone, Copy)]
+struct Allowance {
+    bytes: i32,
+    min_one_message: bool,
+}
+
+impl Reads {
+    /// Reads all partitions but those whose last read still holds.
+    pub fn pass(&mut self, context: &RequestContext, params: &Params, opened: &mut Opened) {
+        self.all.resize_with(opened.partitions.len(), || None);
+        self.order = opened.order();
+        self.bytes = 0;
+        self.respond_now = false;
+        // In Kafka's order: what was read, ids that are unknown, partitions that are unknown or denied.
+        let mut unknown_ids = Vec::new();
+        let mut unknown_partitions = Vec::new();
+        let mut allowance = Allowance { bytes: params.max_bytes, min_one_message: true };
+        let mut rights = Rights::of(context, params);
+        self.order.retain(|&at| {
+            if self.all[at].as_ref().is_some_and(|read| read.found == Found::Settled) {
+                allowance.bytes = allowance.bytes.max(0);
+                return true;
+            }
+            let wanted = &mut opened.partitions[at];
+            let replica = rights.check(&wanted.partition).and_then(|()| replica_of(context, wanted));
+            if let Err(
+                error @ (KafkaError::UnknownTopicId
+                | KafkaError::UnknownTopicOrPartition
+                | KafkaError::TopicAuthorizationFailed),
+            ) = replica
+            {
+                let is_unknown_id = error == KafkaError::UnknownTopicId && params.replica_id < 0;
+                if is_unknown_id { &mut unknown_ids } else { &mut unknown_partitions }.push(at);
+                self.all[at] = Some(Read::failed(Partition::unread(wanted.partition.partition, error.code())));
+                return false;
+            }
+            let read = replica
+                .and_then(|replica| read_watched(context, params, replica, wanted, &opened.watch, allowance))
+                .unwrap_or_else(|error| Read::failed(failed(context, params, &wanted.partition, error)));
+            let response = &read.response;
+            let size = response.size();
+            self.respond_now |=
+                response.error != 0 || response.diverging_epoch.is_some() || response.preferred_read_replica >= 0;
+            self.bytes += i64::try_from(size).unwrap_or(i64::MAX);
+            allowance.min_one_message &= size == 0;
+            allowance.bytes = allowance.bytes.saturating_sub(i32::try_from(size).unwrap_or(i32::MAX)).max(0);
+            self.all[at] = Some(read);
+            true
+        });
+        self.respond_now |= self.order.is_empty() && opened.settled == 0;
+        self.order.extend(unknown_ids);
+        self.order.extend(unknown_partitions);
+    }
+
+    /// Has the next pass read the partition at this position.
+    pub fn forget(&mut self, at: usize) {
+        if let Some(read) = self.all.get_mut(at) {
+            *read = None;
+        }
+    }
+
+    /// The reads in the order of the response, with their positions.
+    pub fn iter(&self) -> impl Iterator<Item = (usize, &Read)> {
+        self.order.iter().filter_map(|&at| Some((at, self.all[at].as_ref()?)))
+    }
+}
+
+/// Asks the authorizer once for each run of partitions of one topic.
+struct Rights<'a> {
+    context: &'a RequestContext,
+    /// A follower needs one right for all partitions.
+    of_follower: Option<Result<(), KafkaError>>,
+    last: Option<(Arc<str>, Result<(), KafkaError>)>,
+}
+
+impl<'a> Rights<'a> {
+    fn of(context: &'a RequestContext, params: &Params) -> Rights<'a> {
+        let of_follower = (params.replica_id >= 0).then(|| {
+            let allowed = context.authorize(Operation::ClusterAction, Resource::Cluster);
+            allowed.map_err(|_| KafkaError::TopicAuthorizationFailed)
+        });
+        Rights { context, of_follower, last: None }
+    }
+
+    fn check(&mut self, partition: &FetchPartition) -> Result<(), KafkaError> {
+        match (self.of_follower, &partition.topic, &self.last) {
+            (Some(allowed), _, _) => allowed,
+            (None, None, _) => Ok(()),
+            (None, Some(name), Some((last, allowed))) if name == last => *allowed,
+            (None, Some(name), _) => {
+                let allowed = self.context.authorize(Operation::Read, Resource::Topic(name));
+                self.last = Some((Arc::clone(name), allowed));
+                allowed
+            }
+        }
+    }
+}
+
+/// The replica behind a partition's handle, or else the one that a look-up finds.
+fn replica_of(context: &RequestContext, wanted: &mut Wanted<Weak<Replica>>) -> Result<Arc<Replica>, KafkaError> {
+    // A replica that has failed or was deleted has no role: the look-up says which.
+    if let Some(replica) = wanted.handle.as_ref().and_then(Weak::upgrade).filter(|replica| replica.has_role()) {
+        return Ok(replica);
+    }
+    let found = find(context, &wanted.partition);
+    wanted.handle = found.as_ref().ok().map(Arc::downgrade);
+    found
+}
+
+fn find(context: &RequestContext, partition: &FetchPartition) -> Result<Arc<Replica>, KafkaError> {
+    let node = context.node();
+    let image = node.metadata.image();
+    let Some(name) = &partition.topic else { return Err(KafkaError::UnknownTopicId) };
+    let topic = image.topic(name).ok_or(KafkaError::UnknownTopicOrPartition)?;
+    let registration = topic.partition(partition.partition).ok_or(KafkaError::UnknownTopicOrPartition)?;
+    if partition.topic_id != ZERO_UUID && partition.topic_id != topic.id {
+        return Err(KafkaError::InconsistentTopicId);
+    }
+    match node.replicas.get(topic.id, partition.partition) {
+        Some(replica) => Ok(replica),
+        None if registration.replicas.contains(&node.id) => {
+            Err(node.replicas.why_absent(topic.id, partition.partition))
+        }
+        None => Err(KafkaError::NotLeaderOrFollower),
+    }
+}
+
+fn read_watched(
+    context: &RequestContext,
+    params: &Params,
+    replica: Arc<Replica>,
+    wanted: &Wanted<Weak<Replica>>,
+    watch: &Arc<Watch>,
+    allowance: Allowance,
+) -> Result<Read, KafkaError> {
+    let view = replica.watch(watch, wanted.slot, params.bound);
+    match read_one(context, params, &replica, view, &wanted.request, allowance) {
+        Ok((response, found)) => Ok(Read { response, replica: Some(replica), found }),
+        Err(error) => {
+            if matches!(error, KafkaError::UnknownServerError | KafkaError::CorruptMessage) {
+                replica.meters.mark(TopicMeter::FailedFetchRequests, 1);
+            }
+            Err(error)
+        }
+    }
+}
+
+fn read_one(
+    context: &RequestContext,
+    params: &Params,
+    replica: &Arc<Replica>,
+    mut view: Arc<PartitionView>,
+    asked: &PartitionRequest,
+    allowance: Allowance,
+) -> Result<(Partition, Found), KafkaError> {
+    let from_follower = params.replica_id >= 0;
+    check_leader(&view, asked.current_leader_epoch.unwrap_or(-1), from_follower || params.version < 11)?;
+    if !view.is_leader && params.replica_id == -1 && view.leader_epoch < 0 {
+        return Err(KafkaError::NotLeaderOrFollower);
+    }
+    let is_throttled = from_follower && is_follower_throttled(context, params, replica, asked)?;
+    let failed = |error: ReadError| context.node().replicas.report_read(replica, asked.fetch_offset, &error);
+    let mut out = Partition::error(replica.index, 0);
+    // As it is where the records are read. A follower that is told of a later one than it gets records for gives the partition up.
+    out.log_start_offset = view.log.log_start_offset;
+    let bound = view.bound(params.bound);
+    let mut found = Found::Other;
+    if let Some(epoch) = asked.last_fetched_epoch
+        && let Some(end) = diverging(&view, epoch, asked.fetch_offset)?
+    {
+        out.diverging_epoch = Some(end);
+    } else if let Some(near) = near_replica(context, params, replica, &view, asked.fetch_offset) {
+        out.preferred_read_replica = near;
+    } else {
+        let limit = allowance.bytes.min(asked.max_bytes);
+        // Kafka throws when it is to read less than nothing.
+        if limit < 0 && (view.log.log_start_offset..bound).contains(&asked.fetch_offset) {
+            return Err(KafkaError::UnknownServerError);
+        }
+        let max_bytes = u32::try_from(limit).unwrap_or(0);
+        let plan = view.log.read(asked.fetch_offset, max_bytes, bound, allowance.min_one_message).map_err(failed)?;
+        if !is_throttled && (plan.first_entry_incomplete || plan.size > 0) {
+            found = Found::Records;
+        } else if !is_throttled && asked.fetch_offset >= bound {
+            found = Found::Settled;
+        }
+        if !plan.first_entry_incomplete && plan.size > 0 && !is_throttled {
+            if params.bound == ReadBound::LastStableOffset {
+                let end = view.log.upper_bound_of(&plan).min(bound);
+                let aborted = view.log.aborted_transactions(asked.fetch_offset, end).map_err(failed)?;
+                out.aborted = Some(aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
+            }
+            out.records = served::parts_of(plan, context.node(), replica);
+        }
+    }
+    if params.bound == ReadBound::LastStableOffset && out.aborted.is_none() {
+        out.aborted = Some(Vec::new());
+    }
+    if from_follower && out.diverging_epoch.is_none() {
+        context.connection.follower.store(params.replica_id, Ordering::Relaxed);
+        replica.on_follower_fetch(FollowerFetch {
+            broker: params.replica_id,
+            broker_epoch: params.replica_epoch,
+            leader_epoch: view.leader_epoch,
+            log_end_offset: asked.fetch_offset,
+            log_start_offset: asked.log_start_offset,
+            leader_end: view.log.log_end_offset,
+        });
+        let asked_in = view.leader_epoch;
+        view = replica.view();
+        if view.leader_epoch != asked_in {
+            return Err(KafkaError::NotLeaderOrFollower);
+        }
+    }
+    out.high_watermark = view.log.high_watermark;
+    out.last_stable_offset = view.log.last_stable_offset;
+    Ok((out, found))
+}
+
+/// Whether the replication quota keeps records from a follower. An error if that broker is no follower of the partition.
+fn is_follower_throttled(
+    context: &RequestContext,
+    params: &Params,
+    replica: &Replica,
+    asked: &PartitionRequest,
+) -> Result<bool, KafkaError> {
+    let node = context.node();
+    let image = node.metadata.image();
+    let registration = image.partition(replica.topic_id, replica.index);
+    let followed = registration.filter(|p| params.replica_id != node.id && p.replicas.contains(&params.replica_id));
+    let Some(registration) = followed else {
+        // `Partition.followerReplicaOrThrow`: with an epoch, it may be this broker that is behind.
+        return Err(match asked.current_leader_epoch {
+            Some(0..) => KafkaError::UnknownLeaderEpoch,
+            _ => KafkaError::NotLeaderOrFollower,
+        });
+    };
+    let throttle = &node.replicas.throttles().leader;
+    Ok(throttle.covers(replica) && !registration.isr.contains(&params.replica_id) && throttle.is_exceeded())
+}
+
+/// The replica in a consumer's rack that it is to read from, if that is not the leader (`RackAwareReplicaSelector`).
+fn near_replica(
+    context: &RequestContext,
+    params: &Params,
+    replica: &Replica,
+    view: &PartitionView,
+    offset: i64,
+) -> Option<i32> {
+    let node = context.node();
+    if !node.config.reads_from_near_replicas || !view.is_leader || params.rack.is_empty() || params.replica_id != -1 {
+        return None;
+    }
+    let image = node.metadata.image();
+    // One that does not have the listener that the consumer uses is out of its reach.
+    let is_reached = |id: i32| image.alive_broker_endpoint(id, &context.connection.listener).is_some();
+    let is_near =
+        |id: &i32| image.broker(*id).is_some_and(|b| b.rack.as_deref() == Some(&*params.rack)) && is_reached(*id);
+    if is_near(&node.id) {
+        return None;
+    }
+    replica.with_partition(|partition, _| partition.readable_at(offset)).into_iter().find(is_near)
+}
+
+/// Where the reader's log parts from ours, if it does (KIP-595): our end of the epoch that its last record is of.
+fn diverging(view: &PartitionView, epoch: i32, fetch_offset: i64) -> Result<Option<(i32, i64)>, KafkaError> {
+    match view.log.end_offset_for_epoch(epoch) {
+        // The reader is ahead of every epoch that is known here.
+        None => Err(KafkaError::OffsetOutOfRange),
+        Some(_) if fetch_offset < view.log.log_start_offset => Err(KafkaError::OffsetOutOfRange),
+        Some(end) if end.epoch < epoch || end.offset < fetch_offset => Ok(Some((end.epoch, end.offset))),
+        Some(_) => Ok(None),
+    }
+}
+
+fn failed(context: &RequestContext, params: &Params, partition: &FetchPartition, error: KafkaError) -> Partition {
+    // Clients of these versions do not know the code (`maybeDownConvertStorageError`).
+    let old = error == KafkaError::KafkaStorageError && params.version <= 5;
+    let error = if old { KafkaError::NotLeaderOrFollower } else { error };
+    let mut out = Partition::error(partition.partition, error.code());
+    if error == KafkaError::NotLeaderOrFollower && params.replica_id < 0 {
+        context.node().sends_on();
+    }
+    if params.version >= 16 && matches!(error, KafkaError::NotLeaderOrFollower | KafkaError::FencedLeaderEpoch) {
+        let image = context.node().metadata.latest();
+        let registration =
+            partition.topic.as_ref().and_then(|t| image.topic(t)).and_then(|t| t.partition(partition.partition));
+        out.current_leader = registration.map(|p| (p.leader, p.leader_epoch));
+    }
+    out
+}

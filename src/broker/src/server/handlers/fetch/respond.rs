@@ -1,0 +1,143 @@
+//! Ends a Fetch: quotas, meters, what its session remembers, and the response.
+
+use super::encode::{Partition, Response, Topic};
+use super::read::{Found, Read, Reads};
+use super::{Opened, Params};
+use crate::server::context::RequestContext;
+use crate::server::output::Part;
+use crate::server::registry::Reply;
+use crate::telemetry::metrics::TopicMeter;
+use ottla_core::errors::KafkaError;
+use ottla_core::fetch_session::{FetchPartition, PartitionOutcome, SessionReply};
+
+pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened, mut reads: Reads) -> Reply {
+    let node = context.node();
+    let mut outcomes = Vec::with_capacity(reads.order.len());
+    outcomes.extend(reads.iter().map(|(at, read)| (at, outcome(read))));
+    if params.replica_id >= 0 {
+        if let Some(spent) = &context.spent {
+            spent.exempt();
+        }
+        count_throttled(context, &reads);
+    } else if let Some(throttled) = throttle(context, params, opened, &reads, &outcomes) {
+        return throttled;
+    }
+    for (_, Read { response, replica, .. }) in reads.iter() {
+        let Some(replica) = replica else { continue };
+        replica.meters.mark(TopicMeter::TotalFetchRequests, 1);
+        match params.replica_id {
+            0.. => node.metrics.replication_bytes_out.mark(response.size()),
+            _ => replica.meters.mark(TopicMeter::BytesOut, response.size()),
+        }
+    }
+    let now = node.clock.now();
+    let reply = {
+        let mut rng = node.rng.lock();
+        node.fetch_sessions.lock().finish(opened, &outcomes, now, &mut rng)
+    };
+    let partitions = outcomes
+        .iter()
+        .filter_map(|(at, _)| Some((&opened.partitions[*at].partition, reads.all[*at].take()?.response)));
+    encoded(context, assemble(context, params, partitions, &reply))
+}
+
+fn outcome(Read { response, found, .. }: &Read) -> PartitionOutcome {
+    PartitionOutcome {
+        has_records: response.size() > 0,
+        high_watermark: response.high_watermark,
+        log_start_offset: response.log_start_offset,
+        is_error: response.error != 0,
+        has_preferred_read_replica: response.preferred_read_replica >= 0,
+        has_diverging_epoch: response.diverging_epoch.is_some(),
+        is_settled: *found == Found::Settled,
+    }
+}
+
+/// Counts the response against the consumer's quotas. Above one of them, returns the empty response that it gets instead.
+fn throttle(
+    context: &RequestContext,
+    params: &Params,
+    opened: &Opened,
+    reads: &Reads,
+    outcomes: &[(usize, PartitionOutcome)],
+) -> Option<Reply> {
+    let node = context.node();
+    if !node.quotas.fetch.is_enabled() && context.spent.is_none() {
+        return None;
+    }
+    let request_ms = context.spent.as_ref().map_or(0, |spent| spent.settle(context));
+    let mut size = 0.0;
+    if node.quotas.fetch.is_enabled() {
+        let include = node.fetch_sessions.lock().preview(opened, outcomes);
+        let previewed = SessionReply { error: KafkaError::None, session_id: 0, include };
+        let partitions = reads.iter().map(|(at, read)| (&opened.partitions[at].partition, read.response.clone()));
+        size = size_of(&encoded(context, assemble(context, params, partitions, &previewed)), params.version) as f64;
+    }
+    let throttle_ms = node.quotas.fetch.record(context.client(), size).max(request_ms);
+    if throttle_ms <= 0 {
+        return None;
+    }
+    // Nothing is sent, so nothing was used.
+    node.quotas.fetch.unrecord(context.client(), size);
+    context.throttle(throttle_ms);
+    let reply = node.fetch_sessions.lock().throttled(opened);
+    Some(encoded(context, Response { throttle_ms, ..assemble(context, params, std::iter::empty(), &reply) }))
+}
+
+/// Counts what throttled replicas are sent, in sync or not. Kafka adds the few bytes around the records.
+fn count_throttled(context: &RequestContext, reads: &Reads) {
+    let throttle = &context.node().replicas.throttles().leader;
+    if !throttle.is_in_use() {
+        return;
+    }
+    let covered = reads.iter().filter(|(_, read)| read.replica.as_ref().is_some_and(|it| throttle.covers(it)));
+    let bytes: usize = covered.map(|(_, read)| read.response.size()).sum();
+    if bytes > 0 {
+        throttle.record(bytes);
+    }
+}
+
+/// The response that names what `reply` includes.
+fn assemble<'a>(
+    context: &RequestContext,
+    params: &Params,
+    partitions: impl Iterator<Item = (&'a FetchPartition, Partition)>,
+    reply: &SessionReply,
+) -> Response {
+    let node = context.node();
+    let mut response = Response { error: reply.error.code(), session_id: reply.session_id, ..Response::default() };
+    let image = node.metadata.image();
+    for (index, (partition, read)) in partitions.enumerate() {
+        if !reply.include.contains(index) {
+            continue;
+        }
+        // Followers know their leaders from the metadata log.
+        if params.replica_id < 0
+            && let Some((leader, _)) = read.current_leader
+            && let Some(endpoint) = image.alive_broker_endpoint(leader, &context.connection.listener)
+            && !response.endpoints.iter().any(|(id, ..)| *id == leader)
+        {
+            let rack = image.broker(leader).and_then(|b| b.rack.clone());
+            response.endpoints.push((leader, endpoint.host.clone(), i32::from(endpoint.port), rack));
+        }
+        let name = partition.topic.as_deref().unwrap_or("");
+        match response.topics.last_mut() {
+            Some(topic) if topic.id == partition.topic_id && topic.name == name => topic.partitions.push(read),
+            _ => response.topics.push(Topic { name: name.to_owned(), id: partition.topic_id, partitions: vec![read] }),
+        }
+    }
+    response
+}
+
+pub(super) fn encoded(context: &RequestContext, response: Response) -> Reply {
+    context.reply_in_parts(|frame, version| response.encode(frame, version).map_err(|e| e.to_string()))
+}
+
+/// What Kafka takes for the size of a response (`FetchResponse.sizeOf`): the frame without the response's header.
+fn size_of(reply: &Reply, version: i16) -> usize {
+    let header = if version >= 12 { 5 } else { 4 };
+    match reply {
+        Reply::Parts(parts) => parts.iter().map(Part::len).sum::<usize>().saturating_sub(header),
+        _ => 0,
+    }
+}

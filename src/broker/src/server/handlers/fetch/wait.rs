@@ -1,0 +1,88 @@
+//! A Fetch that has found less than `min_bytes` waits (`DelayedFetch`).
+//!
+//! A wake-up looks only at the partitions that have changed, and only counts their bytes. Records are read when there
+//! are enough.
+
+use super::read::{Found, Reads};
+use super::{Opened, Params, moment};
+use crate::node::Node;
+use crate::time::{self, Instant};
+use ottla_core::fetch_session::Change;
+use smallvec::SmallVec;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Weak;
+
+/// How a wait has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Waited {
+    /// There was no wait: the limits alone keep the response below `min_bytes`.
+    Needlessly,
+    /// There seem to be enough bytes.
+    ForRecords,
+    /// The time is over, a replica has another role, or the session is lost.
+    ToTheEnd,
+}
+
+/// Waits until `min_bytes` can be read. What has to be read anew is missing in `reads` afterwards.
+pub(super) async fn wait(
+    node: &Node,
+    params: &Params,
+    opened: &mut Opened,
+    reads: &mut Reads,
+    deadline: Instant,
+) -> Waited {
+    let mut available = Available::default();
+    let with_records: Vec<usize> =
+        reads.iter().filter(|(_, read)| read.found == Found::Records).map(|(at, _)| at).collect();
+    if with_records.iter().any(|at| available.count(params, opened, *at) >= params.min_bytes) {
+        return Waited::Needlessly;
+    }
+    // The records would pin the frames that they came in.
+    with_records.into_iter().for_each(|at| reads.forget(at));
+    loop {
+        let has_news = time::timeout_at(deadline, poll_fn(|cx| opened.poll_news(cx))).await.is_ok();
+        let image = node.metadata.image();
+        let resolve = |id| image.topic_name(id).cloned();
+        let mut changed: SmallVec<[usize; 16]> = SmallVec::new();
+        let heaviest =
+            node.fetch_sessions.lock().look_again(opened, moment(node, &image), resolve, |at| changed.push(at));
+        drop(image);
+        changed.iter().for_each(|at| reads.forget(*at));
+        if !has_news || heaviest.is_none_or(|change| change == Change::Role) {
+            return Waited::ToTheEnd;
+        }
+        if changed.iter().any(|at| available.count(params, opened, *at) >= params.min_bytes) {
+            return Waited::ForRecords;
+        }
+        if Instant::now() >= deadline {
+            return Waited::ToTheEnd;
+        }
+    }
+}
+
+/// Bytes that a fetch could read, by the position of their partition.
+#[derive(Default)]
+struct Available {
+    by_partition: BTreeMap<usize, i64>,
+    sum: i64,
+}
+
+impl Available {
+    /// Counts one partition anew, as `DelayedFetch.tryComplete` does, and returns the sum of all. A read may end before
+    /// what is there does. One that ends with a segment, and others follow, has enough; so has one that fails.
+    fn count(&mut self, params: &Params, opened: &Opened, at: usize) -> i64 {
+        let wanted = &opened.partitions[at];
+        let Some(replica) = wanted.handle.as_ref().and_then(Weak::upgrade) else { return i64::MAX };
+        let view = replica.watch(&opened.watch, wanted.slot, params.bound);
+        let Ok(Some(bytes)) = view.log.bytes_between(wanted.request.fetch_offset, view.bound(params.bound)) else {
+            return i64::MAX;
+        };
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX).min(i64::from(wanted.request.max_bytes));
+        self.sum += bytes - self.by_partition.remove(&at).unwrap_or(0);
+        if bytes != 0 && self.sum < params.min_bytes {
+            self.by_partition.insert(at, bytes);
+        }
+        self.sum
+    }
+}

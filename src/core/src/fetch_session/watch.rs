@@ -1,0 +1,84 @@
+//! Where replicas tell a fetcher which of its partitions have changed, so that it reads only those.
+//!
+//! Shared by a session, or by a fetch without one, and the replicas that it has read. The lock is held for a few
+//! instructions. Invariant: a slot is listed once, however often it is marked.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+/// The number by which a [`Watch`] knows a partition.
+pub type Slot = usize;
+
+/// What has changed in a replica, by its weight for a fetch that waits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Change {
+    /// Offsets that the next response has to tell. No fetch wakes up for them.
+    #[default]
+    Offsets,
+    /// The fetcher may read further.
+    Records,
+    /// The replica leads or follows in another epoch, or has gone offline. That ends the wait.
+    Role,
+}
+
+/// The changed partitions of one fetcher.
+#[derive(Debug, Default)]
+pub struct Watch(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    changed: Vec<Slot>,
+    is_listed: Vec<bool>,
+    heaviest: Change,
+    /// The session epoch of the fetch that may wait here. A fetch that a later one has replaced must not take its
+    /// wake-up.
+    epoch: i32,
+    waker: Option<Waker>,
+}
+
+impl Watch {
+    /// Notes a change of the partition in `slot`, and wakes the fetch that waits if the change concerns it.
+    pub fn mark(&self, slot: Slot, change: Change) {
+        let mut state = self.lock();
+        if state.is_listed.len() <= slot {
+            state.is_listed.resize(slot + 1, false);
+        }
+        if !std::mem::replace(&mut state.is_listed[slot], true) {
+            state.changed.push(slot);
+        }
+        state.heaviest = state.heaviest.max(change);
+        let waker = state.waker.take_if(|_| change > Change::Offsets);
+        drop(state);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+
+    /// Hands each changed slot to `each`, and returns the heaviest change. The fetch of `epoch` may wait from now on.
+    pub(super) fn take(&self, epoch: i32, mut each: impl FnMut(Slot)) -> Change {
+        let state = &mut *self.lock();
+        state.epoch = epoch;
+        for slot in state.changed.drain(..) {
+            state.is_listed[slot] = false;
+            each(slot);
+        }
+        std::mem::take(&mut state.heaviest)
+    }
+
+    /// Ready when a change that wakes a fetch has been marked and not taken.
+    pub(super) fn poll_news(&self, epoch: i32, cx: &mut Context<'_>) -> Poll<()> {
+        let mut state = self.lock();
+        if state.epoch != epoch {
+            return Poll::Pending;
+        }
+        if state.heaviest > Change::Offsets {
+            return Poll::Ready(());
+        }
+        state.waker = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
