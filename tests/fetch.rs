@@ -374,6 +374,45 @@ fn an_incremental_long_poll_wakes_too() {
 }
 
 #[test]
+fn a_session_of_many_silent_partitions_misses_no_record() {
+    const PARTITIONS: usize = 40;
+    const RECORDS: i32 = 400;
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = topic(&mut client, PARTITIONS as i32);
+    let all: Vec<_> = (0..PARTITIONS as i32).map(|index| (topic.as_str(), index, 0)).collect();
+    let id = client.call(&in_session(0, 0, &all), 12).session_id;
+    let mut producer = broker.connect();
+    let mut rng = ottla_base::rng::Rng::from_seed(3);
+    let mut offsets = [0; PARTITIONS];
+    let mut moved = Vec::new();
+    for epoch in 1..=RECORDS {
+        // The record comes while the fetch is on its way, is read, or waits. A lost wake-up outlasts the client's patience.
+        client.send(&in_session(id, epoch, &moved).with_min_bytes(1).with_max_wait_ms(i32::MAX), 12);
+        let index = rng.below(PARTITIONS as u64) as usize;
+        produce_to(&mut producer, &topic, index as i32, batch(&["x"]));
+        assert_eq!(outcome(&client.receive::<FetchRequest>(12)), [(index as i32, 0, 1)], "epoch {epoch}");
+        offsets[index] += 1;
+        moved = vec![(topic.as_str(), index as i32, offsets[index])];
+    }
+}
+
+#[test]
+fn a_session_counts_min_bytes_over_partitions_that_were_silent() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = topic(&mut client, 3);
+    let id = client.call(&in_session(0, 0, &[(&topic, 0, 0), (&topic, 1, 0), (&topic, 2, 0)]), 12).session_id;
+    let three = 3 * batch(&["x"]).len() as i32;
+    client.send(&in_session(id, 1, &[]).with_min_bytes(three).with_max_wait_ms(i32::MAX), 12);
+    let mut producer = broker.connect();
+    for index in [2, 0, 2] {
+        produce_to(&mut producer, &topic, index, batch(&["x"]));
+    }
+    assert_eq!(outcome(&client.receive::<FetchRequest>(12)), [(0, 0, 1), (2, 0, 2)]);
+}
+
+#[test]
 fn a_stale_reader_of_a_re_created_topic_is_told_so() {
     let broker = Broker::start();
     let mut client = broker.connect();

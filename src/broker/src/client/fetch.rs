@@ -44,6 +44,8 @@ pub struct Session {
     epoch: i32,
     /// What the leader knows.
     sent: BTreeMap<Key, FetchPosition>,
+    /// The partitions that may differ from `sent`; `None` if any may. A request compares only these.
+    touched: Option<BTreeSet<Key>>,
 }
 
 impl Session {
@@ -51,6 +53,19 @@ impl Session {
     pub fn restart(&mut self) {
         self.epoch = 0;
         self.sent.clear();
+        self.touch_all();
+    }
+
+    /// The position of this partition may have changed, or it may have come or gone.
+    pub fn touch(&mut self, key: Key) {
+        if let Some(touched) = &mut self.touched {
+            touched.insert(key);
+        }
+    }
+
+    /// As [`Session::touch`] for all partitions.
+    pub fn touch_all(&mut self) {
+        self.touched = None;
     }
 
     /// The request that fetches `partitions` as they stand.
@@ -69,8 +84,15 @@ impl Session {
         request.max_bytes = limits.bytes_max;
         request.session_id = self.id;
         request.session_epoch = self.epoch;
-        for ((topic, index), position) in partitions {
-            if self.sent.get(&(*topic, *index)) == Some(position) {
+        let touched = self.touched.replace(BTreeSet::new());
+        let touched = touched.unwrap_or_else(|| partitions.keys().chain(self.sent.keys()).copied().collect());
+        let mut gone = Vec::new();
+        for key @ (topic, index) in &touched {
+            let Some(position) = partitions.get(key) else {
+                gone.extend(self.sent.remove(key).map(|_| *key));
+                continue;
+            };
+            if self.sent.insert(*key, *position) == Some(*position) {
                 continue;
             }
             let mut partition = FetchPartition::default();
@@ -90,7 +112,6 @@ impl Session {
                 }
             }
         }
-        let gone: BTreeSet<Key> = self.sent.keys().filter(|key| !partitions.contains_key(key)).copied().collect();
         for (topic, index) in gone {
             match request.forgotten_topics_data.last_mut() {
                 Some(last) if last.topic_id == topic => last.partitions.push(index),
@@ -102,7 +123,6 @@ impl Session {
                 }
             }
         }
-        self.sent.clone_from(partitions);
         request
     }
 
@@ -203,6 +223,7 @@ mod tests {
         assert!(session.answered(&Response { session_id: 44, ..Response::default() }));
         partitions.insert(key(1, 1), at(8));
         partitions.remove(&key(2, 0));
+        [key(1, 0), key(1, 1), key(2, 0)].into_iter().for_each(|key| session.touch(key));
         let second = session.request(&partitions, (9, 77), LIMITS);
         assert_eq!((second.session_id, second.session_epoch), (44, 1));
         assert_eq!(named(&second), [(1, 1, 8)]);

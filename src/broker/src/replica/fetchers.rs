@@ -300,7 +300,7 @@ impl Fetcher {
                 None => {
                     self.replicas.remove(&key);
                     self.behind.remove(&key);
-                    self.positions.remove(&key);
+                    self.place(key, None);
                 }
             }
         }
@@ -317,10 +317,16 @@ impl Fetcher {
         }
         let position = self.replicas.get(&key).and_then(|replica| replica.fetch_position());
         let is_left_out = self.refused.get(&key).is_some_and(|refusal| refusal.until > Instant::now());
-        match position.filter(|position| position.leader == self.leader && !is_left_out) {
+        self.place(key, position.filter(|position| position.leader == self.leader && !is_left_out));
+    }
+
+    /// Has a replica fetched from `position` next, or not at all.
+    fn place(&mut self, key: Key, position: Option<FetchPosition>) {
+        match position {
             Some(position) => self.positions.insert(key, position),
             None => self.positions.remove(&key),
         };
+        self.session.touch(key);
     }
 
     /// Takes those in again that were left out long enough. Returns when the next one is to be; a fetch that waits is given up
@@ -395,7 +401,14 @@ impl Fetcher {
         if is_first {
             limits.wait_ms_max = 0;
         }
+        // A throttle leaves out replicas that are not touched, neither now nor when they come back.
+        if unthrottled.is_some() {
+            self.session.touch_all();
+        }
         let request = self.session.request(positions, own, limits);
+        if unthrottled.is_some() {
+            self.session.touch_all();
+        }
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
         let fetching = fetched::fetch(connection, &request, wait + self.shared.socket_timeout);
         tokio::pin!(fetching);
@@ -497,7 +510,7 @@ impl Fetcher {
             tracing::warn!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is not replicated because of {} (partitions that wait: {})", self.shared.node_id, self.leader, replica.topic, key.1, error.name(), self.refused.len());
         }
         self.put_off(key);
-        self.positions.remove(&key);
+        self.place(key, None);
     }
 
     /// Leaves a replica out for a while, each time for longer.
