@@ -332,7 +332,7 @@ impl World {
         let (batch, txn) = entries.batch(Compression::None, self.now.wall_ms).map_err(|error| error.to_string())?;
         let base_offset = self.replica(&tp)?.log().log_end_offset();
         let work = PartitionAppend {
-            batches: vec![batch],
+            batches: [batch].into(),
             origin: AppendOrigin::Coordinator,
             txn,
             acks: Acks::All,

@@ -115,7 +115,7 @@ impl Producer {
     fn work(&self, sent: &Sent, bug: Option<Bug>) -> Run<PartitionAppend<Token>> {
         let unchecked = bug == Some(Bug::DuplicatesUnchecked);
         Ok(PartitionAppend {
-            batches: vec![AppendBatch::new(&sent.batch).map_err(|e| Stop::Violation(e.to_string()))?],
+            batches: [AppendBatch::new(&sent.batch).map_err(|e| Stop::Violation(e.to_string()))?].into(),
             origin: if unchecked { AppendOrigin::Coordinator } else { AppendOrigin::Client },
             txn: TxnCheck::None,
             acks: self.acks,

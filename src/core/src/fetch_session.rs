@@ -11,7 +11,7 @@
 //! [`Watch`], so a reader of thousands costs as much as the partitions that are written to.
 //!
 //! Invariants
-//! - All partitions are read when the metadata or the reader has changed, and at the latest after [`SETTLED_MS`].
+//! - All partitions are read when the metadata or the reader has changed, and at the latest after [`Reader::settled_ms`].
 //! - A partition that returned records goes to the end of its session, so that a small `max_bytes` starves none.
 //! - A partition whose answer was an error is sent again when the error has gone.
 //! - Sessions and remembered partitions are bounded; who gets no session is answered with session id 0 and asks in full.
@@ -52,10 +52,6 @@ const SESSION_ID_RANGE: i32 = i32::MAX / SHARDS;
 /// How long a session is safe from others of more worth, and after how long of silence it may go to anybody
 /// (`KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const MIN_EVICTION_MS: u64 = 120_000;
-
-/// For how long a settled partition is passed over at most. A leader has to know until when a follower had everything,
-/// and which replica is near a consumer can change without a mark.
-pub const SETTLED_MS: u64 = 250;
 
 /// First version of Fetch that names topics by id.
 const TOPIC_IDS_VERSION: i16 = 13;
@@ -127,6 +123,8 @@ pub struct Reader {
     /// Negative for a consumer. A follower's session evicts those of consumers.
     pub replica_id: i32,
     pub bound: ReadBound,
+    /// For how long a settled partition is passed over at most.
+    pub settled_ms: u64,
 }
 
 /// When a fetch looks at its partitions.

@@ -167,7 +167,7 @@ impl World {
         }
         let promise = if acks == Acks::All { Promise::All } else { Promise::Leader };
         let work = PartitionAppend {
-            batches: vec![AppendBatch::new(batch).map_err(|e| Stop::Violation(e.to_string()))?],
+            batches: [AppendBatch::new(batch).map_err(|e| Stop::Violation(e.to_string()))?].into(),
             origin: AppendOrigin::Client,
             txn: TxnCheck::None,
             acks: if is_early { Acks::Leader } else { acks },

@@ -139,7 +139,7 @@ impl World {
         let (batch, txn) =
             entries.batch(Compression::None, self.clock(id).wall_ms).map_err(|error| error.to_string())?;
         let (origin, token) = (AppendOrigin::Coordinator, Token::COORDINATOR);
-        let work = PartitionAppend { batches: vec![batch], origin, txn, acks: Acks::Leader, token };
+        let work = PartitionAppend { batches: [batch].into(), origin, txn, acks: Acks::Leader, token };
         let (result, high_watermark) = self.with(id, key, |partition, now| {
             if let Err(failure) = partition.check_min_isr() {
                 return Ok((Vec::new(), (Err(failure), 0)));

@@ -97,7 +97,7 @@ impl Transactions {
         let (token, appended) = oneshot::channel();
         replica
             .append(PartitionAppend {
-                batches: vec![batch],
+                batches: [batch].into(),
                 origin: AppendOrigin::Coordinator,
                 txn,
                 acks: Acks::All,

@@ -579,7 +579,7 @@ impl<K: Kind> Shards<K> {
         }
         let origin = AppendOrigin::Coordinator;
         match replica.append_now(|token| PartitionAppend {
-            batches: vec![batch],
+            batches: [batch].into(),
             origin,
             txn,
             acks: Acks::Leader,

@@ -25,6 +25,7 @@ use ottla_core::partition::{
     Leadership, Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
 };
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::oneshot;
@@ -180,7 +181,7 @@ impl State {
         }
     }
 
-    fn append_all(&mut self, works: Vec<PartitionAppend<ProduceToken>>) {
+    fn append_all(&mut self, works: SmallVec<[PartitionAppend<ProduceToken>; 1]>) {
         if works.is_empty() {
             return;
         }
@@ -215,7 +216,7 @@ impl State {
         // Whoever is told of it is told when all that are in sync have it.
         self.partition.check_min_isr()?;
         let now = self.clock.now();
-        let done = self.partition.append(vec![work], now);
+        let done = self.partition.append([work], now);
         self.report(&done);
         for (token, result) in done {
             let _ = token.send(result);
@@ -286,7 +287,7 @@ impl Handle for State {
     }
 
     fn handle(&mut self, messages: &mut dyn Iterator<Item = Message>) {
-        let mut works = Vec::new();
+        let mut works = SmallVec::new();
         for message in messages {
             match message {
                 Message::Append(work) => works.push(work),

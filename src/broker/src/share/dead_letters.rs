@@ -162,7 +162,7 @@ async fn append(node: &Node, topic: &TopicImage, index: i32, records: Bytes) -> 
     let batch = AppendBatch { header: validated.header, pinned: validated.payload.len(), records: validated.payload };
     let (size, (token, appended)) = (BatchSize::of(&batch), oneshot::channel());
     let (origin, txn) = (AppendOrigin::Client, TxnCheck::None);
-    replica.append(PartitionAppend { batches: vec![batch], origin, txn, acks: Acks::All, token }).await;
+    replica.append(PartitionAppend { batches: [batch].into(), origin, txn, acks: Acks::All, token }).await;
     match time::timeout(Duration::from_millis(TIMEOUT_MS.into()), appended).await {
         Ok(Ok(result)) => result.map(|_| replica.meters.appended(size)).map_err(|failure| errors::append(&failure)),
         Ok(Err(_)) | Err(_) => Err(KafkaError::RequestTimedOut),

@@ -8,7 +8,7 @@
 //!   order.
 
 use super::watch::{Change, Slot, Watch};
-use super::{FetchPartition, Key, Moment, PartitionOutcome, PartitionRequest, Reader, SETTLED_MS, Wanted};
+use super::{FetchPartition, Key, Moment, PartitionOutcome, PartitionRequest, Reader, Wanted};
 use ottla_base::ids::Uuid;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -167,7 +167,7 @@ impl<H> Session<H> {
         let heaviest = watch.take(self.epoch, |slot| self.unsettle(slot).into_iter().for_each(&mut changed));
         let keeps_handles = self.refreshed.is_some_and(|(_, then)| then.metadata_offset == moment.metadata_offset);
         let is_fresh =
-            |(of, then): (Reader, Moment)| of == reader && moment.now.mono_ms < then.now.mono_ms + SETTLED_MS;
+            |(of, then): (Reader, Moment)| of == reader && moment.now.mono_ms < then.now.mono_ms + reader.settled_ms;
         if keeps_handles && self.refreshed.is_some_and(is_fresh) {
             return heaviest;
         }

@@ -3,6 +3,7 @@
 use super::*;
 
 const NOW: Now = Now { mono_ms: 1_000_000, wall_ms: 0 };
+const SETTLED_MS: u64 = 250;
 
 fn named(topic: &str, partition: i32) -> FetchPartition {
     FetchPartition { topic_id: ZERO_UUID, topic: Some(topic.into()), partition }
@@ -91,7 +92,7 @@ impl Fixture {
 
     fn reader(&self) -> Reader {
         let replica_id = if self.follower { 1 } else { -1 };
-        Reader { connection: self.connection, replica_id, bound: ReadBound::HighWatermark }
+        Reader { connection: self.connection, replica_id, bound: ReadBound::HighWatermark, settled_ms: SETTLED_MS }
     }
 
     fn moment(&self) -> Moment {

@@ -88,7 +88,7 @@ impl StagedBatch {
 /// Appends that wait for one write.
 #[derive(Debug, Default)]
 pub(super) struct Stage {
-    batches: Vec<StagedBatch>,
+    batches: SmallVec<[StagedBatch; 1]>,
     pub(super) bytes: u64,
     end_offset: i64,
     pending: Pending,
@@ -128,8 +128,8 @@ impl Log {
         requests: &[AppendRequest<'_>],
         leader_epoch: i32,
         now: Now,
-    ) -> Vec<Result<AppendInfo, AppendError>> {
-        let mut results = Vec::with_capacity(requests.len());
+    ) -> SmallVec<[Result<AppendInfo, AppendError>; 1]> {
+        let mut results: SmallVec<[Result<AppendInfo, AppendError>; 1]> = SmallVec::with_capacity(requests.len());
         let mut stage = self.new_stage();
         for (index, request) in requests.iter().enumerate() {
             // What follows an append that the disk refused must not overtake it: a log that knows nothing of a producer
@@ -141,7 +141,7 @@ impl Log {
             results.push(staged);
         }
         // Whoever is concerned has the error in its result.
-        let _ = self.write_stage(stage, now, &mut results);
+        let _ = self.write_stage(&mut stage, now, &mut results);
         results
     }
 
@@ -245,7 +245,7 @@ impl Log {
             self.producers.analyze(&base, &mut stage.pending, &batch.header, payload, check)?;
         }
         stage.end_offset = last_offset + 1;
-        self.write_stage(stage, now, &mut [])?;
+        self.write_stage(&mut stage, now, &mut [])?;
         Ok(())
     }
 
@@ -300,8 +300,7 @@ impl Log {
         let last_offset = next_offset - 1;
         let mut rolls = self.should_roll(size, stage, max_timestamp, last_offset, now)?;
         if rolls != Some(false) {
-            let full = std::mem::replace(stage, self.new_stage());
-            let written = self.write_stage(full, now, results);
+            let written = self.write_stage(stage, now, results);
             *stage = self.new_stage();
             written?;
         }
@@ -369,10 +368,10 @@ impl Log {
     }
 
     /// Writes what is staged and takes it into the state. On failure the requests in it get the error and the log is as
-    /// before.
+    /// before. The stage is used up either way.
     fn write_stage(
         &mut self,
-        mut stage: Stage,
+        stage: &mut Stage,
         now: Now,
         results: &mut [Result<AppendInfo, AppendError>],
     ) -> Result<(), StorageError> {
@@ -397,12 +396,12 @@ impl Log {
         written
     }
 
-    fn try_write_stage(&mut self, stage: Stage, now: Now) -> Result<(), StorageError> {
+    fn try_write_stage(&mut self, stage: &mut Stage, now: Now) -> Result<(), StorageError> {
         self.sync_truncation()?;
         let file = self.active_file()?;
         let segment = self.active_segment()?;
         self.assign_epochs(stage.batches.iter().map(|b| &b.header));
-        self.open_files_for(&stage, &segment)?;
+        self.open_files_for(stage, &segment)?;
         let start = self.active.size;
         let heads = stage.batches.iter().filter(|b| !b.whole).count();
         let mut headers = BytesMut::with_capacity(heads * RECORD_BATCH_OVERHEAD);
@@ -481,7 +480,7 @@ impl Log {
         segment.set_modified_ms(now.wall_ms);
         let mut at = start;
         let mut head = 0;
-        for batch in stage.batches {
+        for batch in stage.batches.drain(..) {
             let header = batch.header;
             let size = header.size_in_bytes() as u64;
             let bytes = if batch.whole {
@@ -498,7 +497,7 @@ impl Log {
         }
         self.log_end_offset = stage.end_offset;
         self.snapshot = None;
-        let ended = self.producers.commit(stage.pending, stage.end_offset, now.wall_ms);
+        let ended = self.producers.commit(std::mem::take(&mut stage.pending), stage.end_offset, now.wall_ms);
         for txn in ended.into_iter().filter_map(AbortedTxn::of) {
             if let Err(error) = segment.with_indexes(|indexes, files| indexes.txn.append(files, txn)) {
                 // Readers would take aborted data for committed: nothing more until a restart has rebuilt the index.

@@ -195,7 +195,7 @@ pub struct CompletedTxn {
 /// Copies of producers that appends in progress have changed.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
-    producers: SmallVec<[ProducerStateEntry; 2]>,
+    producers: SmallVec<[ProducerStateEntry; 1]>,
     started: SmallVec<[(i64, i64); 2]>,
     /// Producers whose guards are used up.
     verified: SmallVec<[i64; 2]>,

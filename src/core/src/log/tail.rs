@@ -25,15 +25,24 @@ pub(crate) struct TailBatch {
     pub size: u32,
     /// Header and payload as written; both empty once the budget took them back.
     pub bytes: [Bytes; 2],
-    serial: u64,
 }
 
 #[derive(Debug, Default)]
 struct Ring {
     batches: VecDeque<TailBatch>,
+    /// Batches are numbered as they come; the last one in the ring has the number before this.
     next_serial: u64,
     /// Batches that came since somebody read here.
     unread: usize,
+}
+
+impl Ring {
+    /// The position of the first batch that reaches `offset`, or the ring's length. `None` if the ring begins later.
+    /// Searched from the end: readers are there, and older entries have left the processor's cache.
+    fn first_reaching(&self, offset: i64) -> Option<usize> {
+        let at = self.batches.iter().rposition(|batch| batch.base_offset <= offset)?;
+        Some(if self.batches[at].last_offset < offset { at + 1 } else { at })
+    }
 }
 
 /// The newest batches of one log.
@@ -62,7 +71,6 @@ impl Tail {
         let mut ring = lock(&self.ring);
         let serial = ring.next_serial;
         ring.next_serial += 1;
-        batch.serial = serial;
         // Where nobody reads, memory that comes back at once is worth more: it is still in the processor's cache.
         let keep_bytes = cache.limit > 0 && pinned <= cache.limit / 4 && ring.unread < TAIL_BATCHES;
         ring.unread += 1;
@@ -84,11 +92,7 @@ impl Tail {
     pub fn find(&self, offset: i64, upper_bound: i64, max_bytes: usize) -> Option<TailHit> {
         let mut ring = lock(&self.ring);
         ring.unread = 0;
-        let first = ring.batches.front()?;
-        if offset < first.base_offset {
-            return None;
-        }
-        let at = ring.batches.partition_point(|b| b.last_offset < offset);
+        let at = ring.first_reaching(offset)?;
         let batch = ring.batches.get(at)?;
         let mut hit = TailHit {
             base_offset: batch.base_offset,
@@ -117,11 +121,7 @@ impl Tail {
     /// Where the first batch that reaches `offset` starts: (segment, position).
     pub fn position_of(&self, offset: i64) -> Option<(i64, u64)> {
         let ring = lock(&self.ring);
-        if ring.batches.front()?.base_offset > offset {
-            return None;
-        }
-        let at = ring.batches.partition_point(|b| b.last_offset < offset);
-        ring.batches.get(at).map(|b| (b.segment, b.position))
+        ring.batches.get(ring.first_reaching(offset)?).map(|b| (b.segment, b.position))
     }
 
     /// Forgets everything: after a truncation, or when the log falls idle.
@@ -131,10 +131,8 @@ impl Tail {
 
     fn forget_bytes(&self, serial: u64) {
         let mut ring = lock(&self.ring);
-        let at = ring.batches.partition_point(|b| b.serial < serial);
-        if let Some(batch) = ring.batches.get_mut(at)
-            && batch.serial == serial
-        {
+        let at = (serial + ring.batches.len() as u64).checked_sub(ring.next_serial);
+        if let Some(batch) = at.and_then(|at| ring.batches.get_mut(at as usize)) {
             batch.bytes = [Bytes::new(), Bytes::new()];
         }
     }
@@ -142,7 +140,7 @@ impl Tail {
 
 impl TailBatch {
     pub fn new(offsets: (i64, i64), segment: i64, position: u64, size: u32, bytes: [Bytes; 2]) -> TailBatch {
-        TailBatch { base_offset: offsets.0, last_offset: offsets.1, segment, position, size, bytes, serial: 0 }
+        TailBatch { base_offset: offsets.0, last_offset: offsets.1, segment, position, size, bytes }
     }
 }
 

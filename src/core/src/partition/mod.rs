@@ -24,6 +24,7 @@ use crate::log::{
 };
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
+use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use thiserror::Error;
@@ -74,7 +75,7 @@ pub enum Acks {
 #[derive(Debug)]
 pub struct PartitionAppend<P> {
     /// Validated batches; they succeed or fail together.
-    pub batches: Vec<AppendBatch>,
+    pub batches: SmallVec<[AppendBatch; 1]>,
     /// Who appends.
     pub origin: AppendOrigin,
     pub txn: TxnCheck,
@@ -359,13 +360,13 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Appends what producers and coordinators want, in order, with as few writes as possible. Returns what can be
     /// answered now: refusals, acknowledgements of the leader, and whatever the high watermark passed.
-    pub fn append(&mut self, works: Vec<PartitionAppend<P>>, now: Now) -> Vec<(P, AppendResult)> {
-        let mut done = Vec::with_capacity(works.len());
+    pub fn append(&mut self, works: impl IntoIterator<Item = PartitionAppend<P>>, now: Now) -> Vec<(P, AppendResult)> {
+        let mut done = Vec::new();
         let Role::Leader(leader) = &self.role else {
             return works.into_iter().map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
         };
         let epoch = leader.epoch;
-        let mut accepted = Vec::with_capacity(works.len());
+        let mut accepted: SmallVec<[PartitionAppend<P>; 1]> = SmallVec::new();
         for work in works {
             match if work.acks == Acks::All { self.check_min_isr() } else { Ok(()) } {
                 Ok(()) => accepted.push(work),
@@ -373,11 +374,12 @@ impl<P, F: FetchWait> Partition<P, F> {
             }
         }
         let before = self.log.log_end_offset();
-        let requests: Vec<AppendRequest<'_>> =
+        let requests: SmallVec<[AppendRequest<'_>; 1]> =
             accepted.iter().map(|w| AppendRequest { batches: &w.batches, origin: w.origin, txn: w.txn }).collect();
         let results = self.log.append_group(&requests, epoch, now);
+        drop(requests);
         let mut bytes = 0;
-        let mut acknowledged = Vec::new();
+        let mut acknowledged: SmallVec<[(P, AppendResult); 1]> = SmallVec::new();
         for (work, result) in accepted.into_iter().zip(results) {
             match result {
                 Err(error) => done.push((work.token, Err(error.into()))),
@@ -402,7 +404,11 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.wake(ReadBound::LogEndOffset, bytes);
         }
         done.extend(acknowledged);
-        done.extend(self.advance_high_watermark(now));
+        let mut replicated = self.advance_high_watermark(now);
+        if done.is_empty() {
+            return replicated;
+        }
+        done.append(&mut replicated);
         done
     }
 

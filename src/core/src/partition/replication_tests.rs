@@ -86,7 +86,7 @@ impl Cluster {
         for value in values {
             let bytes = BatchBuilder::new(0).append_kv(WALL_MS, None, Some(value.as_bytes())).build().unwrap();
             let work = PartitionAppend {
-                batches: vec![AppendBatch::new(&bytes).unwrap()],
+                batches: [AppendBatch::new(&bytes).unwrap()].into(),
                 origin: AppendOrigin::Client,
                 txn: TxnCheck::None,
                 acks: Acks::Leader,
@@ -383,8 +383,13 @@ fn a_log_that_starts_inside_a_batch_can_be_followed() {
         builder.append_kv(WALL_MS, None, Some(value.as_bytes()));
     }
     let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
-    let work =
-        PartitionAppend { batches, origin: AppendOrigin::Client, txn: TxnCheck::None, acks: Acks::Leader, token: 0 };
+    let work = PartitionAppend {
+        batches: batches.into(),
+        origin: AppendOrigin::Client,
+        txn: TxnCheck::None,
+        acks: Acks::Leader,
+        token: 0,
+    };
     assert!(c.replica(1).append(vec![work], now)[0].1.is_ok());
     c.replica(1).log_mut().increment_log_start_offset(1).unwrap();
     c.fetch(2);
@@ -405,8 +410,13 @@ fn so_can_one_from_which_the_follower_has_parted_before() {
         builder.append_kv(WALL_MS, None, Some(value.as_bytes()));
     }
     let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
-    let work =
-        PartitionAppend { batches, origin: AppendOrigin::Client, txn: TxnCheck::None, acks: Acks::Leader, token: 0 };
+    let work = PartitionAppend {
+        batches: batches.into(),
+        origin: AppendOrigin::Client,
+        txn: TxnCheck::None,
+        acks: Acks::Leader,
+        token: 0,
+    };
     assert!(c.replica(1).append(vec![work], now)[0].1.is_ok());
     c.replica(1).log_mut().increment_log_start_offset(1).unwrap();
     let epoch = c.epoch;

@@ -61,7 +61,7 @@ fn lead(p: &mut Partition<u32, Wait>, epoch: i32, isr: &[i32], replicas: &[i32])
 fn work(token: u32, acks: Acks) -> PartitionAppend<u32> {
     let batch = BatchBuilder::new(0).append_kv(NOW.wall_ms, None, Some(b"v")).build().unwrap();
     PartitionAppend {
-        batches: vec![AppendBatch::new(&batch).unwrap()],
+        batches: [AppendBatch::new(&batch).unwrap()].into(),
         origin: AppendOrigin::Client,
         txn: TxnCheck::None,
         acks,

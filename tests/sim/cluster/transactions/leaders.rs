@@ -156,7 +156,7 @@ impl World {
         self.append(
             id,
             key,
-            PartitionAppend { batches: vec![batch], origin: AppendOrigin::Coordinator, txn, acks, token },
+            PartitionAppend { batches: [batch].into(), origin: AppendOrigin::Coordinator, txn, acks, token },
         )
     }
 

@@ -197,7 +197,7 @@ impl Storage for Busy {
 fn work(token: ProduceToken) -> PartitionAppend<ProduceToken> {
     let batch = BatchBuilder::new(0).append_kv(1, None, Some(b"v")).build().unwrap();
     PartitionAppend {
-        batches: vec![AppendBatch::new(&batch).unwrap()],
+        batches: [AppendBatch::new(&batch).unwrap()].into(),
         origin: AppendOrigin::Client,
         txn: TxnCheck::None,
         acks: Acks::Leader,

@@ -54,6 +54,11 @@ pub const API: Api = Api {
 };
 
 const READ_COMMITTED: i8 = 1;
+/// For how long a partition without news is passed over at most, where other replicas matter. A leader has to know until
+/// when a follower had everything, and which replica is near a consumer can change without a mark.
+const SETTLED_AMONG_REPLICAS_MS: u64 = 250;
+/// The same for other consumers. Meters of an idle topic go on counting their fetches.
+const SETTLED_MS: u64 = 5_000;
 
 fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
     match FetchRequest::decode(&mut body, context.version()) {
@@ -186,6 +191,8 @@ fn session_request(
             partition: *p,
         }));
     }
+    let may_read_near = context.node().config.reads_from_near_replicas && !params.rack.is_empty();
+    let is_among_replicas = params.replica_id >= 0 || may_read_near;
     SessionRequest {
         api_version: version,
         session_id: if version >= 7 { request.session_id } else { 0 },
@@ -194,6 +201,7 @@ fn session_request(
             connection: Arc::as_ptr(&context.connection).addr(),
             replica_id: params.replica_id,
             bound: params.bound,
+            settled_ms: if is_among_replicas { SETTLED_AMONG_REPLICAS_MS } else { SETTLED_MS },
         },
         partitions,
         forgotten,

@@ -450,7 +450,7 @@ fn entering(
     let batch = AppendBatch { header: validated.header, records: validated.payload, pinned };
     let size = BatchSize::of(&batch);
     let acks = if acks == -1 { Acks::All } else { Acks::Leader };
-    (PartitionAppend { batches: vec![batch], origin: AppendOrigin::Client, txn, acks, token }, size, result)
+    (PartitionAppend { batches: [batch].into(), origin: AppendOrigin::Client, txn, acks, token }, size, result)
 }
 
 /// Counts as Kafka does: the errors that it expects are no failures.
