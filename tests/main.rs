@@ -29,6 +29,7 @@ mod inspection;
 mod joining;
 mod large_groups;
 mod links;
+mod message_imports;
 mod moves;
 mod observers;
 mod offsets;

@@ -9,13 +9,13 @@
 use super::Connection;
 use super::fetched::{Key, Response};
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest, TopicName};
-use kafka_protocol::protocol::{Encodable, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
 use ottla_core::errors::KafkaError;
 use ottla_core::partition::FetchPosition;
+use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
@@ -157,16 +157,9 @@ pub async fn log_range(
 ) -> io::Result<Result<(i64, i64), KafkaError>> {
     let mut ends = [0; 2];
     for (end, timestamp) in ends.iter_mut().zip([-2, -1]) {
-        let mut partition = ListOffsetsPartition::default();
-        partition.partition_index = index;
-        partition.current_leader_epoch = leader_epoch;
-        partition.timestamp = timestamp;
-        let mut named = ListOffsetsTopic::default();
-        named.name = TopicName(StrBytes::from_string(topic.to_owned()));
-        named.partitions = vec![partition];
-        let mut request = ListOffsetsRequest::default();
-        request.replica_id = BrokerId(node_id);
-        request.topics = vec![named];
+        let partition = ListOffsetsPartition { partition_index: index, current_leader_epoch: leader_epoch, timestamp };
+        let named = ListOffsetsTopic { name: StrBytes::from_string(topic.to_owned()), partitions: vec![partition] };
+        let request = ListOffsetsRequest { replica_id: node_id, topics: vec![named], ..ListOffsetsRequest::default() };
         let mut body = BytesMut::new();
         request.encode(&mut body, LIST_OFFSETS_VERSION).map_err(io::Error::other)?;
         let answer = connection.call(LIST_OFFSETS, LIST_OFFSETS_VERSION, &body, 1 << 16, limit).await?;

@@ -3,9 +3,6 @@
 use super::Connection;
 use super::fetched::{self, FetchedPartition, Response};
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::fetch_snapshot_request::{PartitionSnapshot, TopicSnapshot};
-use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, METADATA_TOPIC_ID, Uuid};
 use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
@@ -13,6 +10,9 @@ use ottla_core::errors::KafkaError;
 use ottla_core::raft::checkpoint::SnapshotId;
 use ottla_core::raft::following::{FetchedMetadata, WAIT_MS_MAX};
 use ottla_core::raft::served_log::{ObserverFetch, ObserverFetchResult};
+use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use ottla_protocol::messages::fetch_snapshot_request::{PartitionSnapshot, TopicSnapshot};
+use ottla_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
 use std::io;
 use std::time::Duration;
 

@@ -4,13 +4,12 @@ use super::Connection;
 use super::connection::left_until;
 use crate::time::Instant;
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::ApiVersionsRequest;
-use kafka_protocol::protocol::{Encodable, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 use ottla_base::wire::{Reader, Source, WireError};
 use ottla_core::controller::voters::VoterVersions;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::features::KRAFT_VERSION;
-use ottla_protocol::generated::ApiVersionsResponse;
+use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use std::io;
 use std::time::Duration;
 
@@ -43,9 +42,11 @@ async fn ask(dialer: &super::Dialer, host: &str, port: u16, deadline: Instant) -
 }
 
 async fn call(connection: &mut Connection, version: i16, deadline: Instant) -> io::Result<VoterVersions> {
-    let mut request = ApiVersionsRequest::default();
-    request.client_software_name = StrBytes::from_static_str("ottla");
-    request.client_software_version = StrBytes::from_static_str(env!("CARGO_PKG_VERSION"));
+    let request = ApiVersionsRequest {
+        client_software_name: StrBytes::from_static_str("ottla"),
+        client_software_version: StrBytes::from_static_str(env!("CARGO_PKG_VERSION")),
+        ..ApiVersionsRequest::default()
+    };
     let mut body = BytesMut::new();
     request.encode(&mut body, version).map_err(io::Error::other)?;
     let response = connection.call(API_VERSIONS, version, &body, RESPONSE_BYTES_MAX, left_until(deadline)).await?;
@@ -69,6 +70,7 @@ mod tests {
     use super::*;
     use kafka_protocol::messages::ApiVersionsResponse;
     use kafka_protocol::messages::api_versions_response::{ApiVersion, SupportedFeatureKey};
+    use kafka_protocol::protocol::Encodable;
 
     fn response(version: i16, edit: impl FnOnce(&mut ApiVersionsResponse)) -> Bytes {
         let mut response = ApiVersionsResponse::default();

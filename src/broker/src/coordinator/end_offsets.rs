@@ -3,7 +3,7 @@
 use super::GroupCoordinators;
 use ottla_client::text;
 use ottla_core::errors::KafkaError;
-use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use std::collections::BTreeMap;
 
 const LATEST: i64 = -1;

@@ -12,17 +12,16 @@ use super::registry::{API_VERSIONS_KEY, Reply};
 use crate::security::authorization::Caller;
 use crate::time::Instant;
 use bytes::{BufMut, Bytes};
-use kafka_protocol::messages::find_coordinator_response::Coordinator;
-use kafka_protocol::messages::{
-    BrokerId, FindCoordinatorRequest, FindCoordinatorResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest, SaslHandshakeResponse,
-};
 use kafka_protocol::protocol::{Message, Request, StrBytes};
 use ottla_core::acl::Principal;
 use ottla_core::errors::KafkaError;
 use ottla_protocol::audit::audit_request;
-use ottla_protocol::generated::{ApiVersionsRequest, ApiVersionsResponse};
 use ottla_protocol::header::parse_header;
+use ottla_protocol::messages::find_coordinator_response::Coordinator;
+use ottla_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse,
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
 use ottla_security::sasl::{self, Exchange, Identity, Refusal, Step};
 use std::sync::Arc;
 use std::time::Duration;

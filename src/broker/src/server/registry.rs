@@ -11,9 +11,9 @@ use ottla_core::acl::{Operation, Resource, ResourceType};
 use ottla_core::errors::ApiError;
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
-use ottla_protocol::generated::ApiVersionsResponse;
-use ottla_protocol::generated::api_versions_response::ApiVersion;
 use ottla_protocol::header::RequestHeader;
+use ottla_protocol::messages::ApiVersionsResponse;
+use ottla_protocol::messages::api_versions_response::ApiVersion;
 use std::future::Future;
 use std::pin::Pin;
 

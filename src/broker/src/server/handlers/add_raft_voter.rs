@@ -14,7 +14,7 @@ use super::{change_voters, text};
 use crate::server::context::RequestContext;
 use ottla_core::controller::voters::AddVoter;
 use ottla_core::controller::wire::VoterRequest;
-use ottla_protocol::generated::{AddRaftVoterRequest, AddRaftVoterResponse};
+use ottla_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
 typed_api!("AddRaftVoter", 80, 0..=1, AddRaftVoterRequest, handle; Alter Cluster else add_raft_voter);
 

@@ -2,9 +2,9 @@
 
 use super::typed_api;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ProducerId};
 use ottla_core::controller::requests::{Request, Response};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ProducerId};
 
 typed_api!("AllocateProducerIds", 67, 0..=0, AllocateProducerIdsRequest, handle; ClusterAction Cluster else allocate_producer_ids);
 

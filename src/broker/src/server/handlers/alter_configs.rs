@@ -9,9 +9,9 @@
 use super::altering_configs::{Alteration, Form, RequestedChange, alter};
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
-use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use ottla_core::metadata::image::ConfigResource;
+use ottla_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
+use ottla_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
 typed_api!("AlterConfigs", 33, 0..=2, AlterConfigsRequest, handle; AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster);
 

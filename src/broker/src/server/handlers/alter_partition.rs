@@ -5,10 +5,10 @@
 
 use super::{broker_ids, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::alter_partition_response::{PartitionData, TopicData};
-use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
 use ottla_core::controller::requests::{AlterPartition, AlterPartitionData, Request, Response};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::alter_partition_response::{PartitionData, TopicData};
+use ottla_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
 
 typed_api!("AlterPartition", 56, 2..=3, AlterPartitionRequest, handle; ClusterAction Cluster else alter_partition);
 

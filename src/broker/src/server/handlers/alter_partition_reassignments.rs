@@ -7,12 +7,12 @@
 
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::alter_partition_reassignments_response::{
-    ReassignablePartitionResponse, ReassignableTopicResponse,
-};
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use ottla_core::controller::requests::{AlterPartitionReassignments, Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::alter_partition_reassignments_response::{
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use ottla_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 
 typed_api!("AlterPartitionReassignments", 45, 0..=1, AlterPartitionReassignmentsRequest, handle; Alter Cluster else alter_partition_reassignments);
 
@@ -21,7 +21,7 @@ async fn handle(
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
     let may_change_factor = request.allow_replication_factor_change;
-    let ids = |replicas: Vec<kafka_protocol::messages::BrokerId>| replicas.into_iter().map(|b| b.0).collect();
+    let ids = |replicas: Vec<ottla_protocol::messages::BrokerId>| replicas.into_iter().map(|b| b.0).collect();
     let is_for_nothing = request.topics.is_empty();
     let asked = AlterPartitionReassignments {
         topics: request

@@ -11,11 +11,11 @@
 
 use super::{topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::alter_replica_log_dirs_response::{
+use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
-use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
-use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 use std::collections::BTreeMap;
 
 typed_api!("AlterReplicaLogDirs", 34, 1..=2, AlterReplicaLogDirsRequest, handle; Alter Cluster else alter_replica_log_dirs);

@@ -6,14 +6,14 @@
 
 use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::alter_share_group_offsets_response::{
-    AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
-};
-use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use ottla_base::ids::ZERO_UUID;
 use ottla_core::acl::{Operation as Right, Resource};
 use ottla_core::coordinator::group::share::api::{Operation, OperationResult, Start};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::alter_share_group_offsets_response::{
+    AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
+};
+use ottla_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use std::collections::BTreeMap;
 
 typed_api!("AlterShareGroupOffsets", 91, 0..=0, AlterShareGroupOffsetsRequest, handle; Read Group, Read Topic);

@@ -6,10 +6,10 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
-use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use ottla_core::controller::requests::{AlterUserScramCredentials, Request, Response, ScramUpsertion};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+use ottla_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use std::collections::BTreeSet;
 
 typed_api!("AlterUserScramCredentials", 51, 0..=0, AlterUserScramCredentialsRequest, handle; Alter Cluster else alter_user_scram_credentials);

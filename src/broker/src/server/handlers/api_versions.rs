@@ -15,8 +15,8 @@ use crate::server::context::RequestContext;
 use crate::server::registry;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::features::{KRAFT_VERSION, supported_features};
-use ottla_protocol::generated::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use ottla_protocol::generated::{ApiVersionsRequest, ApiVersionsResponse};
+use ottla_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
 typed_api!("ApiVersions", 18, 0..=5, ApiVersionsRequest, handle; everybody);
 

@@ -2,17 +2,17 @@
 
 use super::typed_api;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
-use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 use ottla_core::controller::requests::{AssignReplicasToDirs, Request, Response};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
+use ottla_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 
 typed_api!("AssignReplicasToDirs", 73, 0..=0, AssignReplicasToDirsRequest, handle; ClusterAction Cluster else assign_replicas_to_dirs);
 
 const TIMEOUT_MS: i32 = 10_000;
 
 async fn handle(context: RequestContext, request: AssignReplicasToDirsRequest) -> AssignReplicasToDirsResponse {
-    let topics = |topics: &[kafka_protocol::messages::assign_replicas_to_dirs_request::TopicData]| {
+    let topics = |topics: &[ottla_protocol::messages::assign_replicas_to_dirs_request::TopicData]| {
         topics.iter().map(|t| (t.topic_id, t.partitions.iter().map(|p| p.partition_index).collect())).collect()
     };
     let asked = Request::AssignReplicasToDirs(AssignReplicasToDirs {

@@ -7,21 +7,21 @@
 
 use super::typed_api;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use ottla_core::controller::requests::{RegisterBroker, Request, Response};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::{Endpoint, VersionRange};
+use ottla_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
 typed_api!("BrokerRegistration", 62, 0..=4, BrokerRegistrationRequest, handle; ClusterAction Cluster else broker_registration);
 
 const TIMEOUT_MS: i32 = 10_000;
 
 async fn handle(context: RequestContext, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
-    let listener = |l: &kafka_protocol::messages::broker_registration_request::Listener| {
+    let listener = |l: &ottla_protocol::messages::broker_registration_request::Listener| {
         let endpoint = Endpoint { host: l.host.to_string(), port: l.port, security_protocol: l.security_protocol };
         (l.name.to_string(), endpoint)
     };
-    let range = |f: &kafka_protocol::messages::broker_registration_request::Feature| {
+    let range = |f: &ottla_protocol::messages::broker_registration_request::Feature| {
         (f.name.to_string(), VersionRange { min: f.min_supported_version, max: f.max_supported_version })
     };
     let asked = Request::RegisterBroker(RegisterBroker {

@@ -8,11 +8,11 @@
 use super::described_groups::DescribedGroups;
 use super::{NO_ROOM, Room, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
-use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
+use ottla_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
 typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 

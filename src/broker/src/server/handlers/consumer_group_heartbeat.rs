@@ -10,13 +10,13 @@
 use super::{check_api_support, text, typed_api};
 use crate::coordinator::re2;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
-use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
 use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
 
 typed_api!("ConsumerGroupHeartbeat", 68, 0..=1, ConsumerGroupHeartbeatRequest, handle; Read Group, Describe Topic);

@@ -5,11 +5,11 @@
 
 use super::{refusals, text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::create_acls_response::AclCreationResult;
-use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 use ottla_core::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ottla_core::controller::{Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::create_acls_response::AclCreationResult;
+use ottla_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 
 typed_api!("CreateAcls", 30, 1..=3, CreateAclsRequest, handle; Alter Cluster else create_acls);
 

@@ -6,12 +6,12 @@
 use super::mutations::Mutations;
 use super::{take_denied, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
-use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::duplicates;
 use ottla_core::controller::requests::{CreatePartitions, CreatePartitionsTopic, Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
+use ottla_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
 typed_api!("CreatePartitions", 37, 0..=3, CreatePartitionsRequest, handle; Alter Topic);
 

@@ -10,13 +10,13 @@ use super::mutations::Mutations;
 use super::{take_denied, text, topic_name, typed_api};
 use crate::node::configs::topic_entries;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
-use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::duplicates;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
+use ottla_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use std::collections::BTreeMap;
 
 typed_api!("CreateTopics", 19, 2..=7, CreateTopicsRequest, handle; Create Cluster, Create Topic, DescribeConfigs Topic);

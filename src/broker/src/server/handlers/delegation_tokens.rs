@@ -11,19 +11,19 @@
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
 use bytes::Bytes;
-use kafka_protocol::messages::describe_delegation_token_response::{
-    DescribedDelegationToken, DescribedDelegationTokenRenewer,
-};
-use kafka_protocol::messages::{
-    CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,
-    DescribeDelegationTokenResponse, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
-    RenewDelegationTokenRequest, RenewDelegationTokenResponse,
-};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::config::SecurityProtocol;
 use ottla_core::acl::{Operation, Principal, Resource};
 use ottla_core::controller::requests::{ChangeToken, CreateToken, Hmac, Request, Response, TokenChange};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::describe_delegation_token_response::{
+    DescribedDelegationToken, DescribedDelegationTokenRenewer,
+};
+use ottla_protocol::messages::{
+    CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
+    RenewDelegationTokenRequest, RenewDelegationTokenResponse,
+};
 use ottla_record::generated::metadata::DelegationTokenRecord;
 use std::collections::BTreeSet;
 

@@ -5,11 +5,11 @@
 
 use super::{create_acls, refusals, text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
-use kafka_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use ottla_core::acl::{Acl, Filter};
 use ottla_core::controller::{Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
+use ottla_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 
 typed_api!("DeleteAcls", 31, 1..=3, DeleteAclsRequest, handle; Alter Cluster else delete_acls);
 

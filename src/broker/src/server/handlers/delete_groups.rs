@@ -11,8 +11,8 @@ use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::api::{GroupRequest, GroupResponse};
 use ottla_core::errors::KafkaError;
-use ottla_protocol::generated::delete_groups_response::DeletableGroupResult;
-use ottla_protocol::generated::{DeleteGroupsRequest, DeleteGroupsResponse};
+use ottla_protocol::messages::delete_groups_response::DeletableGroupResult;
+use ottla_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
 typed_api!("DeleteGroups", 42, 0..=3, DeleteGroupsRequest, handle; Delete Group);
 

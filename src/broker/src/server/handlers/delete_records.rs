@@ -10,12 +10,12 @@ use crate::errors;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
 use crate::time::{self, Instant};
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
-use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use ottla_base::ids::is_internal_topic;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use ottla_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+use ottla_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,12 +6,12 @@
 
 use super::{share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
-use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation as Right, Resource};
 use ottla_core::coordinator::group::share::api::Operation;
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
+use ottla_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use std::collections::BTreeSet;
 
 typed_api!("DeleteShareGroupOffsets", 92, 0..=0, DeleteShareGroupOffsetsRequest, handle; Delete Group, Read Topic);

@@ -11,12 +11,12 @@ use super::mutations::Mutations;
 use super::with_own_text;
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
-use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::requests::{DeleteTopics, Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::delete_topics_response::DeletableTopicResult;
+use ottla_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 
 typed_api!("DeleteTopics", 20, 1..=6, DeleteTopicsRequest, handle; Delete Cluster, Delete Topic, Describe Topic);
 

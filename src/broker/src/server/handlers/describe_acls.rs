@@ -5,10 +5,10 @@
 
 use super::{refusals, text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
-use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use ottla_core::acl::{Acl, Filter};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
+use ottla_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use std::collections::BTreeMap;
 
 typed_api!("DescribeAcls", 29, 1..=3, DescribeAclsRequest, handle; Describe Cluster else describe_acls);

@@ -9,9 +9,9 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
-use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use ottla_core::controller::client_quotas::{FilterComponent, describe};
+use ottla_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
+use ottla_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 
 typed_api!("DescribeClientQuotas", 48, 0..=1, DescribeClientQuotasRequest, handle; DescribeConfigs Cluster else describe_client_quotas);
 

@@ -10,11 +10,11 @@
 
 use super::{OPERATIONS_NOT_ASKED, any_controller, cluster_operations, text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::Endpoint;
+use ottla_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use ottla_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
 typed_api!("DescribeCluster", 60, 0..=2, DescribeClusterRequest, handle; Describe Cluster, Alter Cluster);
 

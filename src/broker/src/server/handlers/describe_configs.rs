@@ -10,15 +10,15 @@
 use super::{INVALID_REQUEST_TEXT, NO_ROOM, Room, owner_of_config, text, typed_api, with_own_text};
 use crate::node::configs;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_configs_response::{
-    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
-};
-use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use ottla_base::config::describe::DescribedConfig;
 use ottla_core::acl::Operation;
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::image::ConfigResource;
+use ottla_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use ottla_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 typed_api!("DescribeConfigs", 32, 1..=4, DescribeConfigsRequest, handle; DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster);
 

@@ -6,10 +6,10 @@
 
 use super::{NO_ROOM, OPERATIONS_NOT_ASKED, Room, text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
-use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use ottla_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 
 typed_api!("DescribeGroups", 15, 0..=6, DescribeGroupsRequest, handle; Describe Group);
 

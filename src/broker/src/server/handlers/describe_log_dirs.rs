@@ -12,10 +12,10 @@ use super::typed_api;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
 use ottla_core::errors::KafkaError;
-use ottla_protocol::generated::describe_log_dirs_response::{
+use ottla_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use ottla_protocol::generated::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use ottla_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;

@@ -7,12 +7,12 @@
 
 use super::{NO_ROOM, Room, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
-use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 use ottla_base::java;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
+use ottla_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 
 typed_api!("DescribeProducers", 61, 0..=0, DescribeProducersRequest, handle; Read Topic);
 

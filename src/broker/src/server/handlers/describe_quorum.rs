@@ -8,18 +8,18 @@
 
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
-use kafka_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, ZERO_UUID};
 use ottla_core::controller::wire::QuorumReplica;
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
+use ottla_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 
 typed_api!("DescribeQuorum", 55, 0..=2, DescribeQuorumRequest, handle; Describe Cluster else describe_quorum);
 
 async fn handle(context: RequestContext, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let version = context.version();
     let mut response = DescribeQuorumResponse::default();
-    let asks_for_it = |topic: &kafka_protocol::messages::describe_quorum_request::TopicData| {
+    let asks_for_it = |topic: &ottla_protocol::messages::describe_quorum_request::TopicData| {
         topic.topic_name.as_str() == CLUSTER_METADATA_TOPIC
             && topic.partitions.len() == 1
             && topic.partitions[0].partition_index == 0

@@ -14,12 +14,12 @@ use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::modern::NamedPartitions;
 use ottla_core::errors::{ApiError, KafkaError};
-use ottla_protocol::generated::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Asked;
-use ottla_protocol::generated::describe_share_group_offsets_response::{
+use ottla_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Asked;
+use ottla_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,
     DescribeShareGroupOffsetsResponseTopic as Topic,
 };
-use ottla_protocol::generated::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+use ottla_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 
 typed_api!("DescribeShareGroupOffsets", 90, 0..=1, DescribeShareGroupOffsetsRequest, handle; Describe Group, Describe Topic);
 

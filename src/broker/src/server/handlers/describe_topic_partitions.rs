@@ -8,14 +8,14 @@
 use super::metadata::offline_replicas;
 use super::{OPERATIONS_NOT_ASKED, broker_ids, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_topic_partitions_response::{
-    Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
-};
-use kafka_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use ottla_base::ids::is_internal_topic;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::describe_topic_partitions_response::{
+    Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
+};
+use ottla_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use std::collections::BTreeSet;
 
 typed_api!("DescribeTopicPartitions", 75, 0..=0, DescribeTopicPartitionsRequest, handle; Describe Topic);

@@ -5,10 +5,10 @@
 
 use super::{Room, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
-use kafka_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use ottla_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId};
 
 typed_api!("DescribeTransactions", 65, 0..=0, DescribeTransactionsRequest, handle; Describe TransactionalId, Describe Topic);
 

@@ -9,13 +9,13 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::describe_user_scram_credentials_response::{
-    CredentialInfo, DescribeUserScramCredentialsResult,
-};
-use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_core::controller::scram::{Described, describe};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::describe_user_scram_credentials_response::{
+    CredentialInfo, DescribeUserScramCredentialsResult,
+};
+use ottla_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 
 typed_api!("DescribeUserScramCredentials", 50, 0..=0, DescribeUserScramCredentialsRequest, handle; Describe Cluster else describe_user_scram_credentials);
 

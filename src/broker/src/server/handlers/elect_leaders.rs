@@ -8,10 +8,10 @@
 
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
-use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use ottla_core::controller::requests::{ElectLeaders, Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use ottla_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
 typed_api!("ElectLeaders", 43, 0..=2, ElectLeadersRequest, handle; Alter Cluster else elect_leaders);
 

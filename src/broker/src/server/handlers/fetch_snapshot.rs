@@ -8,12 +8,12 @@ use super::{text, topic_name, typed_api};
 use crate::controller::metadata_log::MetadataLogView;
 use crate::server::context::RequestContext;
 use bytes::Bytes;
-use kafka_protocol::messages::fetch_snapshot_request::PartitionSnapshot as Asked;
-use kafka_protocol::messages::fetch_snapshot_response::{NodeEndpoint, PartitionSnapshot, TopicSnapshot};
-use kafka_protocol::messages::{BrokerId, FetchSnapshotRequest, FetchSnapshotResponse};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_core::errors::KafkaError;
 use ottla_core::raft::checkpoint::SnapshotId;
+use ottla_protocol::messages::fetch_snapshot_request::PartitionSnapshot as Asked;
+use ottla_protocol::messages::fetch_snapshot_response::{NodeEndpoint, PartitionSnapshot, TopicSnapshot};
+use ottla_protocol::messages::{BrokerId, FetchSnapshotRequest, FetchSnapshotResponse};
 
 typed_api!("FetchSnapshot", 59, 0..=1, FetchSnapshotRequest, handle; ClusterAction Cluster else fetch_snapshot);
 

@@ -12,9 +12,9 @@
 use super::altering_configs::{Alteration, Form, RequestedChange, alter};
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
-use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use ottla_core::metadata::image::ConfigResource;
+use ottla_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
+use ottla_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 
 typed_api!("IncrementalAlterConfigs", 44, 0..=1, IncrementalAlterConfigsRequest, handle; AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster, ClusterAction Cluster);
 

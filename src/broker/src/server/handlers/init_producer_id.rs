@@ -9,12 +9,12 @@
 
 use super::{producer_code, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use ottla_base::config::keys;
 use ottla_core::acl::{self, Resource};
 use ottla_core::coordinator::transaction::api::{Answer, Operation};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::Producer;
+use ottla_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
 typed_api!("InitProducerId", 22, 0..=5, InitProducerIdRequest, handle; Write TransactionalId, IdempotentWrite Cluster, Write Topic);
 

@@ -9,10 +9,10 @@
 use super::as_member;
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
-use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::join_group_response::JoinGroupResponseMember;
+use ottla_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
 typed_api!("JoinGroup", 11, 0..=9, JoinGroupRequest, handle; Read Group);
 

@@ -6,10 +6,10 @@
 use super::as_member;
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::leave_group_response::MemberResponse;
-use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::leave_group_response::MemberResponse;
+use ottla_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
 typed_api!("LeaveGroup", 13, 0..=5, LeaveGroupRequest, handle; Read Group);
 

@@ -8,10 +8,10 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::list_config_resources_response::ConfigResource as Listed;
-use kafka_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::image::ConfigResource;
+use ottla_protocol::messages::list_config_resources_response::ConfigResource as Listed;
+use ottla_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
 typed_api!("ListConfigResources", 74, 0..=1, ListConfigResourcesRequest, handle; DescribeConfigs Cluster else list_config_resources);
 

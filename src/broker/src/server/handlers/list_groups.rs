@@ -7,9 +7,9 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::list_groups_response::ListedGroup;
-use kafka_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 use ottla_core::acl::{Operation, Resource};
+use ottla_protocol::messages::list_groups_response::ListedGroup;
+use ottla_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 
 typed_api!("ListGroups", 16, 0..=5, ListGroupsRequest, handle; Describe Cluster, Describe Group);
 

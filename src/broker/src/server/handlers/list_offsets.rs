@@ -17,8 +17,8 @@ use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::TimestampAndOffset;
 use ottla_core::partition::{PartitionView, ReadBound};
-use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
-use ottla_protocol::generated::list_offsets_response::{
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
+use ottla_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
 use std::collections::{BTreeMap, BTreeSet};

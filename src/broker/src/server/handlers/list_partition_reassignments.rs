@@ -5,11 +5,11 @@
 
 use super::{broker_ids, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::list_partition_reassignments_response::{
+use ottla_core::metadata::image::TopicImage;
+use ottla_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
-use kafka_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
-use ottla_core::metadata::image::TopicImage;
+use ottla_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
 typed_api!("ListPartitionReassignments", 46, 0..=0, ListPartitionReassignmentsRequest, handle; Describe Cluster else list_partition_reassignments);
 

@@ -17,17 +17,17 @@ use super::{
     wait_for_latest_metadata,
 };
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::metadata_response::{
-    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
-};
-use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::image::{MetadataImage, TopicImage};
 use ottla_core::metadata::partition::PartitionRegistration;
+use ottla_protocol::messages::metadata_request::MetadataRequestTopic;
+use ottla_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use ottla_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use std::collections::BTreeSet;
 
 typed_api!("Metadata", 3, 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);

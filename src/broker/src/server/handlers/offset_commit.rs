@@ -10,8 +10,8 @@ use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_core::errors::KafkaError;
-use ottla_protocol::generated::offset_commit_request::OffsetCommitRequest;
-use ottla_protocol::generated::offset_commit_response::{
+use ottla_protocol::messages::offset_commit_request::OffsetCommitRequest;
+use ottla_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 

@@ -6,11 +6,11 @@
 
 use super::{topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
-use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::api::{GroupRequest, GroupResponse, OffsetDeleteRequest as Deletion};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
+use ottla_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 typed_api!("OffsetDelete", 47, 0..=0, OffsetDeleteRequest, handle; Delete Group, Read Topic);
 

@@ -16,8 +16,8 @@ use ottla_base::ids::ZERO_UUID;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::api::{self, FetchedTopic, GroupRequest, GroupResponse, INVALID_OFFSET};
 use ottla_core::errors::KafkaError;
-use ottla_protocol::generated::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use ottla_protocol::generated::offset_fetch_response::{
+use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use ottla_protocol::messages::offset_fetch_response::{
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };

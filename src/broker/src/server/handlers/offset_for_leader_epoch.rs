@@ -9,9 +9,9 @@
 use super::list_offsets::check_leader;
 use super::{topic_name, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
-use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use ottla_core::acl::{Operation, Resource};
+use ottla_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use ottla_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
 typed_api!("OffsetForLeaderEpoch", 23, 2..=4, OffsetForLeaderEpochRequest, handle; ClusterAction Cluster, Describe Topic);
 

@@ -7,10 +7,10 @@
 use super::text;
 use super::typed_api;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::{
+use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
-use ottla_core::errors::KafkaError;
 
 typed_api!(HANDSHAKE: "SaslHandshake", 17, 0..=1, SaslHandshakeRequest, handshake; everybody);
 

@@ -17,10 +17,10 @@ use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::features::SHARE_VERSION;
 use ottla_core::share_partition::sessions::{CLOSE_EPOCH, MemberKey, PartitionId};
 use ottla_core::share_partition::{Acknowledgement, Settings, Span, are_well_formed};
-use ottla_protocol::generated::share_acknowledge_response::{
+use ottla_protocol::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
 };
-use ottla_protocol::generated::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use ottla_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use std::sync::Arc;
 
 typed_api!("ShareAcknowledge", 79, 1..=2, ShareAcknowledgeRequest, handle; Read Group, Read Topic);

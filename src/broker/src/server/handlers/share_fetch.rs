@@ -22,7 +22,7 @@ use gather::{Asked, gather};
 use ottla_core::errors::KafkaError;
 use ottla_core::share_partition::AcquireRequest;
 use ottla_core::share_partition::sessions::{CLOSE_EPOCH, OPEN_EPOCH, PartitionId};
-use ottla_protocol::generated::ShareFetchRequest;
+use ottla_protocol::messages::ShareFetchRequest;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,11 +7,11 @@ use super::consumer_group_describe::describe;
 use super::described_groups::DescribedGroups;
 use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
-use kafka_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::modern::{Described, DescribedMember, Undescribed};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
+use ottla_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
 typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 

@@ -11,13 +11,13 @@ use super::{text, typed_api};
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use crate::time;
-use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
-use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_core::acl::{Operation as Right, Resource};
 use ottla_core::coordinator::group::modern::Assigned;
 use ottla_core::coordinator::group::share::api::{Heartbeat, HeartbeatResult, Operation, OperationResult, Start};
 use ottla_core::coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
+use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::sync::Arc;
 
 typed_api!("ShareGroupHeartbeat", 76, 1..=1, ShareGroupHeartbeatRequest, handle; Read Group, Describe Topic);

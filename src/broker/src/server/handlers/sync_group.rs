@@ -8,9 +8,9 @@
 use super::as_member;
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 
 typed_api!("SyncGroup", 14, 0..=5, SyncGroupRequest, handle; Read Group);
 

@@ -2,8 +2,8 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use ottla_core::controller::requests::Request;
+use ottla_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 typed_api!("UnregisterBroker", 64, 0..=0, UnregisterBrokerRequest, handle; Alter Cluster else unregister_broker);
 

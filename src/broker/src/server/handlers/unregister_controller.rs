@@ -11,7 +11,7 @@ use ottla_core::controller::check_controller_unregistration;
 use ottla_core::controller::requests::Request;
 use ottla_core::errors::ApiError;
 use ottla_core::metadata::features::{METADATA_VERSION, MetadataVersion};
-use ottla_protocol::generated::{UnregisterControllerRequest, UnregisterControllerResponse};
+use ottla_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
 typed_api!("UnregisterController", 94, 0..=0, UnregisterControllerRequest, handle; Alter Cluster else unregister_controller);
 

@@ -9,10 +9,10 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
-use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use ottla_core::controller::requests::{FeatureUpdate, Request, UpdateFeatures, UpgradeType};
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::update_features_response::UpdatableFeatureResult;
+use ottla_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 typed_api!("UpdateFeatures", 57, 0..=2, UpdateFeaturesRequest, handle; Alter Cluster else update_features);
 

@@ -8,10 +8,10 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
-use kafka_protocol::messages::{BrokerId, UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 use ottla_core::controller::voters::UpdateVoter;
 use ottla_core::errors::KafkaError;
+use ottla_protocol::messages::update_raft_voter_response::CurrentLeader;
+use ottla_protocol::messages::{BrokerId, UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 
 typed_api!("UpdateRaftVoter", 82, 0..=0, UpdateRaftVoterRequest, handle; ClusterAction Cluster else update_raft_voter);
 

@@ -8,7 +8,7 @@ use ottla_base::wire::{FLEXIBLE, Sink, WireError};
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::share_partition::Acquired;
 use ottla_core::share_partition::sessions::PartitionId;
-use ottla_protocol::generated::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint};
+use ottla_protocol::messages::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint};
 
 const NO_TAGS: u8 = 0;
 

@@ -3,10 +3,10 @@
 use crate::coordinator::Unsupported;
 use crate::node::Node;
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::BrokerId;
 use ottla_core::controller::wire::VoterRequest;
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::MetadataImage;
+use ottla_protocol::messages::BrokerId;
 use std::time::Duration;
 
 /// `retry.backoff.ms` of Kafka's clients, by default.

@@ -1,9 +1,9 @@
 //! Values for the fields of responses: texts, ids and error codes.
 
 use crate::server::context::RequestContext;
-use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::{BrokerId, TopicName};
 
 /// `Errors.INVALID_REQUEST.message()`, for requests that Kafka refuses as a whole.
 pub const INVALID_REQUEST_TEXT: &str = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details.";

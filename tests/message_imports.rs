@@ -1,0 +1,30 @@
+//! The broker names requests and responses through `ottla_protocol::messages` only.
+//!
+//! For some APIs kafka-protocol has a type of the same name that lacks the newest versions. Tests may use it, as a
+//! second opinion on the bytes.
+
+use std::path::Path;
+
+/// Produce and Fetch, of which kafka-protocol has every version.
+const EXEMPT: [&str; 4] = ["handlers/produce.rs", "handlers/produce", "handlers/fetch.rs", "handlers/fetch"];
+
+/// The files below `path` whose code, without its tests, has `text`.
+fn files_with(text: &str, path: &Path) -> Vec<String> {
+    if EXEMPT.iter().any(|exempt| path.ends_with(exempt)) || path.ends_with("tests.rs") {
+        return Vec::new();
+    }
+    if path.is_dir() {
+        return std::fs::read_dir(path).unwrap().flat_map(|entry| files_with(text, &entry.unwrap().path())).collect();
+    }
+    let code = std::fs::read_to_string(path).unwrap();
+    let product = code.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    product.contains(text).then(|| path.display().to_string()).into_iter().collect()
+}
+
+#[test]
+fn the_broker_takes_its_messages_from_one_place() {
+    let broker = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/broker/src");
+    assert!(files_with("ottla_protocol::messages", &broker).len() > 50);
+    let wrong = files_with("kafka_protocol::messages", &broker);
+    assert!(wrong.is_empty(), "import from ottla_protocol::messages instead: {wrong:#?}");
+}
