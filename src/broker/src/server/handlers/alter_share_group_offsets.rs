@@ -4,7 +4,7 @@
 //! - For a group without members; one that does not exist is made. All that is known of the delivery in a partition is forgotten.
 //! - The answer waits until the group has recorded that the partitions are initialized. In Kafka a member that joins at once may not get them.
 
-use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
+use super::{RESPONSE_TOO_LARGE, ResponseBudget, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use ottla_base::ids::ZERO_UUID;
 use ottla_core::acl::{Operation as Right, Resource};
@@ -30,13 +30,13 @@ async fn handle(context: RequestContext, request: AlterShareGroupOffsetsRequest)
 }
 
 async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
-    let (node, group_id, mut room) = (context.node(), &**request.group_id, Room::new(context));
+    let (node, group_id, mut budget) = (context.node(), &**request.group_id, ResponseBudget::new(context));
     share_groups::admit(context, Right::Read, group_id).map_err(ApiError::bare)?;
-    room.use_up(request.topics.iter().map(|topic| PARTITION_BYTES * topic.partitions.len()).sum());
+    budget.use_up(request.topics.iter().map(|topic| PARTITION_BYTES * topic.partitions.len()).sum());
     if group_id.is_empty() {
         return Err(ApiError::bare(KafkaError::InvalidGroupId));
-    } else if !room.is_left().await {
-        return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
+    } else if !budget.is_left().await {
+        return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
     }
     let image = node.metadata.image_full();
     // Of a partition that is named twice the last offset counts.

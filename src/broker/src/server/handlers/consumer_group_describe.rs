@@ -6,7 +6,7 @@
 //! - 1: which protocol each member speaks.
 
 use super::described_groups::DescribedGroups;
-use super::{NO_ROOM, Room, text, topic_name, typed_api};
+use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
@@ -17,13 +17,13 @@ use ottla_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescri
 typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> DescribedGroups {
-    let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
+    let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));
     for id in &request.group_ids {
-        let found = find(&context, id, &mut room).await;
+        let found = find(&context, id, &mut budget).await;
         let steps = found.as_ref().map_or(0, |found| found.steps);
         let add = || {
             let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
-            match found.and_then(|found| describe(&context, found, &mut room)) {
+            match found.and_then(|found| describe(&context, found, &mut budget)) {
                 Err(ApiError { error, message }) => {
                     (group.error_code, group.error_message) = (error.code(), message.map(text))
                 }
@@ -49,7 +49,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) 
     groups
 }
 
-async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<Undescribed, ApiError> {
+async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -> Result<Undescribed, ApiError> {
     let groups = &context.node().groups;
     if !groups.has_consumer_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
@@ -57,21 +57,25 @@ async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<Und
     context.authorize(Operation::Describe, Resource::Group(id)).map_err(ApiError::bare)?;
     if id.is_empty() {
         return Err(ApiError::bare(KafkaError::InvalidGroupId));
-    } else if !room.is_left().await {
-        return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
+    } else if !budget.is_left().await {
+        return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
     }
     groups.describe_consumer_group(id).await
 }
 
 /// Refused unless the caller may know of the members' topics. They take room.
-pub(super) fn describe(context: &RequestContext, group: Undescribed, room: &mut Room) -> Result<Described, ApiError> {
+pub(super) fn describe(
+    context: &RequestContext,
+    group: Undescribed,
+    budget: &mut ResponseBudget,
+) -> Result<Described, ApiError> {
     let described = (group.describe)();
     for member in &described.members {
         let texts = [&member.instance_id, &member.rack_id, &member.topic_regex].into_iter().flatten();
         let texts = texts.chain([&member.member_id, &member.client_id]).chain(&member.topic_names);
-        room.use_up(512 + texts.map(|text| 64 + text.len()).sum::<usize>());
+        budget.use_up(512 + texts.map(|text| 64 + text.len()).sum::<usize>());
         for topic in member.assignment.iter().chain(&member.target) {
-            room.use_up(128 + topic.name.len() + 8 * topic.partitions.len());
+            budget.use_up(128 + topic.name.len() + 8 * topic.partitions.len());
             context.authorize(Operation::Describe, Resource::Topic(&topic.name)).map_err(|error| {
                 ApiError::new(error, "The group has described topic(s) that the client is not authorized to describe.")
             })?;

@@ -7,7 +7,9 @@
 //! Versions
 //! - 1: synonyms. 3: types and documentation (ours is always null).
 
-use super::{INVALID_REQUEST_TEXT, NO_ROOM, Room, owner_of_config, text, typed_api, with_own_text};
+use super::{
+    INVALID_REQUEST_TEXT, RESPONSE_TOO_LARGE, ResponseBudget, owner_of_config, text, typed_api, with_own_text,
+};
 use crate::node::configs;
 use crate::server::context::RequestContext;
 use ottla_base::config::describe::DescribedConfig;
@@ -27,15 +29,15 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
     let mut response = DescribeConfigsResponse::default();
     // Kafka throws on a type that it does not know, and then answers every resource alike.
     let malformed = request.resources.iter().any(|r| configs::resource_type_name(r.resource_type) == "UNKNOWN");
-    let mut room = Room::new(&context);
+    let mut budget = ResponseBudget::new(&context);
     for resource in &request.resources {
         let mut out = DescribeConfigsResult::default();
         out.resource_type = resource.resource_type;
         out.resource_name = text(resource.resource_name.to_string());
         let described = if malformed {
             Err(ApiError::new(KafkaError::InvalidRequest, INVALID_REQUEST_TEXT))
-        } else if !room.is_left().await {
-            Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM))
+        } else if !budget.is_left().await {
+            Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE))
         } else {
             describe(&context, resource.resource_type, &resource.resource_name)
         };
@@ -56,7 +58,7 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
                 out.configs = entries
                     .into_iter()
                     .filter(|entry| wanted(&entry.name))
-                    .inspect(|entry| room.use_up(weight(entry, request.include_synonyms)))
+                    .inspect(|entry| budget.use_up(weight(entry, request.include_synonyms)))
                     .map(|entry| convert(entry, request.include_synonyms, version))
                     .collect();
             }

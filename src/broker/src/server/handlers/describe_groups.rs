@@ -4,7 +4,7 @@
 //! - 3: authorized operations. 4: static members. 6: GROUP_ID_NOT_FOUND with a text for a missing group, which older
 //!   versions show as state Dead.
 
-use super::{NO_ROOM, OPERATIONS_NOT_ASKED, Room, text, typed_api};
+use super::{OPERATIONS_NOT_ASKED, RESPONSE_TOO_LARGE, ResponseBudget, text, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
@@ -16,14 +16,14 @@ typed_api!("DescribeGroups", 15, 0..=6, DescribeGroupsRequest, handle; Describe 
 async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let version = context.version();
     let mut response = DescribeGroupsResponse::default();
-    let mut room = Room::new(&context);
+    let mut budget = ResponseBudget::new(&context);
     for id in &request.groups {
         let mut group = DescribedGroup::default();
         group.group_id = GroupId(text(id.to_string()));
         group.authorized_operations = OPERATIONS_NOT_ASKED;
-        if !room.is_left().await {
+        if !budget.is_left().await {
             group.error_code = KafkaError::InvalidRequest.code();
-            group.error_message = Some(text(NO_ROOM)).filter(|_| version >= 6);
+            group.error_message = Some(text(RESPONSE_TOO_LARGE)).filter(|_| version >= 6);
             response.groups.push(group);
             continue;
         }
@@ -42,7 +42,7 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
                 group.members = described
                     .members
                     .into_iter()
-                    .inspect(|m| room.use_up(512 + m.metadata.len() + m.assignment.len()))
+                    .inspect(|m| budget.use_up(512 + m.metadata.len() + m.assignment.len()))
                     .map(|m| {
                         let mut member = DescribedGroupMember::default();
                         member.member_id = text(m.member_id);

@@ -5,7 +5,7 @@
 //!   replica is.
 //! - INVALID_REQUEST for the partitions that the response has no room for.
 
-use super::{NO_ROOM, Room, text, topic_name, typed_api, with_own_text};
+use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use ottla_base::java;
 use ottla_core::acl::{Operation, Resource};
@@ -17,9 +17,9 @@ use ottla_protocol::messages::{DescribeProducersRequest, DescribeProducersRespon
 typed_api!("DescribeProducers", 61, 0..=0, DescribeProducersRequest, handle; Read Topic);
 
 async fn handle(context: RequestContext, request: DescribeProducersRequest) -> DescribeProducersResponse {
-    let (mut response, mut room) = (DescribeProducersResponse::default(), Room::new(&context));
+    let (mut response, mut budget) = (DescribeProducersResponse::default(), ResponseBudget::new(&context));
     // Said once: the text is many times as long as what names a partition.
-    let mut no_room = Some(text(NO_ROOM));
+    let mut no_room = Some(text(RESPONSE_TOO_LARGE));
     for topic in &request.topics {
         let name = topic.name.to_string();
         let invalid = validate_topic_name(&name)
@@ -33,13 +33,13 @@ async fn handle(context: RequestContext, request: DescribeProducersRequest) -> D
                     partition.error_message = error.message.clone().map(text);
                     partition
                 }
-                None if !room.is_left().await => {
+                None if !budget.is_left().await => {
                     failed(*index, KafkaError::InvalidRequest).with_error_message(no_room.take())
                 }
                 None => {
                     let partition = describe(&context, &name, *index);
                     // As values, and once more when they are encoded.
-                    room.use_up(2 * size_of_val(&partition.active_producers[..]));
+                    budget.use_up(2 * size_of_val(&partition.active_producers[..]));
                     partition
                 }
             });

@@ -8,7 +8,7 @@
 //! - 1: the lag: the records from the start offset to the high watermark whose delivery is not complete (KIP-1226).
 
 use super::share_groups::{self, PersisterRequest};
-use super::{NO_ROOM, Room, text, typed_api, with_own_text};
+use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation, Resource};
@@ -30,10 +30,10 @@ async fn handle(
     context: RequestContext,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
-    let (mut response, mut room) = (DescribeShareGroupOffsetsResponse::default(), Room::new(&context));
+    let (mut response, mut budget) = (DescribeShareGroupOffsetsResponse::default(), ResponseBudget::new(&context));
     for asked in &request.groups {
         let mut group = Group { group_id: text(asked.group_id.to_string()), ..Group::default() };
-        match describe(&context, asked, &mut room).await {
+        match describe(&context, asked, &mut budget).await {
             Ok(topics) => group.topics = topics,
             Err(failure) => (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text)),
         }
@@ -42,7 +42,11 @@ async fn handle(
     response
 }
 
-async fn describe(context: &RequestContext, asked: &Asked, room: &mut Room) -> Result<Vec<Topic>, ApiError> {
+async fn describe(
+    context: &RequestContext,
+    asked: &Asked,
+    budget: &mut ResponseBudget,
+) -> Result<Vec<Topic>, ApiError> {
     let (node, group_id) = (context.node(), &*asked.group_id);
     share_groups::admit(context, Operation::Describe, group_id).map_err(ApiError::bare)?;
     let image = node.metadata.image_full();
@@ -56,9 +60,9 @@ async fn describe(context: &RequestContext, asked: &Asked, room: &mut Room) -> R
     };
     let (mut known, mut unknown, mut denied) = (Vec::new(), Vec::new(), Vec::new());
     for NamedPartitions { topic_id, name, partitions } in topics {
-        room.use_up(PARTITION_BYTES * (1 + partitions.len()) + name.len());
-        if !room.is_left().await {
-            return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
+        budget.use_up(PARTITION_BYTES * (1 + partitions.len()) + name.len());
+        if !budget.is_left().await {
+            return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
         }
         let without = |partition_index| Partition { partition_index, start_offset: -1, ..Partition::default() };
         let partitions = partitions.into_iter().map(without).collect();

@@ -3,7 +3,7 @@
 //! Behaviour
 //! - A decided transaction is shown with the partitions that still lack their marker.
 
-use super::{Room, text, topic_name, typed_api};
+use super::{ResponseBudget, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
@@ -14,14 +14,14 @@ typed_api!("DescribeTransactions", 65, 0..=0, DescribeTransactionsRequest, handl
 
 async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let mut response = DescribeTransactionsResponse::default();
-    let mut room = Room::new(&context);
+    let mut budget = ResponseBudget::new(&context);
     for id in request.transactional_ids {
-        let found = match (context.authorize(Operation::Describe, Resource::TransactionalId(&id)), room.is_left().await)
-        {
-            (Ok(()), true) => context.node().transactions.describe(&id).await,
-            (Ok(()), false) => Err(KafkaError::InvalidRequest),
-            (Err(error), _) => Err(error),
-        };
+        let found =
+            match (context.authorize(Operation::Describe, Resource::TransactionalId(&id)), budget.is_left().await) {
+                (Ok(()), true) => context.node().transactions.describe(&id).await,
+                (Ok(()), false) => Err(KafkaError::InvalidRequest),
+                (Err(error), _) => Err(error),
+            };
         let mut state = TransactionState::default().with_transactional_id(id);
         match found {
             Err(error) => state.error_code = error.code(),
@@ -36,7 +36,7 @@ async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -
                     .into_iter()
                     .filter(|it| context.may(Operation::Describe, Resource::Topic(&it.topic)))
                 {
-                    room.use_up(
+                    budget.use_up(
                         size_of::<TopicData>() + 2 * (topic.topic.len() + size_of_val(&topic.partition_ids[..])),
                     );
                     state.topics.push(

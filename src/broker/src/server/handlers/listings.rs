@@ -1,10 +1,10 @@
 //! The bound for responses that list what the node knows. They grow with its state however small the request is, and
-//! cannot be refused in part as those with a [`super::Room`] are.
+//! cannot be refused in part as those with a [`super::ResponseBudget`] are.
 //!
 //! A large one that finds the node's memory for responses used up is thrown away, and made again when its turn comes.
 //! None is refused. Peers that do not read are closed meanwhile (see `server::connection`), which makes room.
 
-use super::support::response_budget::{ROOM_INTERVAL, ROOM_MIN, ROOM_WAIT};
+use super::support::response_budget::{BUDGET_CHECK_INTERVAL, BUDGET_WAIT, RESPONSE_BYTES_MIN};
 use crate::server::context::RequestContext;
 use crate::server::output::Part;
 use crate::server::registry::{HandlerFuture, Reply};
@@ -28,17 +28,17 @@ pub async fn answer(handle: fn(RequestContext, Bytes) -> HandlerFuture, context:
         Reply::Parts(parts) => parts.iter().map(Part::len).sum(),
         Reply::Nothing | Reply::Close(_) => 0,
     };
-    if bytes <= ROOM_MIN || !budget.is_outgoing_above_limit() {
+    if bytes <= RESPONSE_BYTES_MIN || !budget.is_outgoing_above_limit() {
         return reply;
     }
     drop(reply);
     let in_row_until = Instant::now() + IN_ROW_MAX;
     let _turn = budget.listing_turn.acquire().await;
     // Readers of records may keep the memory in use for good, and clients cannot do without metadata.
-    let deadline = in_row_until.min(Instant::now() + ROOM_WAIT);
+    let deadline = in_row_until.min(Instant::now() + BUDGET_WAIT);
     loop {
         // The response of the last turn is counted only when its connection has it.
-        time::sleep(ROOM_INTERVAL).await;
+        time::sleep(BUDGET_CHECK_INTERVAL).await;
         if !budget.is_outgoing_above_limit() || Instant::now() >= deadline {
             return handle(context.clone(), body).await;
         }

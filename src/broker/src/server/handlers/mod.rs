@@ -94,4 +94,4 @@ use support::authorization::{OPERATIONS_NOT_ASKED, as_member, cluster_operations
 use support::cluster::{any_controller, change_voters, check_api_support, wait_for_latest_metadata};
 use support::fields::{INVALID_REQUEST_TEXT, broker_ids, producer_code, text, topic_name, with_own_text};
 use support::macros::{rights, typed_api};
-use support::response_budget::{NO_ROOM, Room};
+use support::response_budget::{RESPONSE_TOO_LARGE, ResponseBudget};

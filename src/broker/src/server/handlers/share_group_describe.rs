@@ -5,7 +5,7 @@
 
 use super::consumer_group_describe::describe;
 use super::described_groups::DescribedGroups;
-use super::{NO_ROOM, Room, share_groups, text, topic_name, typed_api, with_own_text};
+use super::{RESPONSE_TOO_LARGE, ResponseBudget, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::modern::{Described, DescribedMember, Undescribed};
@@ -16,7 +16,7 @@ use ottla_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDes
 typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> DescribedGroups {
-    let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
+    let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));
     for id in &request.group_ids {
         let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
         if let Err(error) = share_groups::admit(&context, Operation::Describe, id) {
@@ -24,10 +24,10 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
             groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), true);
             continue;
         }
-        let found = find(&context, id, &mut room).await;
+        let found = find(&context, id, &mut budget).await;
         let steps = found.as_ref().map_or(0, |found| found.steps);
         let add = || {
-            match found.and_then(|found| describe(&context, found, &mut room)) {
+            match found.and_then(|found| describe(&context, found, &mut budget)) {
                 Err(failure) => {
                     (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text))
                 }
@@ -47,11 +47,11 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
     groups
 }
 
-async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<Undescribed, ApiError> {
+async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -> Result<Undescribed, ApiError> {
     if id.is_empty() {
         return Err(ApiError::bare(KafkaError::InvalidGroupId));
-    } else if !room.is_left().await {
-        return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM));
+    } else if !budget.is_left().await {
+        return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
     }
     context.node().groups.describe_share_group(id).await.map_err(with_own_text)?
 }

@@ -7,7 +7,7 @@
 //! - 1: the assignor; the description of the topology, of which none is ever stored (KIP-1331).
 
 use super::described_groups::DescribedGroups;
-use super::{NO_ROOM, Room, text, typed_api};
+use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::java;
@@ -26,12 +26,12 @@ typed_api!("StreamsGroupDescribe", 89, 0..=1, StreamsGroupDescribeRequest, handl
 const NOT_STORED: i8 = 1;
 
 async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> DescribedGroups {
-    let (mut groups, mut room) = (DescribedGroups::default(), Room::new(&context));
+    let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));
     for id in &request.group_ids {
-        let found = Box::pin(find(&context, id, &mut room)).await;
+        let found = Box::pin(find(&context, id, &mut budget)).await;
         let steps = found.as_ref().map_or(0, StreamsGroup::steps_to_describe);
         let add = || {
-            let mut group = match found.and_then(|group| admit(&context, group, &mut room)) {
+            let mut group = match found.and_then(|group| admit(&context, group, &mut budget)) {
                 Ok(group) => described(&group),
                 Err(ApiError { error, message }) => {
                     DescribedGroup { error_code: error.code(), error_message: message.map(text), ..Default::default() }
@@ -56,7 +56,7 @@ async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -
     groups
 }
 
-async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<StreamsGroup, ApiError> {
+async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -> Result<StreamsGroup, ApiError> {
     let groups = &context.node().groups;
     if !groups.has_streams_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
@@ -64,15 +64,15 @@ async fn find(context: &RequestContext, id: &str, room: &mut Room) -> Result<Str
     context.authorize(Operation::Describe, Resource::Group(id)).map_err(ApiError::bare)?;
     match () {
         () if id.is_empty() => return Err(ApiError::bare(KafkaError::InvalidGroupId)),
-        () if !room.is_left().await => return Err(ApiError::new(KafkaError::InvalidRequest, NO_ROOM)),
+        () if !budget.is_left().await => return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE)),
         () => {}
     }
     groups.describe_streams_group(id).await
 }
 
 /// Refused unless the caller may know of its topics. It takes room.
-fn admit(context: &RequestContext, group: StreamsGroup, room: &mut Room) -> Result<StreamsGroup, ApiError> {
-    room.use_up(group.bytes());
+fn admit(context: &RequestContext, group: StreamsGroup, budget: &mut ResponseBudget) -> Result<StreamsGroup, ApiError> {
+    budget.use_up(group.bytes());
     for name in group.topology().into_iter().flat_map(|topology| topic_names(topology)) {
         context.authorize(Operation::Describe, Resource::Topic(name)).map_err(|error| {
             ApiError::new(error, "The described group uses topics that the client is not authorized to describe.")

@@ -7,22 +7,22 @@ use crate::time::{self, Instant};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The text, with INVALID_REQUEST, for the parts of a response that exceed its [`Room`].
-pub const NO_ROOM: &str =
+/// The text, with INVALID_REQUEST, for the parts of a response that exceed its [`ResponseBudget`].
+pub const RESPONSE_TOO_LARGE: &str =
     "The response would be larger than the memory that this node has for it; ask for less at a time.";
 
 /// The bytes that a response may take, however much the other responses take.
-pub const ROOM_MIN: usize = 1 << 20;
+pub const RESPONSE_BYTES_MIN: usize = 1 << 20;
 
 /// How long a response waits in all for other responses to be sent.
-pub const ROOM_WAIT: Duration = Duration::from_secs(3);
+pub const BUDGET_WAIT: Duration = Duration::from_secs(3);
 
 /// The pause between two checks of what the other responses take.
-pub const ROOM_INTERVAL: Duration = Duration::from_millis(10);
+pub const BUDGET_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The memory that one response may take: half of what other responses leave of the node's budget, but at least
-/// [`ROOM_MIN`].
-pub struct Room {
+/// [`RESPONSE_BYTES_MIN`].
+pub struct ResponseBudget {
     budget: Arc<Budget>,
     /// The bytes of the response so far. They count against the budget already.
     used: usize,
@@ -30,9 +30,9 @@ pub struct Room {
     deadline: Option<Instant>,
 }
 
-impl Room {
-    pub fn new(context: &RequestContext) -> Room {
-        Room { budget: Arc::clone(&context.node().budget), used: 0, deadline: None }
+impl ResponseBudget {
+    pub fn new(context: &RequestContext) -> ResponseBudget {
+        ResponseBudget { budget: Arc::clone(&context.node().budget), used: 0, deadline: None }
     }
 
     /// Counts `bytes` that were added to the response.
@@ -43,20 +43,20 @@ impl Room {
 
     /// Whether the response may grow, perhaps after a wait. If not, the rest of the request is to be refused.
     pub async fn is_left(&mut self) -> bool {
-        let half_without = |others: usize| (self.budget.limit().saturating_sub(others) / 2).max(ROOM_MIN);
+        let half_without = |others: usize| (self.budget.limit().saturating_sub(others) / 2).max(RESPONSE_BYTES_MIN);
         while self.used >= half_without(self.budget.outgoing().saturating_sub(self.used)) {
-            let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + ROOM_WAIT);
+            let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + BUDGET_WAIT);
             // Others cannot help a response that is too large on its own.
             if self.used >= half_without(0) || Instant::now() >= deadline {
                 return false;
             }
-            time::sleep(ROOM_INTERVAL).await;
+            time::sleep(BUDGET_CHECK_INTERVAL).await;
         }
         true
     }
 }
 
-impl Drop for Room {
+impl Drop for ResponseBudget {
     fn drop(&mut self) {
         self.budget.sub_outgoing(self.used);
     }
