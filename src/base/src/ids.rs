@@ -3,7 +3,6 @@
 pub use uuid::Uuid;
 
 use crate::java::string_hash;
-pub use crate::java::{hash_bucket as java_hash_bucket, hash_order, string_hash as java_string_hash};
 use crate::rng::Rng;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
