@@ -18,7 +18,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// From now on they end nothing by themselves.
+    /// Installs the handlers. From now on these signals no longer end the process by themselves.
     pub fn new() -> io::Result<Signals> {
         Ok(Signals {
             terminate: Signal::TERM.listen()?,
@@ -48,8 +48,9 @@ impl Signals {
         signal
     }
 
-    /// A node that starts has nothing to stop cleanly: a signal ends it as a kill would, but for the directory of an ephemeral one. The
-    /// system does that only for processes that are not the first of their container. What comes after `served` is left to the caller.
+    /// Ends the process at a signal that comes before `served`; later signals are left to the caller. A starting node
+    /// has nothing to stop cleanly, so only the directory of an ephemeral node is removed. The system's default action
+    /// is not enough: it does not apply to the first process of a container.
     pub(super) async fn end_process_until(
         mut self,
         mut served: oneshot::Receiver<()>,
@@ -63,7 +64,8 @@ impl Signals {
         };
         lines::LINES.finish();
         if let Some(dir) = ephemeral {
-            // The start goes on meanwhile, and would make the directory again. It is over in a moment, or waits for other nodes.
+            // The start goes on meanwhile, and would create the directory again. It either ends in a moment, or waits
+            // for other nodes.
             let _ = crate::time::timeout(Duration::from_secs(1), served).await;
             while dir.exists()
                 && std::fs::remove_dir_all(&dir).is_err_and(|e| e.kind() == io::ErrorKind::DirectoryNotEmpty)

@@ -1,11 +1,11 @@
-//! Where the data of a node without a file are: in the temporary directory, or in the volume of the image.
-//! The image's scripts follow the same rule (`storage.sh`).
+//! The data directory of a node without a properties file: in the temporary directory, or in the image's volume. The
+//! image's scripts follow the same rule (`storage.sh`).
 
 use ottla_os::file::{is_lasting_mount, is_writable};
 use std::path::{Path, PathBuf};
 
-/// `volume` is the image's. Somebody who has data or a mount at the usual place, or has chosen another temporary
-/// directory, keeps it. So does a user who may not write the volume.
+/// The default of `log.dirs`. `volume` is the image's volume. It is not used if the usual place has data or is a mount,
+/// if another temporary directory was chosen, or if the user may not write the volume.
 pub fn default_log_dir(volume: Option<&str>) -> PathBuf {
     let usual = std::env::temp_dir().join("ottla-logs");
     let is_wanted = |volume: &str| {
