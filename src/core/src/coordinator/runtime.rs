@@ -470,7 +470,10 @@ impl<S: StateMachine> Shard<S> {
         let mut replies = outcome.replies;
         let mut writes = VecDeque::from(outcome.writes);
         loop {
-            while let Some(write) = writes.pop_front() {
+            // Any append may commit an earlier one, whose completion may report a breach.
+            while self.breach.is_none()
+                && let Some(write) = writes.pop_front()
+            {
                 let more = self.append(write, now, &mut append);
                 replies.extend(more.replies);
                 writes.extend(more.writes);

@@ -1,8 +1,9 @@
 //! Breaches that are planted in a group's state, what a log may have without being one, and the largest epochs.
 
-use super::fixture::{Fixture, G, at_version, join, static_join};
+use super::fixture::{Fixture, G, at_version, commit, join, static_join, version};
 use super::large::{beat, joining, request, send, send_streams, set_topics, share_join, streams_join, with_topics};
 use crate::coordinator::entries::Record;
+use crate::coordinator::group::api::OffsetCommitRequest;
 use crate::coordinator::group::consumer::api::Heartbeat;
 use crate::coordinator::group::consumer::{Consumer, ConsumerGroup};
 use crate::coordinator::group::modern::{Change, CurrentAssignment, Existing, GroupKind, GroupMetadata, ModernGroup};
@@ -159,6 +160,19 @@ fn a_breach_stops_the_shard_before_anything_is_written_or_answered() {
     // The log has nothing of the breach, so a coordinator that loads it goes on.
     f.fail_over();
     assert_eq!((f.shard.breach(), f.state()), (None, ClassicGroupState::Stable));
+}
+
+#[test]
+fn a_write_that_was_planned_before_a_breach_is_dropped() {
+    let mut f = Fixture::new();
+    f.stable(2);
+    let request = OffsetCommitRequest { group_id: "other".into(), ..commit("t", 1) };
+    let planned = f.shard.handle(RequestToken(999), GroupRequest::OffsetCommit(version(10), request), f.now);
+    assert_eq!(planned.writes.len(), 1);
+    classic(&mut f).leader = Some("ghost".into());
+    breach_at(&mut f, at_version(9, join("")));
+    let replies = f.shard.settle(planned, f.now, |_| panic!("a stopped shard has appended"));
+    assert!(replies.is_empty() && f.shard.next_deadline().is_none());
 }
 
 #[cfg(debug_assertions)]
