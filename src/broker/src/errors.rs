@@ -18,9 +18,9 @@ pub fn append(failure: &AppendFailure) -> KafkaError {
             AppendError::InvalidTxnState(_) => KafkaError::InvalidTxnState,
             AppendError::TransactionCoordinatorFenced(_) => KafkaError::TransactionCoordinatorFenced,
             AppendError::Corrupt(_) => KafkaError::CorruptMessage,
-            AppendError::OffsetsOutOfOrder { .. } | AppendError::UnexpectedAppendOffset { .. } => {
-                KafkaError::UnknownServerError
-            }
+            AppendError::OffsetOverflow { .. }
+            | AppendError::OffsetsOutOfOrder { .. }
+            | AppendError::UnexpectedAppendOffset { .. } => KafkaError::UnknownServerError,
         },
     }
 }
@@ -36,6 +36,7 @@ pub fn has_log_start_offset(failure: &AppendFailure) -> bool {
             | AppendError::StillLooking { .. }
             | AppendError::InvalidTxnState(_)
             | AppendError::TransactionCoordinatorFenced(_)
+            | AppendError::OffsetOverflow { .. }
             | AppendError::OffsetsOutOfOrder { .. }
             | AppendError::UnexpectedAppendOffset { .. } => true,
         },
@@ -57,6 +58,6 @@ pub fn log(error: &LogError) -> KafkaError {
         LogError::Storage(_) | LogError::Unreadable(_) | LogError::Refused(_) => KafkaError::KafkaStorageError,
         LogError::InconsistentTopicId { .. } => KafkaError::InconsistentTopicId,
         LogError::AboveHighWatermark { .. } => KafkaError::OffsetOutOfRange,
-        LogError::NegativeOffset { .. } => KafkaError::OffsetOutOfRange,
+        LogError::NegativeOffset { .. } | LogError::OffsetOverflow { .. } => KafkaError::OffsetOutOfRange,
     }
 }

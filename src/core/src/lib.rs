@@ -9,6 +9,7 @@ pub mod controller;
 pub mod coordinator;
 pub mod errors;
 pub mod fetch_session;
+pub mod invariant;
 pub mod log;
 pub mod log_dirs;
 pub mod log_manager;

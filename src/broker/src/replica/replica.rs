@@ -113,7 +113,10 @@ impl State {
         }
         if self.partition.log().is_offline() && !self.told_offline {
             self.told_offline = true;
-            self.effects.log_went_offline(self.key);
+            match self.partition.log().violation() {
+                Some(error) => self.effects.report(self.key, &error),
+                None => self.effects.log_went_offline(self.key),
+            }
         }
     }
 

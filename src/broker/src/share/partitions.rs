@@ -48,7 +48,7 @@ fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<SharePartitionHandle
     let view = node.replicas.get(key.topic_id, key.partition).map(|replica| replica.view());
     let mut state = handle.state.lock();
     // Another thread may have seen a newer view.
-    match view.filter(|view| view.is_leader && view.leader_epoch - 1 <= state.leader_epoch) {
+    match view.filter(|view| view.is_leader && view.leader_epoch.saturating_sub(1) <= state.leader_epoch) {
         Some(view) => {
             if view.leader_epoch > state.leader_epoch && matches!(state.phase, Phase::Active(_)) {
                 node.shares.served.lock().add(key, view.leader_epoch);
@@ -196,6 +196,12 @@ fn effects(
     let state = &mut *guard;
     let is_trusted = state.is_trusted();
     let Phase::Active(partition) = &mut state.phase else { return None };
+    if let Some(violation) = partition.violation() {
+        tracing::error!("Share partition {:?} is dropped, and will be loaded again: {violation}", handle.key);
+        drop(guard);
+        end(node, handle, Phase::Dropped);
+        return None;
+    }
     if is_trusted
         && !state.fetches.is_empty()
         && let Some(next) = partition.next_offset(settings)

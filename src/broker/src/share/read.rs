@@ -43,7 +43,7 @@ impl Reading<'_> {
         let next = partition.next_offset(self.settings);
         let Some(next) = next.filter(|next| *next < view.bound(self.settings.bound) && self.wanted.max_records > 0)
         else {
-            if partition.needs_write() {
+            if partition.needs_write() || partition.violation().is_some() {
                 run_effects(self.node, handle, state, self.settings);
             }
             return Ok(Taken::default());

@@ -242,6 +242,9 @@ fn alter_one_partition(
     let topic = ctx.image.topic_by_id(data.topic_id).ok_or(KafkaError::UnknownTopicId)?;
     let partition = topic.partition(data.partition).ok_or(KafkaError::UnknownTopicOrPartition)?;
     let state = validate_alter_partition(ctx, broker, partition, data)?;
+    if partition.has_last_epoch() {
+        return Err(KafkaError::InvalidUpdateVersion);
+    }
     let election = if unclean_election_enabled(ctx, &topic.name) { Election::Unclean } else { Election::Online };
     let record = change(ctx, topic, data.partition, partition, &|b| ctx.is_active(b), |builder| {
         builder.election = election;

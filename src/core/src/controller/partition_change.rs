@@ -120,7 +120,7 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// The record, or `None` when nothing changes.
+    /// The record, or `None` when nothing changes or no epoch is left for a change.
     pub fn build(mut self) -> Option<VersionedRecord> {
         let mut record =
             PartitionChangeRecord { topic_id: self.topic_id, partition_id: self.partition_id, ..Default::default() };
@@ -145,8 +145,15 @@ impl<'a> PartitionChange<'a> {
         if self.target_leader_recovery_state != self.partition.leader_recovery_state {
             record.leader_recovery_state = self.target_leader_recovery_state.value();
         }
-        let version = self.version.partition_record_version();
-        (!is_no_op(&record)).then(|| VersionedRecord::new(MetadataRecord::PartitionChange(record), version))
+        if is_no_op(&record) {
+            return None;
+        }
+        if self.partition.has_last_epoch() {
+            let (topic_id, index) = (ottla_base::ids::uuid_to_text(self.topic_id), self.partition_id);
+            tracing::error!("Partition {index} of topic {topic_id} cannot change: it has used up its epochs.");
+            return None;
+        }
+        Some(VersionedRecord::new(MetadataRecord::PartitionChange(record), self.version.partition_record_version()))
     }
 
     /// `PartitionReassignmentReplicas.maybeCompleteReassignment`: done when all targets are in sync and something is

@@ -214,6 +214,7 @@ impl Log {
             if header.base_offset < 0 || header.last_offset_delta < 0 || header.last_offset() < header.base_offset {
                 return Err(self.damaged("offsets are not valid"));
             }
+            self.end_after(header.base_offset, header.last_offset_delta)?;
             if header.base_offset <= last_offset {
                 return Err(AppendError::OffsetsOutOfOrder {
                     dir: self.label.clone(),
@@ -286,7 +287,7 @@ impl Log {
             if batch.header.last_offset_delta < 0 || batch.header.size_in_bytes() as u64 != batch.size() {
                 return Err(self.damaged("a batch's header does not match its size or offsets"));
             }
-            next_offset += i64::from(batch.header.last_offset_delta) + 1;
+            next_offset = self.end_after(next_offset, batch.header.last_offset_delta)?;
             let header = appended_now(batch, now)?;
             max_timestamp = header.max_timestamp.max(max_timestamp);
             if header.timestamp_type() == TimestampType::LogAppendTime {
@@ -513,7 +514,8 @@ impl Log {
             })?;
             self.effects.extend(request.map(LogEffect::Flush));
         }
-        Ok(())
+        self.check_after_change();
+        self.check_online()
     }
 
     /// Opens and reads all that is needed once `stage` has been written: a process without descriptors has to hear of it while the append can
@@ -555,6 +557,7 @@ impl Log {
         if Arc::make_mut(&mut self.epochs).assign(epoch, start_offset) {
             self.snapshot = None;
             self.epochs_unwritten = true;
+            self.check_after_change();
         }
         Ok(())
     }

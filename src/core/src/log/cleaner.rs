@@ -375,6 +375,7 @@ impl Log {
         self.note_change(None);
         let due_mono_ms = now.mono_ms.saturating_add(self.config.file_delete_delay_ms);
         self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
+        self.check_after_change();
         Ok(())
     }
 }

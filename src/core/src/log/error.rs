@@ -1,5 +1,7 @@
 //! Why an operation on a log failed: one small enum per operation. Mapping to wire codes is the broker's business.
 
+use super::MAX_OFFSET;
+use crate::invariant::Violation;
 use ottla_base::storage::Failure;
 use std::io;
 use std::path::PathBuf;
@@ -28,6 +30,13 @@ pub enum StorageError {
         /// The partition's directory.
         path: PathBuf,
     },
+    /// The log's state in memory cannot be trusted. The disk is not at fault, so only this replica leaves service.
+    #[error("{path}: {violation}")]
+    Violated {
+        /// The partition's directory.
+        path: PathBuf,
+        violation: Violation,
+    },
 }
 
 /// What an error says about the disk.
@@ -49,6 +58,7 @@ impl StorageError {
         match self {
             StorageError::DiskFull { .. } => Damage::Full,
             StorageError::Offline { .. } => Damage::None,
+            StorageError::Violated { .. } => Damage::Log,
             StorageError::Io { source, .. } => match Failure::of(source) {
                 Failure::Process => Damage::None,
                 Failure::File => Damage::Log,
@@ -62,7 +72,7 @@ impl StorageError {
     pub fn passes(&self) -> bool {
         match self {
             StorageError::DiskFull { .. } => true,
-            StorageError::Offline { .. } => false,
+            StorageError::Offline { .. } | StorageError::Violated { .. } => false,
             StorageError::Io { .. } => self.damage() == Damage::None,
         }
     }
@@ -92,6 +102,9 @@ impl StorageError {
                 StorageError::Io { path: path.clone(), source }
             }
             StorageError::Offline { path } => StorageError::Offline { path: path.clone() },
+            StorageError::Violated { path, violation } => {
+                StorageError::Violated { path: path.clone(), violation: violation.clone() }
+            }
         }
     }
 }
@@ -141,6 +154,22 @@ pub enum LogError {
         /// What was asked for.
         offset: i64,
     },
+    /// A leader or a file names an offset above [`MAX_OFFSET`].
+    #[error("Offset {offset} of partition {dir} is above the highest offset of a log, {MAX_OFFSET}.")]
+    OffsetOverflow {
+        /// The partition's directory.
+        dir: String,
+        offset: i64,
+    },
+}
+
+/// Refuses an offset at which the log in `dir` can neither start nor end.
+pub(super) fn check_offset(dir: &str, offset: i64) -> Result<(), LogError> {
+    match offset {
+        ..0 => Err(LogError::NegativeOffset { dir: dir.to_owned(), offset }),
+        0..=MAX_OFFSET => Ok(()),
+        _ => Err(LogError::OffsetOverflow { dir: dir.to_owned(), offset }),
+    }
 }
 
 impl LogError {
@@ -152,7 +181,8 @@ impl LogError {
             LogError::InconsistentTopicId { .. }
             | LogError::Refused(_)
             | LogError::AboveHighWatermark { .. }
-            | LogError::NegativeOffset { .. } => None,
+            | LogError::NegativeOffset { .. }
+            | LogError::OffsetOverflow { .. } => None,
         }
     }
 
@@ -222,6 +252,14 @@ pub enum AppendError {
     /// CORRUPT_MESSAGE: what a leader sent is damaged.
     #[error("{0}")]
     Corrupt(String),
+    /// UNKNOWN_SERVER_ERROR: the log would end above [`MAX_OFFSET`].
+    #[error("An append at offset {offset} would take partition {dir} above the highest offset of a log, {MAX_OFFSET}.")]
+    OffsetOverflow {
+        /// The partition's directory.
+        dir: String,
+        /// The base offset of the batch.
+        offset: i64,
+    },
     /// Offsets of an append that keeps its offsets do not increase.
     #[error("Out of order offsets found in append to {dir}: {previous} then {next}")]
     OffsetsOutOfOrder {

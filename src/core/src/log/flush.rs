@@ -147,6 +147,7 @@ impl Log {
             self.last_flush_mono_ms = now.mono_ms;
         }
         self.recovery_point = self.recovery_point.max(token.recovery_point.min(self.log_end_offset));
+        self.check_after_change();
     }
 
     /// Has the next flush sync the directory, and the file `name` if one is given.

@@ -5,7 +5,7 @@
 //! is stepped over, and costs the batch that it is in. Above, a bad batch is a write that was torn, and ends the log; whole batches
 //! behind it are set aside first ([`super::damage`]).
 
-use super::error::{LogError, StorageError, log_error_of_read};
+use super::error::{LogError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, PARTITION_METADATA,
     SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists,
@@ -14,7 +14,7 @@ use super::producers::{ProducerStateManager, snapshot_offsets};
 use super::replay::{epochs_of_batches, restore_producer_state};
 use super::segment::{Segment, SegmentEnd, SegmentFiles};
 use super::tail::TailCache;
-use super::{Active, EpochCache, Log, LogConfig};
+use super::{Active, EpochCache, Log, LogConfig, MAX_OFFSET};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
@@ -77,6 +77,13 @@ impl Log {
     ) -> Result<Log, LogError> {
         let files = Arc::new(LogFiles::new(storage, dir.to_path_buf()));
         let label = files.label();
+        // These come from checkpoint files, which have no checksum.
+        let params = OpenParams {
+            log_start_offset: params.log_start_offset.max(0),
+            recovery_point: params.recovery_point.min(MAX_OFFSET),
+            ..params
+        };
+        check_offset(&label, params.log_start_offset)?;
         let mut loader = Loader {
             config: &config,
             params: &params,
@@ -120,6 +127,7 @@ impl Log {
             cut_unsynced: false,
             offline: false,
             lacked: false,
+            violation: None,
             cleaning: Weak::new(),
             cleaning_paused: false,
             label: label.clone(),
@@ -139,6 +147,8 @@ impl Log {
         }
         // A node has more logs than it writes to.
         log.release_idle();
+        log.check_after_change();
+        log.check_online()?;
         Ok(log)
     }
 
@@ -254,6 +264,7 @@ impl Loader<'_> {
             segments.push(Arc::new(Segment::create(self.files.clone(), start, self.now.wall_ms)?));
         }
         let log_end_offset = log_end.unwrap_or(start);
+        check_offset(self.label, log_end_offset)?;
         let recovery_point = if self.params.clean_shutdown && had_log {
             log_end_offset
         } else {
@@ -389,6 +400,7 @@ impl Loader<'_> {
         for (offset, (log, mut files)) in found {
             match log {
                 Some((len, modified_ms)) => {
+                    check_offset(self.label, offset)?;
                     files.log_len = len;
                     files.modified_ms = modified_ms;
                     segments.push(Arc::new(Segment::new(self.files.clone(), offset, files)));

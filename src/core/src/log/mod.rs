@@ -14,7 +14,7 @@
 //! owner publishes. Writes go to the page cache inline. What may block for long leaves as a [`LogEffect`]: syncs (whose
 //! success comes back through [`Log::on_flushed`]) and removal of files.
 //!
-//! Invariants
+//! Invariants (`invariants` checks those that need no file)
 //! - The log file of the active segment holds exactly the batches below the log's end, except while a write fails.
 //! - Producer state, epochs and indexes change only after the bytes that they describe have been written.
 //! - Offsets of batches increase; leader epochs do not decrease.
@@ -38,6 +38,7 @@ mod files;
 mod flush;
 mod index;
 mod index_check;
+mod invariants;
 mod last_batches;
 pub mod load;
 pub mod moving;
@@ -65,6 +66,8 @@ mod interop_tests;
 #[cfg(test)]
 mod moving_tests;
 #[cfg(test)]
+mod overflow_tests;
+#[cfg(test)]
 mod restart_tests;
 #[cfg(test)]
 mod tests;
@@ -82,6 +85,7 @@ pub use tail::TailCache;
 pub use txn_index::AbortedTxn;
 pub use verification::{Producer, TxnCheck, VerificationGuard};
 
+use crate::invariant::Violation;
 use cleaner::Guard;
 use files::LogFiles;
 use ottla_base::clock::Now;
@@ -93,6 +97,10 @@ use segment::Segment;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use tail::Tail;
+
+/// The highest log end offset. No log gets there by appending. The room above it lets a batch's length, an index entry
+/// or a share partition's limits be added to any offset of a log without overflow.
+pub const MAX_OFFSET: i64 = i64::MAX - (1 << 40);
 
 /// Work that may block, which a log leaves to its owner's other threads.
 #[derive(Debug)]
@@ -131,12 +139,13 @@ pub struct Log {
     log_start_offset: i64,
     log_end_offset: i64,
     high_watermark: i64,
-    /// All records below are on the medium.
+    /// All records below this offset are synced.
     flushed_end_offset: i64,
-    /// What lies above is read again after a crash. Below the end of what is flushed when the leader epochs found no room.
+    /// Batches above this offset are checked after a crash. It lags behind `flushed_end_offset` while the disk has no
+    /// room for the leader epoch checkpoint.
     recovery_point: i64,
     last_flush_mono_ms: u64,
-    /// To tell whether the log is in use.
+    /// The log end offset at the last retention pass: a log that has not grown since is idle.
     end_at_last_retention: i64,
     epochs: Arc<EpochCache>,
     producers: ProducerStateManager,
@@ -157,11 +166,13 @@ pub struct Log {
     /// The log file was cut, and the medium may still have what was behind.
     cut_unsynced: bool,
     offline: bool,
-    /// It went offline for something that passes.
+    /// The log went offline only for lack of disk space, descriptors or memory.
     lacked: bool,
-    /// Who cleans the log now, if anybody.
+    /// The log went offline because of this.
+    violation: Option<Violation>,
+    /// The compaction that is under way, if any.
     cleaning: Weak<Guard>,
-    /// Nobody may begin to.
+    /// No compaction may begin.
     cleaning_paused: bool,
 }
 
@@ -200,17 +211,17 @@ impl Log {
         self.log_end_offset
     }
 
-    /// All records below are on the medium.
+    /// All records below this offset are synced.
     pub fn flushed_end_offset(&self) -> i64 {
         self.flushed_end_offset
     }
 
-    /// Everything below is on the medium, what belongs to it included.
+    /// The records below this offset are synced, and so are their leader epochs.
     pub fn recovery_point(&self) -> i64 {
         self.recovery_point
     }
 
-    /// What the partition last said; the log's start at first.
+    /// The high watermark that the partition last set; at first, the log start offset.
     pub fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
@@ -261,6 +272,7 @@ impl Log {
             self.high_watermark = clamped;
             self.producers.on_high_watermark(clamped);
             self.snapshot = None;
+            self.check_after_change();
         }
         clamped
     }
@@ -291,13 +303,13 @@ impl Log {
         snapshot
     }
 
-    /// What others have to do now; empties the list.
+    /// Takes the syncs and removals that the log has asked for.
     pub fn take_effects(&mut self) -> Vec<LogEffect> {
         std::mem::take(&mut self.effects)
     }
 
-    /// What a transactional batch that begins with `sequence` is to be appended with. With [`TxnCheck::Guarded`] the coordinator has to
-    /// agree first.
+    /// The check to append a transactional batch with, if it begins with `sequence`. With [`TxnCheck::Guarded`] the
+    /// coordinator has to agree first.
     pub fn start_verification(
         &mut self,
         producer: Producer,
@@ -350,7 +362,7 @@ impl Log {
         Ok(file)
     }
 
-    /// The log changes no more until it is opened again by another process: what is in memory may be ahead of the medium.
+    /// Refuses all further changes until another process opens the log: what is in memory may be ahead of the disk.
     pub fn take_offline(&mut self) {
         self.abort_cleaning();
         self.offline = true;
@@ -362,10 +374,18 @@ impl Log {
         self.offline
     }
 
-    /// Whether it is so only because the disk had no room, or the process no descriptors, in the middle of a truncation. What was written is not
-    /// in doubt then, and this process may open the log again.
+    /// Whether the log is offline only because a truncation ran out of disk space or descriptors. What was written is
+    /// not in doubt then, and this process may open the log again.
     pub fn may_reopen(&self) -> bool {
         self.offline && self.lacked
+    }
+
+    /// Where the log ends after a batch at `base_offset`, unless that is above [`MAX_OFFSET`].
+    fn end_after(&self, base_offset: i64, last_offset_delta: i32) -> Result<i64, AppendError> {
+        match base_offset.checked_add(i64::from(last_offset_delta) + 1) {
+            Some(end @ ..=MAX_OFFSET) => Ok(end),
+            _ => Err(AppendError::OffsetOverflow { dir: self.label.clone(), offset: base_offset }),
+        }
     }
 
     fn check_online(&self) -> Result<(), StorageError> {

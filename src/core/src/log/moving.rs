@@ -67,7 +67,7 @@ impl From<AppendError> for MoveError {
     }
 }
 
-/// See the module.
+/// The copy of a log in the directory that it moves to.
 #[derive(Debug)]
 pub struct FutureLog {
     log: Log,
@@ -250,6 +250,7 @@ impl FutureLog {
         new.generation = new.generation.max(current.generation) + 1;
         new.set_high_watermark(current.high_watermark);
         new.snapshot = None;
+        new.check_after_change();
         std::mem::swap(new, current);
         self.log.effects.clear();
         self.log.offline = true;

@@ -6,6 +6,7 @@
 
 mod restore;
 
+use super::MAX_OFFSET;
 use super::error::AppendError;
 use super::files::{LogFiles, SNAPSHOT_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists};
 use super::verification::{Producer, TxnCheck, Verification, Verifications};
@@ -301,6 +302,11 @@ impl ProducerStateManager {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
         }
+    }
+
+    /// The first offset and the producer of each open transaction, by offset.
+    pub fn ongoing(&self) -> impl DoubleEndedIterator<Item = (i64, i64)> {
+        self.ongoing.iter().map(|(first, id)| (*first, *id))
     }
 
     pub fn on_high_watermark(&mut self, high_watermark: i64) {
@@ -704,7 +710,7 @@ pub(crate) fn decode_snapshot(bytes: &[u8]) -> Option<Vec<ProducerStateEntry>> {
             }
             Ok(entry)
         };
-        out.push(read().ok()?);
+        out.push(read().ok().filter(|entry| entry.last_data_offset() < MAX_OFFSET)?);
     }
     Some(out)
 }

@@ -31,6 +31,7 @@ impl Log {
         if Arc::make_mut(&mut self.epochs).truncate_from_start(offset) {
             self.write_epochs_if_room()?;
         }
+        self.check_after_change();
         Ok(true)
     }
 
@@ -43,6 +44,7 @@ impl Log {
             self.release_idle();
         }
         self.end_at_last_retention = self.log_end_offset;
+        self.check_after_change();
         deleted
     }
 

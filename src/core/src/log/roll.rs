@@ -106,6 +106,7 @@ impl Log {
             Ok(request) => self.effects.extend(request.map(LogEffect::Flush)),
             Err(error) => tracing::error!("{}: cannot prepare a flush: {error}", self.label),
         }
+        self.check_after_change();
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! A truncation that fails halfway takes the log offline: only opening it again can tell what its files hold.
 
 use super::Log;
-use super::error::{LogError, ReadError, StorageError, log_error_of_read};
+use super::error::{LogError, ReadError, StorageError, check_offset, log_error_of_read};
 use super::files::{INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists};
 use super::replay::restore_producer_state;
 use super::segment::{BatchPosition, Segment};
@@ -32,16 +32,17 @@ impl Log {
             return Ok(true);
         }
         let result = self.truncate_within(offset, now);
-        self.go_offline_on_error(&result);
+        self.finish_truncation(&result);
         result.map(|()| true)
     }
 
-    /// Takes the log offline if a truncation has failed halfway.
-    fn go_offline_on_error(&mut self, result: &Result<(), LogError>) {
+    /// Takes the log offline if a truncation has failed halfway, or has broken an invariant.
+    fn finish_truncation(&mut self, result: &Result<(), LogError>) {
         if let Err(error) = result {
             self.offline = true;
             self.lacked = error.passes();
         }
+        self.check_after_change();
     }
 
     fn truncate_within(&mut self, offset: i64, now: Now) -> Result<(), LogError> {
@@ -128,10 +129,11 @@ impl Log {
         now: Now,
     ) -> Result<(), LogError> {
         self.check_online()?;
+        check_offset(&self.label, offset)?;
         self.abort_cleaning();
         self.generation += 1;
         let result = self.restart_at(offset, log_start_offset, now);
-        self.go_offline_on_error(&result);
+        self.finish_truncation(&result);
         result
     }
 

@@ -304,7 +304,7 @@ impl MetadataImage {
                 let mut partition = (**before).clone();
                 partition.elr.clear();
                 partition.last_known_elr.clear();
-                partition.partition_epoch = partition.partition_epoch.wrapping_add(1);
+                partition.partition_epoch = partition.partition_epoch.saturating_add(1);
                 self.put_partition(topic.id, *index, partition);
                 changes.partition(topic.id, *index, Some(before));
             }

@@ -194,7 +194,10 @@ impl Changes {
             };
             if partition.leader == broker {
                 // Each change of the leader begins an epoch, so that nobody else has led within less than two.
-                if before.as_ref().is_none_or(|b| b.leader != broker || partition.leader_epoch > b.leader_epoch + 1) {
+                if before
+                    .as_ref()
+                    .is_none_or(|b| b.leader != broker || partition.leader_epoch > b.leader_epoch.saturating_add(1))
+                {
                     local.elected_leaders.insert((*topic_id, *index));
                 }
                 local.leaders.push(entry);

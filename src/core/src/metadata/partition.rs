@@ -119,11 +119,16 @@ impl PartitionRegistration {
         }
         if record.leader != NO_LEADER_CHANGE {
             self.leader = record.leader;
-            self.leader_epoch = self.leader_epoch.wrapping_add(1);
+            self.leader_epoch = self.leader_epoch.saturating_add(1);
         }
         self.leader_recovery_state = state;
-        self.partition_epoch = self.partition_epoch.wrapping_add(1);
+        self.partition_epoch = self.partition_epoch.saturating_add(1);
         Ok(())
+    }
+
+    /// Whether an epoch has its highest value. The partition cannot change then: brokers tell states apart by epochs.
+    pub fn has_last_epoch(&self) -> bool {
+        self.leader_epoch == i32::MAX || self.partition_epoch == i32::MAX
     }
 
     /// Whether somebody leads.

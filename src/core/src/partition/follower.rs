@@ -115,6 +115,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.wake(ReadBound::HighWatermark, u64::MAX);
             self.wake(ReadBound::LastStableOffset, u64::MAX);
         }
+        self.check_follower();
         Ok(Follow::On)
     }
 
@@ -192,6 +193,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         if start > asked.fetch_offset {
             self.log.truncate_fully_and_start_at(start, None, now)?;
+            self.check_follower();
         }
         Ok(Follow::On)
     }
@@ -209,6 +211,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             );
         }
         self.log.truncate_to(offset, now)?;
+        self.check_follower();
         Ok(())
     }
 }

@@ -115,7 +115,7 @@ pub(super) struct LeaderState {
     /// The ISR that the controller was asked for.
     proposed: Option<Vec<i32>>,
     replicas: usize,
-    followers: BTreeMap<i32, Follower>,
+    pub followers: BTreeMap<i32, Follower>,
 }
 
 impl LeaderState {

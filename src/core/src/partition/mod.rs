@@ -12,7 +12,7 @@
 //!   append, before the high watermark moves.
 //!
 //! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`] (what
-//! a follower makes of its leader's answers), [`peers`].
+//! a follower makes of its leader's answers), [`peers`], `invariants`.
 //!
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
 
@@ -30,6 +30,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 pub mod follower;
+mod invariants;
 pub mod leader;
 pub mod peers;
 #[cfg(test)]
@@ -187,13 +188,15 @@ pub struct Partition<P, F> {
     peers: Arc<Peers>,
     /// What the controller is to be asked for, until somebody takes it there.
     proposal: Option<IsrProposal>,
-    /// By required offset, which is the order of appending.
+    /// Appends with acks=all that wait for the high watermark, in the order of their arrival.
     awaiting: VecDeque<AwaitingAck<P>>,
     waiters: Vec<Waiter<F>>,
     /// (end offset, bytes) of appends that the high watermark has not passed.
     unreadable: VecDeque<(i64, u64)>,
     /// Up to where this replica counts for the high watermark: an end of an append, or of a sync.
     counted_end: i64,
+    /// While this replica leads: the highest high watermark of its leader epoch.
+    epoch_high_watermark: i64,
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
@@ -219,6 +222,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             waiters: Vec::new(),
             unreadable: VecDeque::new(),
             counted_end: log_end_offset,
+            epoch_high_watermark: -1,
         }
     }
 
@@ -292,6 +296,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             None => {
                 let end = self.log.log_end_offset();
                 self.log.assign_epoch_start_offset(leadership.epoch, end)?;
+                self.epoch_high_watermark = self.log.high_watermark();
                 end
             }
         };
@@ -505,6 +510,9 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Moves the high watermark to what every in-sync replica has, and answers who waited for it.
     fn advance_high_watermark(&mut self, now: Now) -> Vec<(P, AppendResult)> {
+        if !self.check_after_change() {
+            return self.go_offline();
+        }
         let local_end = self.local_end();
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         if leader.isr().len() < leader.effective_min_isr(self.min_insync_replicas) {
@@ -514,7 +522,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         let before = self.log.high_watermark();
         let stable_before = self.log.last_stable_offset();
         if high_watermark > before {
-            self.log.set_high_watermark(high_watermark);
+            self.epoch_high_watermark = self.log.set_high_watermark(high_watermark);
             let (mut bytes, mut counted_to) = (0, before);
             while let Some((end, n)) = self.unreadable.pop_front_if(|(end, _)| *end <= high_watermark) {
                 bytes += n;

@@ -8,10 +8,10 @@ use ottla_record::batch::BatchBuilder;
 use std::cell::Cell;
 use std::rc::Rc;
 
-const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
+pub(super) const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
 
 #[derive(Clone, Debug, Default)]
-struct Wait(Rc<Cell<u64>>, u64);
+pub(super) struct Wait(Rc<Cell<u64>>, u64);
 
 impl FetchWait for Wait {
     fn on_readable(&self, bytes: u64) -> bool {
@@ -24,7 +24,7 @@ impl FetchWait for Wait {
     }
 }
 
-fn partition(dir: &tempfile::TempDir, min_isr: usize) -> Partition<u32, Wait> {
+pub(super) fn partition(dir: &tempfile::TempDir, min_isr: usize) -> Partition<u32, Wait> {
     let params = OpenParams {
         clean_shutdown: true,
         recovery_point: 0,
@@ -45,7 +45,7 @@ fn leadership(epoch: i32, isr: &[i32], replicas: &[i32]) -> Leadership {
     Leadership { epoch, partition_epoch: 0, isr: isr.to_vec(), replicas: replicas.to_vec() }
 }
 
-fn fetch(leader_epoch: i32, broker: i32, log_end_offset: i64) -> FollowerFetch {
+pub(super) fn fetch(leader_epoch: i32, broker: i32, log_end_offset: i64) -> FollowerFetch {
     fetch_of(leader_epoch, broker, log_end_offset, log_end_offset)
 }
 
@@ -54,11 +54,16 @@ fn fetch_of(leader_epoch: i32, broker: i32, log_end_offset: i64, leader_end: i64
     FollowerFetch { broker, broker_epoch: -1, leader_epoch, log_end_offset, log_start_offset: 0, leader_end }
 }
 
-fn lead(p: &mut Partition<u32, Wait>, epoch: i32, isr: &[i32], replicas: &[i32]) -> Vec<(u32, AppendResult)> {
+pub(super) fn lead(
+    p: &mut Partition<u32, Wait>,
+    epoch: i32,
+    isr: &[i32],
+    replicas: &[i32],
+) -> Vec<(u32, AppendResult)> {
     p.lead(&leadership(epoch, isr, replicas), NOW).unwrap()
 }
 
-fn work(token: u32, acks: Acks) -> PartitionAppend<u32> {
+pub(super) fn work(token: u32, acks: Acks) -> PartitionAppend<u32> {
     let batch = BatchBuilder::new(0).append_kv(NOW.wall_ms, None, Some(b"v")).build().unwrap();
     PartitionAppend {
         batches: [AppendBatch::new(&batch).unwrap()].into(),
@@ -69,7 +74,7 @@ fn work(token: u32, acks: Acks) -> PartitionAppend<u32> {
     }
 }
 
-fn tokens(done: &[(u32, AppendResult)]) -> Vec<u32> {
+pub(super) fn tokens(done: &[(u32, AppendResult)]) -> Vec<u32> {
     done.iter().map(|(t, r)| if r.is_ok() { *t } else { 1000 + *t }).collect()
 }
 

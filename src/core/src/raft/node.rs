@@ -6,6 +6,7 @@
 //! others in `replica`, snapshots between them in `snapshots`, voters with an empty disk in `joining`, changes of the voters in
 //! `membership`. A node without a vote is one too: it follows.
 
+mod invariants;
 mod joining;
 mod membership;
 mod messages;
@@ -13,6 +14,8 @@ mod replica;
 mod snapshots;
 mod syncs;
 
+use crate::invariant::Violation;
+use crate::log::MAX_OFFSET;
 use crate::raft::batches::{self, BatchCodecError};
 use crate::raft::checkpoint::CheckpointError;
 use crate::raft::entry_log::{EntryLog, Marker, Vote};
@@ -46,6 +49,9 @@ use thiserror::Error;
 /// How long an election timeout gets, at most, where elections fail.
 const ELECTION_MS_MAX: u64 = 10_000;
 
+/// Terms are Kafka's leader epochs, which have 31 bits.
+const TERM_MAX: u64 = i32::MAX as u64;
+
 /// Why a voter cannot go on.
 #[derive(Debug, Error)]
 pub enum RaftError {
@@ -75,7 +81,16 @@ pub enum RaftError {
         /// End of the log.
         end: i64,
     },
-    /// It failed before.
+    /// An election would need a term that is no leader epoch.
+    #[error("the metadata quorum has used up its leader epochs: the highest is {TERM_MAX}")]
+    TermOverflow,
+    /// A proposal would take the metadata log above its highest offset.
+    #[error("the metadata log has used up its offsets: the highest is {MAX_OFFSET}")]
+    OffsetOverflow,
+    /// The voter's state in memory cannot be trusted.
+    #[error(transparent)]
+    Violated(#[from] Violation),
+    /// The voter has failed before.
     #[error("the metadata quorum of this node has failed")]
     Failed,
 }
@@ -475,6 +490,9 @@ impl RaftNode {
         if !self.is_leader() {
             return Ok(false);
         }
+        if !has_possible_offsets(&header) {
+            return Err(self.fail(RaftError::OffsetOverflow));
+        }
         match self.raw.propose(Vec::new(), batch.to_vec()) {
             Ok(()) => {
                 self.proposed_end = header.next_offset();
@@ -605,7 +623,8 @@ impl RaftNode {
         self.check()?;
         let mut progress = Progress::default();
         let mut messages = Vec::new();
-        if let Err(error) = self.process_ready(now, &mut progress, &mut messages) {
+        let processed = self.process_ready(now, &mut progress, &mut messages);
+        if let Err(error) = processed.and_then(|()| self.check_after_change()) {
             return Err(self.fail(error));
         }
         progress.messages = messages.into_iter().filter_map(|message| self.outgoing(message)).collect();
@@ -618,6 +637,10 @@ impl RaftNode {
         progress: &mut Progress,
         messages: &mut Vec<Message>,
     ) -> Result<(), RaftError> {
+        // Before the term is written, so that the directory stays as it was.
+        if self.term() > TERM_MAX {
+            return Err(RaftError::TermOverflow);
+        }
         loop {
             self.sync_alone()?;
             self.unsynced.release(messages);
@@ -865,4 +888,9 @@ impl RaftNode {
         self.failed = true;
         error
     }
+}
+
+/// Whether the metadata log can hold a batch with these offsets.
+fn has_possible_offsets(header: &BatchHeader) -> bool {
+    (0..MAX_OFFSET).contains(&header.base_offset) && header.next_offset() <= MAX_OFFSET
 }

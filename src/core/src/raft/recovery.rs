@@ -5,6 +5,7 @@
 //! since (the metadata log goes on differently, or `quorum-state` knows a higher epoch), raft starts anew behind the
 //! metadata log, in a term that is not below any epoch that was seen. That is sound for a quorum of one only.
 
+use crate::log::MAX_OFFSET;
 use crate::metadata::features::KRAFT_VERSION_RANGE;
 use crate::metadata::{ApplyError, MetadataLoader, Provenance};
 use crate::raft::batches::{self, BatchCodecError, MetadataBatch, Payload};
@@ -70,6 +71,9 @@ pub enum RecoveryError {
          what a start has cut from the log is kept beside it"
     )]
     Damaged(i64),
+    /// A snapshot of a leader or a file ends at an offset that no log can have.
+    #[error("a metadata snapshot ends at offset {0}, but offsets go from 0 to {MAX_OFFSET}")]
+    SnapshotOutOfRange(i64),
     /// This node does not vote.
     #[error(
         "node {0}, with the id of its metadata directory, is not among the voters of the quorum (have you run `ottla format` \
@@ -135,6 +139,9 @@ impl Replayed {
 
     /// The state that a snapshot holds.
     pub fn of_checkpoint(id: SnapshotId, content: &Checkpoint) -> Result<Replayed, RecoveryError> {
+        if !(0..=MAX_OFFSET).contains(&id.end_offset) {
+            return Err(RecoveryError::SnapshotOutOfRange(id.end_offset));
+        }
         let mut replayed = Replayed::default();
         let at = id.end_offset - 1;
         // What the formatter wrote is for the first leader to append.

@@ -9,7 +9,7 @@ use super::checkpoint::{self, BOOTSTRAP_FILE};
 use super::entry_log::EntryLog;
 use super::format::{metadata_partition_dir, write_bootstrap};
 use super::metadata_log::{KafkaMetadataLog, MetadataLogConfig};
-use super::node::{Bug, RaftParams};
+use super::node::{Bug, RaftNode, RaftParams};
 use super::recovery;
 use super::voters::{Voter, VoterSet};
 use super::wire::{MessageKind, PeerMessage, Standing};
@@ -35,7 +35,7 @@ const DIRECTORY: Uuid = Uuid::from_u128(0xd1);
 /// Written last by a format: without it the directory is formatted again.
 const FORMATTED: &str = "meta.properties";
 
-fn now(ms: u64) -> Now {
+pub(super) fn now(ms: u64) -> Now {
     Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + ms as i64 }
 }
 
@@ -94,6 +94,21 @@ fn format_if_needed(storage: &SimStorage, dynamic: bool) -> Option<()> {
     write_bootstrap(storage, &dir, &bootstrap_records(), dynamic.then_some(&voters), now(0)).ok()?;
     storage.write_atomically(&dir.join(FORMATTED), b"version=1").ok()?;
     storage.sync_dir(Path::new("/")).ok()
+}
+
+/// The only voter of a new quorum, which has committed the first batch of its term.
+pub(super) fn sole_leader() -> RaftNode {
+    let disk = SimStorage::new();
+    format_if_needed(&disk, false).unwrap();
+    let (disk, dir): (Arc<dyn Storage>, _) = (Arc::new(disk), metadata_partition_dir(&log_dir()));
+    let mut log = KafkaMetadataLog::open(disk.clone(), &dir, MetadataLogConfig::default(), 0, now(0)).unwrap();
+    let identity = recovery::Identity { node_id: 1, directory_id: DIRECTORY };
+    let found = recovery::recover(disk.clone(), &dir, &mut log, identity, &VoterSet::of_ids([1]), 1, now(0)).unwrap();
+    let mut node = RaftNode::new(disk, dir, Box::new(log), identity, Vec::new(), found, RaftParams::default()).unwrap();
+    node.campaign().unwrap();
+    node.leadership_change(now(0)).unwrap();
+    assert_eq!(node.process(now(0)).unwrap().committed.len(), 1);
+    node
 }
 
 #[derive(Default)]

@@ -89,6 +89,7 @@ impl SharePartition {
             }
         }
         self.needs_write |= write.is_some();
+        self.check_after_change();
         Ok(write)
     }
 

@@ -117,7 +117,8 @@ impl SharePartition {
         }
         let taken = self.without_aborted(taking.taken, batches);
         self.in_flight.advance();
-        taken
+        self.check_after_change();
+        if self.violation.is_some() { Vec::new() } else { taken }
     }
 
     /// Archives offsets whose records were removed by compaction.

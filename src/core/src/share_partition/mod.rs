@@ -13,6 +13,7 @@
 mod acknowledge;
 mod acquire;
 mod in_flight;
+mod invariants;
 mod recorded;
 pub mod sessions;
 mod settings;
@@ -28,6 +29,7 @@ pub use settings::{Reset, Settings, SharePartitionConfig};
 
 use self::in_flight::{InFlightBatch, InFlightRecords, RecordState};
 use crate::coordinator::share_state::{ShareState, StateBatch, StateUpdate};
+use crate::invariant::Violation;
 use ottla_base::clock::Now;
 
 /// Identifies a write to the coordinator. Later writes have higher ids.
@@ -45,6 +47,7 @@ pub struct SharePartition {
     next_write: WriteId,
     is_writing: bool,
     dead_letters: Vec<DlqRange>,
+    violation: Option<Violation>,
 }
 
 /// Records that are to be copied to the group's dead-letter topic. [`SharePartition::on_dead_letters_sent`] has to follow.
@@ -69,6 +72,7 @@ impl SharePartition {
             next_write: 0,
             is_writing: false,
             dead_letters: Vec::new(),
+            violation: None,
         };
         for batch in &state.batches {
             let offsets = Span { first: batch.first_offset.max(partition.in_flight.end()), last: batch.last_offset };
@@ -83,6 +87,7 @@ impl SharePartition {
             partition.in_flight.insert(InFlightBatch::new(offsets, offsets, state, delivery_count));
         }
         partition.in_flight.advance();
+        partition.check_after_change();
         partition
     }
 
@@ -110,6 +115,7 @@ impl SharePartition {
     pub fn on_log_start(&mut self, offset: i64) {
         self.needs_write |= offset > self.in_flight.start();
         self.in_flight.drop_below(offset);
+        self.check_after_change();
     }
 
     /// How many offsets lie between the start offset and the last record that was acquired.
@@ -139,6 +145,7 @@ impl SharePartition {
             is_any = true;
         }
         self.needs_write |= is_any;
+        self.check_after_change();
         is_any
     }
 
@@ -152,11 +159,12 @@ impl SharePartition {
             run.begin(RecordState::Archived, self.next_write);
             self.needs_write = true;
         }
+        self.check_after_change();
     }
 
     /// The next write to the coordinator, if one is due. [`SharePartition::on_written`] has to follow.
     pub fn take_write(&mut self) -> Option<StateUpdate> {
-        if self.is_writing || !std::mem::take(&mut self.needs_write) {
+        if self.is_writing || self.violation.is_some() || !std::mem::take(&mut self.needs_write) {
             return None;
         }
         (self.is_writing, self.next_write) = (true, self.next_write + 1);
@@ -208,6 +216,7 @@ impl SharePartition {
             }
         }
         self.in_flight.advance();
+        self.check_after_change();
         write
     }
 

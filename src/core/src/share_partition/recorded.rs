@@ -23,6 +23,11 @@ impl Recorded {
         Recorded { state_epoch: state.state_epoch, confirmed: loaded, sent: loaded }
     }
 
+    /// The start offset that was loaded or last sent.
+    pub(super) fn start_offset(&self) -> i64 {
+        self.sent.0
+    }
+
     pub(super) fn on_sent(&mut self, update: &StateUpdate) {
         self.sent = (update.start_offset, !update.batches.is_empty());
     }

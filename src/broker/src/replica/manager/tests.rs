@@ -525,6 +525,8 @@ fn a_log_that_could_not_be_cut_without_descriptors_is_back_without_a_restart() {
     assert!(life.manager.probe_directories(), "somebody tries again");
     let replica = life.lead(7, 2).unwrap();
     cut(&replica).unwrap();
+    // No log is cut within the epoch in which it leads.
+    let replica = life.lead(7, 3).unwrap();
     life.append(&replica).unwrap();
     assert_eq!(replica.view().log.log_end_offset, 2);
 }

@@ -305,3 +305,30 @@ fn the_only_replica_leads_even_if_nothing_is_known_of_it() {
     bench.come_back(1, true);
     assert_eq!(bench.partition().leader, 1);
 }
+
+#[test]
+fn a_partition_that_has_used_up_an_epoch_stays_as_it_is() {
+    for (leader_epoch, partition_epoch) in [(i32::MAX - 1, 7), (7, i32::MAX - 1)] {
+        let mut bench = Bench::with_topic(&[1, 2, 3], 1);
+        let (topic_id, version) = (bench.image().topic("t").unwrap().id, bench.image().metadata_version().unwrap());
+        let old = PartitionRegistration { leader_epoch, partition_epoch, ..bench.partition() };
+        bench.replay(&[old.to_record(topic_id, 0, version, false)]);
+        bench.stop(1);
+        let last = bench.partition();
+        assert_eq!((last.leader, last.leader_epoch, last.partition_epoch), (2, leader_epoch + 1, partition_epoch + 1));
+        let shrink = AlterPartitionData {
+            topic_id,
+            partition: 0,
+            leader_epoch: last.leader_epoch,
+            new_isr: vec![(2, -1)],
+            leader_recovery_state: 0,
+            partition_epoch: last.partition_epoch,
+        };
+        let broker_epoch = bench.image().broker(2).unwrap().epoch;
+        let request = Request::AlterPartition(AlterPartition { broker_id: 2, broker_epoch, partitions: vec![shrink] });
+        let Ok(Response::AlterPartition(results)) = bench.ask(request) else { panic!("no answer") };
+        assert_eq!(results[0].result, Err(KafkaError::InvalidUpdateVersion));
+        bench.stop(2);
+        assert_eq!(bench.partition(), last);
+    }
+}

@@ -7,7 +7,7 @@
 //! lose their disks and begin anew without those that still had theirs. Neither may follow or elect the other; people have to decide.
 
 use super::membership::{conf_state, node_id};
-use super::{RaftError, RaftNode, ReplicaState};
+use super::{RaftError, RaftNode, ReplicaState, TERM_MAX, has_possible_offsets};
 use crate::raft::batches::{Payload, decode_batch};
 use crate::raft::recovery::Identity;
 use crate::raft::snapshot;
@@ -20,8 +20,8 @@ use ottla_record::control::ControlRecord;
 use raft::eraftpb::{ConfState, Entry, EntryType, Message};
 use raft::{SnapshotStatus, StateRole};
 
-/// Terms are Kafka's leader epochs.
-const TERM_MAX: u64 = i32::MAX as u64;
+/// raft-rs adds to the index of a snapshot without a check.
+const INDEX_MAX: u64 = u64::MAX / 2;
 
 impl RaftNode {
     /// Takes a message of another voter. One that does not fit is dropped.
@@ -242,7 +242,7 @@ impl RaftNode {
             }
             MessageKind::AppendResponse => message.index <= last,
             MessageKind::Snapshot => message.snapshot.as_ref().is_some_and(|snapshot| {
-                let fits = snapshot.index > 0 && (1..=message.term).contains(&snapshot.term);
+                let fits = (1..=INDEX_MAX).contains(&snapshot.index) && (1..=message.term).contains(&snapshot.term);
                 fits && snapshot::unpack(&snapshot.data).is_ok_and(|s| {
                     let voters = s.replayed.control.voters;
                     s.id.end_offset >= self.log.end_offset() && voters.iter().all(|voter| voter.id >= 0)
@@ -277,6 +277,7 @@ impl RaftNode {
                 && batch_of(entry).is_none_or(|batch| match BatchHeader::parse(batch) {
                     Ok(header)
                         if end.is_none_or(|end| end == header.base_offset)
+                            && has_possible_offsets(&header)
                             && verify_crc(batch).is_ok()
                             && (!header.is_control() || has_possible_voters(batch)) =>
                     {

@@ -23,9 +23,9 @@ const TIMES_MAX: u64 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Unsynced {
     /// The last that has to be on the medium.
-    written: u64,
+    pub(super) written: u64,
     /// The last that is.
-    synced: u64,
+    pub(super) synced: u64,
     /// When the sync that is under way has begun.
     begun_ms: Option<u64>,
     /// How long the last one has taken.

@@ -11,7 +11,7 @@ use crate::errors::KafkaError;
 use crate::partition::ReadBound;
 use ottla_base::ids::Uuid;
 
-const SETTINGS: Settings = Settings {
+pub(super) const SETTINGS: Settings = Settings {
     lock_ms: 1_000,
     delivery_limit: 5,
     max_in_flight: 100,
@@ -20,11 +20,11 @@ const SETTINGS: Settings = Settings {
     has_dead_letters: false,
 };
 
-fn at(mono_ms: u64) -> Now {
+pub(super) fn at(mono_ms: u64) -> Now {
     Now { mono_ms, wall_ms: mono_ms as i64 }
 }
 
-fn said(first: i64, last: i64, types: &[i8]) -> Acknowledgement {
+pub(super) fn said(first: i64, last: i64, types: &[i8]) -> Acknowledgement {
     Acknowledgement { offsets: Span { first, last }, types: types.to_vec() }
 }
 
