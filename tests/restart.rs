@@ -321,3 +321,16 @@ fn groups_stay_where_they_are_when_the_offsets_topic_gets_more_partitions() {
         assert_eq!(committed(&mut client, group), 5, "{group}");
     }
 }
+
+#[test]
+fn a_last_segment_that_is_all_damage_shares_its_file_with_no_new_one() {
+    use ottla_base::storage::{DiskStorage, SyncMode};
+    use ottla_core::log::{Log, LogConfig, OpenParams, file_name};
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join(file_name(0, ".log")), [0xff; 100]).unwrap();
+    let disk = std::sync::Arc::new(DiskStorage::new(SyncMode::Ephemeral));
+    let now = ottla_base::clock::Now { mono_ms: 0, wall_ms: 0 };
+    let log = Log::open(disk, dir.path(), LogConfig::default(), OpenParams::default(), now).unwrap();
+    assert_eq!((log.active_segment_base_offset(), log.log_end_offset()), (1, 1));
+    assert_eq!(std::fs::read(dir.path().join(file_name(0, ".log"))).unwrap(), [0xff; 100]);
+}

@@ -127,7 +127,11 @@ fn replay(seed: u64, bug: Option<Bug>) -> String {
 fn run(seed: u64, bug: Option<Bug>) -> Outcome {
     let _replay = Replay(seed);
     let mut world = World::new(seed, bug);
-    let failure = world.run(EVENTS).err();
+    // A violated invariant of the core panics.
+    let failure = match std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| world.run(EVENTS))) {
+        Ok(result) => result.err(),
+        Err(_) => Some("a panic".to_owned()),
+    };
     Outcome { trace: world.trace(), seen: world.seen(), failure }
 }
 

@@ -323,7 +323,9 @@ impl Loader<'_> {
         if !end.is_damaged {
             return Ok(end.next_offset);
         }
-        let next_offset = if known >= end.next_offset { known } else { end.next_offset + 1 };
+        // The new segment needs a name of its own, also where the damaged one has no whole batch.
+        let is_known = known >= end.next_offset && known > last.base_offset;
+        let next_offset = if is_known { known } else { end.next_offset + 1 };
         tracing::error!(
             "Found invalid messages at the end of log segment {}; the log goes on at offset {next_offset}",
             self.files.path(&last.log_name()).display()
