@@ -30,6 +30,8 @@ use super::request_time::Spent;
 /// What all requests of one connection share.
 #[derive(Debug)]
 pub struct ConnectionInfo {
+    /// No other connection of this process has it, nor has had it.
+    pub number: usize,
     /// The node that serves it.
     pub node: Arc<Node>,
     /// Name of the listener that accepted it.

@@ -23,6 +23,9 @@ use tracing::{debug, info, warn};
 const KEPT_SHARE: u64 = 8;
 const KEPT_MAX: u64 = 1024;
 
+/// The number of the next connection, on whichever listener.
+static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
+
 /// Whether a new descriptor is one of those that clients are to leave. Where it is logs that have the others, clients get as many as are kept.
 fn is_kept(descriptor: u64, limit: u64, connections: usize) -> bool {
     let kept = (limit / KEPT_SHARE).min(KEPT_MAX);
@@ -129,6 +132,7 @@ pub async fn accept_loop(
         };
         let Some(guard) = node.security.of_listener(&name) else { continue };
         let info = Arc::new(ConnectionInfo {
+            number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
             node: Arc::clone(&node),
             listener: Arc::clone(&name),
             is_controller,

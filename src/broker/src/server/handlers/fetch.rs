@@ -198,7 +198,7 @@ fn session_request(
         session_id: if version >= 7 { request.session_id } else { 0 },
         session_epoch: if version >= 7 { request.session_epoch } else { -1 },
         reader: Reader {
-            connection: Arc::as_ptr(&context.connection).addr(),
+            connection: context.connection.number,
             replica_id: params.replica_id,
             bound: params.bound,
             settled_ms: if is_among_replicas { SETTLED_AMONG_REPLICAS_MS } else { SETTLED_MS },
