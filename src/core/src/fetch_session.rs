@@ -11,14 +11,15 @@
 //! [`Watch`], so a reader of thousands costs as much as the partitions that are written to.
 //!
 //! Invariants
-//! - All partitions are read when the metadata or the reader has changed, and at the latest after [`Reader::settled_ms`].
+//! - All partitions are read when the metadata or the reader has changed, and by the first look after
+//!   [`Reader::settled_ms`]. Neither wakes a fetch that waits.
 //! - A partition that returned records goes to the end of its session, so that a small `max_bytes` starves none.
 //! - A partition whose answer was an error is sent again when the error has gone.
 //! - Sessions and remembered partitions are bounded; who gets no session is answered with session id 0 and asks in full.
 //!
 //! Where it differs from Kafka: the number of remembered partitions over all sessions is bounded
 //! ([`FetchSessions::new`]); an id that cannot be of any shard is FETCH_SESSION_ID_NOT_FOUND, not an unexpected error; a
-//! session evicted while its fetch waits answers all partitions instead of the changed ones.
+//! session evicted while its fetch waits answers all partitions that were not settled, changed or not.
 //! Deliberately absent: reading partitions, quotas, the response itself.
 
 mod cache;

@@ -4,8 +4,8 @@
 //! Behaviour
 //! - Each partition succeeds or fails by itself; there is one entry in the response for each. But what Kafka finds before it looks at
 //!   partitions one by one fails all of them (`transactional_error`, `unexpected_error`).
-//! - The batches are in their partitions' inboxes when the first poll returns, so the next Produce of the connection may
-//!   start; the answer waits for durability.
+//! - The next Produce of the connection may start once the batches are in their partitions' inboxes; the answer waits for
+//!   durability. The wait for room in a full inbox has no time limit, and holds up the partitions that follow.
 //! - acks=0: no response; after an error the connection is closed.
 //! - Record bytes are not copied: what is written is the received frame behind a patched header.
 //! Versions
