@@ -410,7 +410,11 @@ impl<H: Clone> FetchSessions<H> {
         let Kind::Incremental { session_id, expected_epoch } = context.kind else {
             return Some(context.watch.take(INITIAL_EPOCH, changed));
         };
-        let session = self.session(session_id).filter(|session| session.epoch == expected_epoch)?;
+        let Some(session) = self.session(session_id).filter(|session| session.epoch == expected_epoch) else {
+            // The last reads of this fetch must not change what replicas note for its successor.
+            context.watch = Arc::default();
+            return None;
+        };
         let heaviest = session.take_changes(context.reader, moment, changed);
         session.copy_unsettled(&mut context.partitions, resolve);
         context.settled = session.len() - context.partitions.len();

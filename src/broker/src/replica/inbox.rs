@@ -65,10 +65,11 @@ impl<S: Handle> Actor<S> {
     /// the inbox is full.
     pub fn enter(&self, message: S::Message) -> Result<(), S::Message> {
         let mut inbox = self.inbox.lock();
-        if inbox.messages.len() >= self.capacity || inbox.bytes >= GROUP_BYTES {
+        let bytes = S::bytes(&message);
+        if inbox.messages.len() >= self.capacity || bytes > 0 && inbox.bytes >= GROUP_BYTES {
             return Err(message);
         }
-        inbox.bytes += S::bytes(&message);
+        inbox.bytes += bytes;
         inbox.messages.push_back(message);
         Ok(())
     }

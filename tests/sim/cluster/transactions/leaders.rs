@@ -91,7 +91,13 @@ impl World {
                 self.append(
                     id,
                     key,
-                    PartitionAppend { batches, origin: AppendOrigin::Client, txn: check, acks: Acks::All, token },
+                    PartitionAppend {
+                        batches: batches.into(),
+                        origin: AppendOrigin::Client,
+                        txn: check,
+                        acks: Acks::All,
+                        token,
+                    },
                 )
             }
             Request::CommitOffset(attempt) => {

@@ -868,7 +868,7 @@ fn beyond_the_bound_the_partition_with_most_producers_forgets_those_that_were_si
         let mut builder = BatchBuilder::new(0);
         builder.producer(id, 0, sequence).transactional(is_transactional).append_kv(1, None, Some(b"v"));
         let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
-        replica.append_now(|token| PartitionAppend { batches, ..work(token) }).0.unwrap();
+        replica.append_now(|token| PartitionAppend { batches: batches.into(), ..work(token) }).0.unwrap();
     };
     let known = |replica: &Replica| -> Vec<i64> {
         replica.with_partition(|partition, _| partition.log().producers().map(|it| it.producer_id).collect())
