@@ -226,6 +226,16 @@ fn aside(disk: &SimStorage) -> Vec<u8> {
 }
 
 #[test]
+fn damage_in_a_segment_that_was_closed_empty_takes_no_offset() {
+    let disk = disk();
+    disk.open(&segment_file(CLEAN_END, ".log"), OpenMode::Create).unwrap().write_all_at(&[0xff; 100], 0).unwrap();
+    let mut log = open(&disk, None);
+    assert_eq!(aside(&disk), [0xff; 100]);
+    assert_eq!(append(&mut log, batch(2, 10, 5)), CLEAN_END);
+    verify_stored_crc(&read(&mut log, CLEAN_END).unwrap()).unwrap();
+}
+
+#[test]
 fn whole_batches_behind_a_torn_write_are_set_aside() {
     let (disk, batches) = closed_log();
     for victim in [0, 5, 14] {

@@ -5,6 +5,7 @@
 //! is stepped over, and costs the batch that it is in. Above, a bad batch is a write that was torn, and ends the log; whole batches
 //! behind it are set aside first ([`super::damage`]).
 
+use super::damage::copy_aside;
 use super::error::{LogError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, PARTITION_METADATA,
@@ -323,6 +324,13 @@ impl Loader<'_> {
         if !end.is_damaged {
             return Ok(end.next_offset);
         }
+        // The log was closed before the segment's first offset, and a follower that took that offset for used would
+        // never copy its record. A recovery point of 0 may also be a lost checkpoint, which a leader makes up for.
+        let is_unused = known == last.base_offset && end.next_offset == known;
+        if is_unused && (known > 0 || self.params.is_replicated) {
+            self.empty_segment(last)?;
+            return Ok(known);
+        }
         // The new segment needs a name of its own, also where the damaged one has no whole batch.
         let is_known = known >= end.next_offset && known > last.base_offset;
         let next_offset = if is_known { known } else { end.next_offset + 1 };
@@ -332,6 +340,16 @@ impl Loader<'_> {
         );
         segments.push(Arc::new(Segment::create(self.files.clone(), next_offset, self.now.wall_ms)?));
         Ok(next_offset)
+    }
+
+    /// Cuts a segment to nothing, and keeps its bytes aside.
+    fn empty_segment(&self, segment: &Segment) -> Result<(), StorageError> {
+        let (base, file) = (segment.base_offset, segment.log_file().map_err(|e| segment.error(e))?);
+        copy_aside(&self.files, file.as_ref(), 0, segment.size(), base)?;
+        segment.with_indexes(|indexes, files| indexes.truncate_to(files, base, base))?;
+        file.set_len(0).and_then(|()| file.sync()).map_err(|e| segment.error(e))?;
+        segment.set_size(0);
+        Ok(())
     }
 
     /// `removeTempFilesAndCollectSwapFiles` and the passes after it. True when files changed.
