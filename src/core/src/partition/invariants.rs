@@ -122,6 +122,15 @@ mod tests {
     }
 
     #[test]
+    fn in_a_release_the_append_that_finds_a_violation_is_not_acknowledged() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut p = leader_in(&dir);
+        p.log.misplace_high_watermark(0);
+        let done = as_in_release(|| p.append(vec![work(3, Acks::Leader)], NOW));
+        assert_eq!(tokens(&done), [1003, 1002]);
+    }
+
+    #[test]
     fn in_a_release_a_follower_with_a_violation_fetches_no_more() {
         let dir = tempfile::tempdir().unwrap();
         let mut p = leader_in(&dir);

@@ -408,8 +408,11 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.unreadable.push_back((after, bytes));
             self.wake(ReadBound::LogEndOffset, bytes);
         }
-        done.extend(acknowledged);
         let mut replicated = self.advance_high_watermark(now);
+        if self.log.is_violated() {
+            acknowledged.iter_mut().for_each(|(_, result)| *result = Err(AppendFailure::NotLeader));
+        }
+        done.extend(acknowledged);
         if done.is_empty() {
             return replicated;
         }
