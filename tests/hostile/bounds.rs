@@ -146,21 +146,30 @@ fn settled<T: PartialEq + Copy>(read: impl Fn() -> T) -> T {
 
 #[test]
 fn requests_in_flight_of_one_connection_are_bounded() {
+    in_flight_at_a_held_partition(67_000, 32);
+}
+
+#[test]
+fn the_inbox_of_a_partition_is_full_with_two_mebibytes() {
+    in_flight_at_a_held_partition(200_000, 11);
+}
+
+/// One connection sends 60 MB in records of this size. So many of its Produces enter the inbox.
+fn in_flight_at_a_held_partition(value_bytes: usize, entered: usize) {
     let f = Fixture::new(&[]);
     let held = f.hold();
     let stream = connect(f.address());
-    const FRAMES: i32 = 300;
-    let frames: Vec<Bytes> = (0..FRAMES).map(|id| produce_frame(id, 200_000, -1)).collect();
+    let count = (60_000_000 / value_bytes) as i32;
+    let frames: Vec<Bytes> = (0..count).map(|id| produce_frame(id, value_bytes, -1)).collect();
     let writer = write_all(&stream, frames);
-    wait_for("all that may be in flight", || f.replica.waiting() >= 32);
-    let waiting = settled(|| f.replica.waiting());
-    assert_eq!(waiting, 32, "requests in flight");
+    wait_for("all that may be in flight", || f.replica.waiting() >= entered);
+    assert_eq!(settled(|| f.replica.waiting()), entered, "requests in flight");
     let used = settled(|| f.node().budget.used());
-    assert!((32 * 200_000..34 * 210_000).contains(&used), "{used} bytes are held");
+    assert!((entered * value_bytes..(entered + 3) * (value_bytes + 10_000)).contains(&used), "{used} bytes are held");
     assert!(!writer.is_finished(), "the client is pushed back");
     drop(held);
     let mut stream = stream;
-    for id in 0..FRAMES {
+    for id in 0..count {
         assert_eq!(produced(&mut stream, id), i64::from(id));
     }
     writer.join().unwrap();
