@@ -1,4 +1,5 @@
 //! Kafka's protocol error codes (`org.apache.kafka.common.protocol.Errors` of 4.4.0): number, name, retriability.
+//! [`ApiError`] is a code with the text that a response carries.
 //!
 //! Plain data, owned by nobody. Kafka's default message texts are deliberately not here: clients print their own.
 //! `tests/error_codes.rs` compares this table with the client's, which is extracted from Kafka's jars.

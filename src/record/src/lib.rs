@@ -4,7 +4,8 @@
 //! Modules: [`batch`] (magic 2 batches: read, walk, build, patch, validate), [`compression`] (the four codecs, bounded),
 //! [`control`] (control records), [`codec`] and [`generated`] (schemas of the internal topics, of the metadata log, of
 //! control records and of the consumer protocol).
-//! Everything here is a plain function of its input and runs on whatever thread calls it.
+//! Everything here is a plain function of its input and runs on whatever thread calls it. A thread keeps its
+//! decoders and their buffers for the next batch (`scratch`).
 //!
 //! Invariant: no byte from the network or the disk can make this crate panic or allocate more than a stated bound.
 

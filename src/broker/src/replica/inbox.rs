@@ -7,7 +7,8 @@
 //! else all that a thousand producers have sent lies in memory, and has left the processor's cache when it is written.
 //!
 //! Invariants: messages are handled in the order in which they entered the inbox; a message that was accepted is
-//! handled; no lock is held across an await; the inbox holds at most its capacity.
+//! handled; no lock is held across an await; the inbox holds at most its capacity in messages, and takes no more
+//! bytes once it has 2 MiB.
 
 use parking_lot::Mutex;
 use smallvec::SmallVec;

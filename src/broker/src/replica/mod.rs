@@ -1,10 +1,12 @@
 //! Local replicas: partitions as actors without threads, and what keeps them.
 //!
-//! In reading order: [`inbox`] (the actor), [`waiter`] (a fetch that waits), [`replica`] (one partition behind its
-//! inbox), [`changes`] (what wakes periodic work), [`directories`] (in service, full, offline), [`effects`]
-//! (what logs want done elsewhere: syncs, removals), [`manager`] (all of them: creation, roles, deletion, checkpoints,
-//! retention), [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch
-//! from their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync), [`validation`] (what producers send).
+//! In reading order: [`inbox`] (the actor), `watchers` (the Fetches that a replica tells of changes), [`waiter`] (a
+//! ShareFetch that waits), [`replica`] (one partition behind its inbox), [`local`] (replicas by topic and index),
+//! [`changes`] (what wakes periodic work), [`directories`] (in service, full, offline), [`effects`] (what logs want
+//! done elsewhere: syncs, removals), [`manager`] (all of them: creation, roles, deletion, checkpoints, retention),
+//! [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch from
+//! their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync),
+//! [`validation`] (what producers send).
 //!
 //! Who runs it: connections append and read on the data runtime; roles change on the metadata publisher's thread;
 //! syncs and removals run on the blocking pool.

@@ -1,7 +1,7 @@
 //! One local replica as the broker holds it: the core's [`Partition`] behind an inbox, and what readers see of it.
 //!
 //! Owner: the actor; whoever enters a message may become its owner for a moment (see [`super::inbox`]). The view and the
-//! settings are published through arc-swap.
+//! settings are published through arc-swap. Fetches hear of a new view through its `watchers`, without the inbox.
 
 use super::effects::EffectRunner;
 use super::inbox::{Actor, Handle};
