@@ -15,7 +15,7 @@ fn options(admin: &str) -> Options {
 }
 
 /// The whole answer; nothing if nobody listens.
-fn send(address: SocketAddr, request: &str) -> String {
+pub fn send(address: SocketAddr, request: &str) -> String {
     let mut answer = String::new();
     if let Ok(mut stream) = TcpStream::connect(address) {
         let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut answer));
@@ -69,11 +69,11 @@ fn probes_are_answered_whatever_others_send_or_keep_back() {
         ("HEAD /metrics HTTP/1.1\r\n\r\n", 200, "\r\n\r\n"),
         ("GET /other HTTP/1.1\r\n\r\n", 404, "/health, /ready and /metrics\n"),
         ("POST /ready HTTP/1.1\r\n\r\n", 405, "GET and HEAD\n"),
-        ("\0\0\0\x10", 400, "bytes\n"),
-        (&format!("GET /{}", "a".repeat(16_379)), 400, "16384 bytes\n"),
+        ("\0\0\0\x10", 400, "\r\n\r\n"),
+        (&format!("GET /{}", "a".repeat(16_379)), 431, "\r\n\r\n"),
     ] {
         let answer = send(address, request);
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")) && answer.ends_with(end), "{answer}");
+        assert!(answer.get(8..13) == Some(&format!(" {status} ")) && answer.ends_with(end), "{answer}");
     }
     assert!(get(address, "/metrics").contains("\nkafka_server_kafkaserver_brokerstate 3"));
     node.stop().unwrap();

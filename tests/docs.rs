@@ -50,6 +50,7 @@ fn every_test_that_shows_a_promise_exists() {
 fn every_file_on_the_map_exists() {
     let mut files = Vec::new();
     sources(&root().join("src"), &mut files);
+    sources(&root().join("tests"), &mut files);
     let files: Vec<String> = files.iter().map(|path| path.to_string_lossy().into_owned()).collect();
     let page = page("dev/architecture.md");
     for name in quoted(&page).into_iter().filter(|name| name.ends_with(".rs") && !name.contains('<')) {

@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_790_000_000_000 };
+const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_790_000_000_000, ahead_ms: 0 };
 
 /// Says how to repeat a case that panics.
 struct Told<'a>(&'a str, u64);

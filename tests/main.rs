@@ -10,6 +10,7 @@ mod compaction;
 mod configs;
 mod consumer_groups;
 mod controller_listener;
+mod controls;
 mod disks;
 mod docs;
 mod dynamic_configs;

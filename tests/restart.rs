@@ -329,7 +329,7 @@ fn a_last_segment_that_is_all_damage_shares_its_file_with_no_new_one() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join(file_name(0, ".log")), [0xff; 100]).unwrap();
     let disk = std::sync::Arc::new(DiskStorage::new(SyncMode::Ephemeral));
-    let now = ottla_base::clock::Now { mono_ms: 0, wall_ms: 0 };
+    let now = ottla_base::clock::Now { mono_ms: 0, wall_ms: 0, ahead_ms: 0 };
     let log = Log::open(disk, dir.path(), LogConfig::default(), OpenParams::default(), now).unwrap();
     assert_eq!((log.active_segment_base_offset(), log.log_end_offset()), (1, 1));
     assert_eq!(std::fs::read(dir.path().join(file_name(0, ".log"))).unwrap(), [0xff; 100]);

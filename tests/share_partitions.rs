@@ -22,13 +22,14 @@ use ottla_protocol::generated::{DescribeShareGroupOffsetsRequest, ShareAcknowled
 use ottla_record::batch::stored_batches;
 use std::path::Path;
 
-const SETTINGS: &[&str] = &["share.coordinator.state.topic.num.partitions=1", "group.share.assignment.interval.ms=0"];
-const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
+pub const SETTINGS: &[&str] =
+    &["share.coordinator.state.topic.num.partitions=1", "group.share.assignment.interval.ms=0"];
+pub const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
 const ACCEPT: i8 = 1;
 const REJECT: i8 = 3;
 
 /// A member of group "g" that reads partition 0 of "t".
-struct Member {
+pub struct Member {
     client: Client,
     id: String,
     topic_id: Uuid,
@@ -36,7 +37,7 @@ struct Member {
 }
 
 impl Member {
-    fn join(broker: &Broker) -> Member {
+    pub fn join(broker: &Broker) -> Member {
         let (client, id) = (broker.connect(), unique("m"));
         let (mut member, mut epoch) = (Member { client, id, topic_id: Uuid::nil(), session_epoch: 0 }, 0);
         find_coordinator(&mut member.client, "g");
@@ -64,7 +65,7 @@ impl Member {
     }
 
     /// The first and the last offset that it gets, or an error.
-    fn fetch(&mut self, max_wait_ms: i32) -> Result<Option<(i64, i64)>, i16> {
+    pub fn fetch(&mut self, max_wait_ms: i32) -> Result<Option<(i64, i64)>, i16> {
         let request = ShareFetchRequest {
             group_id: Some(s("g")),
             member_id: Some(s(&self.id)),
@@ -88,7 +89,7 @@ impl Member {
         }
     }
 
-    fn take(&mut self) -> (i64, i64) {
+    pub fn take(&mut self) -> (i64, i64) {
         let mut taken = None;
         wait_for("records", || {
             taken = self.fetch(100).ok().flatten();
@@ -125,7 +126,7 @@ impl Member {
 }
 
 /// Makes "t" with ten records.
-fn prepare(broker: &Broker, of_group: &[(&str, &str)]) -> Client {
+pub fn prepare(broker: &Broker, of_group: &[(&str, &str)]) -> Client {
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[]);
     write(&mut client, 10);

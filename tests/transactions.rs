@@ -15,7 +15,7 @@ const COMMIT: bool = true;
 const ABORT: bool = false;
 
 /// Writes to partition 0 of "t", with `transaction.version` 2.
-struct Producer {
+pub struct Producer {
     client: Client,
     id: i64,
     epoch: i16,
@@ -27,12 +27,12 @@ fn id() -> TransactionalId {
 }
 
 impl Producer {
-    fn first(broker: &Broker) -> Producer {
+    pub fn first(broker: &Broker) -> Producer {
         create(&mut broker.connect(), "t", 1, &[("retention.ms", "-1")]);
         Producer::next(broker)
     }
 
-    fn next(broker: &Broker) -> Producer {
+    pub fn next(broker: &Broker) -> Producer {
         let mut client = broker.connect();
         let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id().0);
         wait_for("a coordinator", || client.call(&find, 3).error_code == 0);
@@ -63,12 +63,12 @@ impl Producer {
         produce_request("t", 0, records, -1).with_transactional_id(Some(id()))
     }
 
-    fn write(&mut self) -> i16 {
+    pub fn write(&mut self) -> i16 {
         let request = self.record();
         self.client.call(&request, 12).responses[0].partition_responses[0].error_code
     }
 
-    fn end(&mut self, committed: bool) -> i16 {
+    pub fn end(&mut self, committed: bool) -> i16 {
         let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(committed);
         let told = self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
         self.go_on(told.error_code, told.producer_id, told.producer_epoch)
@@ -82,7 +82,7 @@ impl Producer {
     }
 
     /// The last stable offset, and where aborted transactions begin.
-    fn stable(&mut self) -> (i64, Vec<i64>) {
+    pub fn stable(&mut self) -> (i64, Vec<i64>) {
         let read = self.client.call(&fetch_request(&[("t", 0, 0)]).with_isolation_level(1), 12);
         let read = &read.responses[0].partitions[0];
         (read.last_stable_offset, read.aborted_transactions.iter().flatten().map(|it| it.first_offset).collect())

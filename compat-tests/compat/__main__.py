@@ -43,9 +43,15 @@ def main():
     oracle = suites.add_parser("acl-oracle", help="Kafka's authorizer and ours decide the same random cases")
     oracle.add_argument("--cases", type=int, default=10_000)
     oracle.add_argument("--seed", type=int, default=1)
+    json_schema = suites.add_parser("json-schema-oracle", help="JSON Schemas that we call compatible accept the same random documents")
+    json_schema.add_argument("--cases", type=int, default=10_000)
+    json_schema.add_argument("--seed", type=int, default=1)
     assignors = suites.add_parser("assignor-oracle", help="Kafka's assignors and ours assign the same random groups")
     assignors.add_argument("--cases", type=int, default=10_000)
     assignors.add_argument("--seed", type=int, default=1)
+    avro = suites.add_parser("avro-oracle", help="Avro's Java library and ours judge the same random pairs of schemas")
+    avro.add_argument("--cases", type=int, default=10_000)
+    avro.add_argument("--seed", type=int, default=1)
     suite("oracles", "kafka-dump-log, kafka-metadata-shell and Apache Kafka itself over a broker's directory")
     dump = suite("dump-log", "Ottla's kafka-dump-log and Kafka's on the same files")
     dump.add_argument("--program", type=Path, help="what has the tool; default: the broker's binary")
@@ -61,6 +67,14 @@ def main():
     uses.add_argument("--only", action="append", help="a case of compat-tests/uses; default: all")
     shares = suite("shares", "Java's share consumer, on one node and on three of which one is killed")
     shares.add_argument("--only", action="append", help="a case of Queues.java or QueueFaults.java in compat-tests/uses; default: all")
+    controlled = suites.add_parser("controls", help="stock clients of three languages see each effect of the test controls")
+    controlled.add_argument("--client", action="append", choices=["java", "librdkafka", "franz-go"], help="default: all")
+    controlled.add_argument("--only", default="", help="a regular expression that names of cases match; default: all")
+    schemas = suites.add_parser("schema-registry", help="the schema registry by plain HTTP and with Confluent's client for Python")
+    schemas.add_argument("--only", default="", help="a regular expression that names of cases, or `figures`, match; default: all")
+    serializers = suites.add_parser("schema-clients", help="five clients of the schema registry read what each of them wrote")
+    serializers.add_argument("--client", action="append", help="default: all",
+                             choices=["confluent-python", "confluent-go", "confluent-node", "kafkajs", "franz-go"])
     shown = suites.add_parser("examples", help="the programs of docs/examples, run as their READMEs say ($OTTLA_TEST_SIZE=full: those with a JVM too)")
     shown.add_argument("--only", action="append", help="a folder of docs/examples")
     watching = suites.add_parser("metrics", help="/metrics beside Apache Kafka's JMX exporter, and under Prometheus")
@@ -86,6 +100,10 @@ def main():
     tried.add_argument("--only", action="append", help="a scenario of librdkafka; default: all")
     helm = suites.add_parser("chart", help="the Helm chart: its refusals, and releases on a Kubernetes of the suite's own")
     helm.add_argument("--only", default="", help="a regular expression that names of cases on Kubernetes match; default: all")
+    protobuf = suites.add_parser("protobuf-oracle", help="our Protobuf beside protoc and Python's runtime, on random pairs of schemas")
+    protobuf.add_argument("--cases", type=int, default=1000)
+    protobuf.add_argument("--seed", type=int, default=1)
+    protobuf.add_argument("--program", type=Path, help="the example protobuf_oracle of ottla-schema; default: it is built")
     suite("crashes", "kill -9 under load ($OTTLA_KILLS times)")
     cluster = suite("cluster", "nodes of a cluster fail under load ($OTTLA_CLUSTER_HOURS long)")
     cluster.add_argument("--only", default="", help="a regular expression that names of faults match; default: all")
@@ -95,14 +113,21 @@ def main():
     security = suites.add_parser("security", help="TLS, SASL and ACLs with stock clients and tools ($OTTLA_TEST_SIZE=full: Java 8, a mixed cluster)")
     security.add_argument("--against", "--target", dest="target", choices=["ottla", "kafka"], default="ottla", help="the broker under test")
     security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster"], help="a part; default: all")
+    suite("as-version", "`--as-version`: ApiVersions of each older release, stock clients, the tools, a cluster")
+    older = suites.add_parser("older-kafka", help="real brokers of Apache Kafka 2.8 to 4.3 answer ApiVersions as recorded")
+    older.add_argument("--record", action="store_true", help="record their answers anew, for scripts/generate")
     suites.add_parser("quotas", help="rates under quotas, beside Apache Kafka's: figures")
-    suites.add_parser("tutorial", help="the sessions of the tutorial, README and connecting.md, with their output")
+    suites.add_parser("tutorial", help="the sessions of the tutorial, README and other pages, with their output")
+    browser = suites.add_parser("page", help="the page of --ui, in Chromium ($CHROMIUM names another than that on the PATH)")
+    browser.add_argument("--only", metavar="PATTERN", help="the cases whose names match")
+    browser.add_argument("--picture", action="store_true", help="write docs/ui.png, which README.md shows, instead")
     suites.add_parser("manual", help="the links of README.md and docs/, and the words of the users' pages")
     suites.add_parser("run", help="`ottla run`, `ottla cluster status` and `stop`, `ottla --version`")
     suites.add_parser("process", help="the binary as a process: start, stop, refusals, sizes")
     suites.add_parser("scripts", help="the binary under the names of Kafka's scripts: links, storage, start and stop")
     suites.add_parser("recipes", help="the commands of docs/deploy.md, operate.md and security.md, and what people do next")
     suites.add_parser("ready", help="no error and no retry right after a start ($OTTLA_STARTS times); ten brokers side by side")
+    suites.add_parser("fixtures", help="docs/recipes.md and the Python package's test controls, under pytest")
     packages = suites.add_parser("packages", help="the packages, installed and used as docs/tests.md says")
     packages.add_argument("--only", action="append", help="python, node, java, go, debian, run, binaries or cargo; default: all but cargo")
     bench = suites.add_parser("bench", help="latency and CPU of streams beside Apache Kafka's, into docs/performance.md")
@@ -173,9 +198,15 @@ def main():
     if args.suite == "acl-oracle":
         from . import acl_oracle
         return acl_oracle.main(args.cases, args.seed)
+    if args.suite == "json-schema-oracle":
+        from . import json_schema_oracle
+        return json_schema_oracle.main(args.cases, args.seed)
     if args.suite == "assignor-oracle":
         from . import assignor_oracle
         return assignor_oracle.main(args.cases, args.seed)
+    if args.suite == "avro-oracle":
+        from . import avro_oracle
+        return avro_oracle.main(args.cases, args.seed)
     if args.suite == "oracles":
         from . import oracles
         return oracles.main(args.target)
@@ -200,6 +231,15 @@ def main():
     if args.suite == "shares":
         from . import shares as queues
         return queues.main(args.target, args.only)
+    if args.suite == "controls":
+        from . import controls
+        return controls.main(args.client, args.only)
+    if args.suite == "schema-registry":
+        from . import schema_registry
+        return schema_registry.main(args.only)
+    if args.suite == "schema-clients":
+        from .schema_registry import languages
+        return languages.main(args.client)
     if args.suite == "examples":
         from . import examples
         return examples.main(args.only)
@@ -233,6 +273,9 @@ def main():
     if args.suite == "chart":
         from . import chart
         return chart.main(args.only)
+    if args.suite == "protobuf-oracle":
+        from . import protobuf_oracle
+        return protobuf_oracle.main(args.cases, args.seed, args.program)
     if args.suite == "crashes":
         from . import crashes
         return crashes.main(args.target)
@@ -248,12 +291,21 @@ def main():
     if args.suite == "security":
         from .secured import suite as secured
         return secured.main(args.target, args.only)
+    if args.suite == "as-version":
+        from . import as_version
+        return as_version.main(args.target)
+    if args.suite == "older-kafka":
+        from . import older_kafka
+        return older_kafka.main(args.record)
     if args.suite == "quotas":
         from . import quotas
         return quotas.main()
     if args.suite == "tutorial":
         from . import tutorial
         return tutorial.main()
+    if args.suite == "page":
+        from . import page
+        return page.main(args.only, cache.ROOT / "docs" / "ui.png" if args.picture else None)
     if args.suite == "manual":
         from . import manual
         return manual.main()
@@ -272,6 +324,9 @@ def main():
     if args.suite == "ready":
         from . import ready
         return ready.main()
+    if args.suite == "fixtures":
+        from . import fixtures
+        return fixtures.main()
     if args.suite == "packages":
         from . import packages
         return packages.main(args.only)

@@ -2,15 +2,21 @@
 
 A holder takes settings as arguments (KEY VALUE …), starts a broker in a thread that then ends (but in Node.js), and prints the address.
 With $NODES it starts a cluster. A line (`stop`, `log`, `kill 2`) calls that method: the holder prints the result, or `error: …`, and
-then `idle`. On the line `end` it ends without a word to the broker.
+then `idle`. `clear` is the test control that removes all faults, and $AS_VERSION is passed to the start.
+$SCHEMA_REGISTRY switches the schema registry on, and `registry` prints its URL.
+On the line `end` it ends without a word to the broker.
 """
 
 import contextlib
+import json
 import os
+import shlex
 import signal
 import socket
+import struct
 import subprocess
 import time
+import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -96,6 +102,15 @@ def is_down(address: str) -> bool:
     except ConnectionRefusedError:
         return True
     return False
+
+
+def newest_produce(address: str) -> int:
+    """The highest version of Produce that ApiVersions names."""
+    host, _, port = address.rpartition(":")
+    with socket.create_connection((host, int(port)), first_use.PATIENCE_SECONDS) as connection, connection.makefile("rb") as reply:
+        connection.sendall(bytes.fromhex("0000000a 0012 0000 00000001 ffff"))
+        *_, count = struct.unpack(">iihi", reply.read(14))
+        return next(newest for key, _, newest in struct.iter_unpack(">hhh", reply.read(6 * count)) if key == 0)
 
 
 def settings_count_and_a_stop_leaves_nothing(holder: Holder) -> None:
@@ -206,7 +221,87 @@ def a_cluster_tells_of_wrong_settings(holder: Holder) -> None:
     assert done.returncode == 0 and "did you mean num.partitions?" in done.stderr, done
 
 
+def controls_reach_a_broker_while_it_runs(holder: Holder) -> None:
+    with holder.serving() as (program, _):
+        do(program, "clear", "kill")
+        assert "no broker runs" in (said := ask(program, "clear")), said
+        do(program, "restart", "clear", "stop")
+        assert "no broker runs" in (said := ask(program, "clear")), said
+
+
+def controls_go_to_a_node_that_runs(holder: Holder) -> None:
+    with holder.serving(NODES="3") as (program, _):
+        do(program, "kill 1", "clear", "restart 1", "pause 1", "clear", "resume 1", "kill 2", "kill 3", "clear", "kill 1")
+        assert "no broker runs" in (said := ask(program, "clear")), said
+
+
+def controls_warn_of_nothing_and_ignore_proxies_and_the_users_admin_listener(holder: Holder) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken, socket.socket() as proxy:
+        # Bound, but not listening: a request through it is refused.
+        proxy.bind(("127.0.0.1", 0))
+        port = proxy.getsockname()[1]
+        java = f"-Dhttp.proxyHost=127.0.0.1 -Dhttp.proxyPort={port} -Dhttp.nonProxyHosts="
+        env = {**holder.env, **dict.fromkeys(("http_proxy", "HTTP_PROXY"), f"http://127.0.0.1:{port}"), "no_proxy": "", "NO_PROXY": "",
+               "JAVA_TOOL_OPTIONS": java, "OTTLA_ADMIN_LISTENER": str(taken.getsockname()[1]), "OTTLA_TEST_CONTROLS": "0"}
+        for kind in ({}, {"NODES": "1"}):
+            done = subprocess.run(holder.command, env=env | kind, input="clear\nstop\nend\n", capture_output=True, text=True,
+                                  timeout=first_use.PATIENCE_SECONDS, check=False)
+            assert done.returncode == 0 and done.stdout.split()[1:] == ["idle", "idle"], done
+            assert done.stderr in ("", f"Picked up JAVA_TOOL_OPTIONS: {java}\n"), done
+
+
+def a_binary_without_controls_starts(holder: Holder) -> None:
+    """An older binary ignores the variables, and refuses the flags."""
+    older = holder.temporary.with_name("older-ottla")
+    older.write_text(f"""#!/bin/sh
+case "$*" in *--test-controls* | *--admin-file* | *--as-version* | *--schema-registry*) exit 2 ;; esac
+unset OTTLA_TEST_CONTROLS OTTLA_ADMIN_FILE
+exec {shlex.quote(str(nodes.ottla_binary()))} "$@"
+""")
+    older.chmod(0o755)
+    for kind, restart in (({}, "restart"), ({"NODES": "1"}, "restart 1")):
+        with holder.serving(OTTLA_BIN=str(older), **kind) as (program, _):
+            do(program, restart)
+            assert "has no test controls" in (said := ask(program, "clear")), said
+            do(program, "stop")
+
+
+def an_older_version_holds_also_after_a_restart(holder: Holder) -> None:
+    for kind, restart in (({}, "restart"), ({"NODES": "1"}, "restart 1")):
+        with holder.serving(AS_VERSION="2.8", **kind) as (program, bootstrap):
+            assert newest_produce(bootstrap) == 9
+            do(program, restart)
+            assert newest_produce(bootstrap) == 9
+            do(program, "stop")
+
+
+def call_registry(url: str, body: dict[str, str] | None = None) -> dict[str, object]:
+    data = json.dumps(body).encode() if body else None
+    request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(request, timeout=first_use.PATIENCE_SECONDS) as answer:
+        return dict(json.load(answer))
+
+
+def the_schema_registry_keeps_its_url_and_schemas_through_a_restart(holder: Holder) -> None:
+    with holder.serving() as (program, _):
+        do(program, "registry", "stop")
+    for kind, restart in (({}, "restart"), ({"NODES": "3"}, "restart 3")):
+        with holder.serving(SCHEMA_REGISTRY="1", **kind) as (program, bootstrap):
+            urls = ask(program, "registry").split(",")
+            assert len(set(urls)) == len(bootstrap.split(",")), urls
+            assert call_registry(f"{urls[0]}/subjects/orders-value/versions", {"schema": '"long"'})["id"] == 1
+            do(program, restart)
+            assert ask(program, "registry").split(",") == urls
+            assert call_registry(f"{urls[-1]}/schemas/ids/1")["schema"] == '"long"'
+            do(program, "stop")
+            assert not holder.leftovers(), holder.leftovers()
+
+
 CASES = [settings_count_and_a_stop_leaves_nothing, a_killed_test_leaves_nothing, a_forgotten_broker_ends_with_the_test,
          a_refused_start_has_the_reason, a_mistyped_key_is_shown, a_missing_binary_is_named, a_restart_keeps_address_data_and_log,
          a_broker_that_is_down_leaves_nothing, a_refused_restart_has_the_reason, nodes_are_killed_paused_and_restarted,
-         a_killed_test_leaves_nothing_of_a_cluster, a_cluster_tells_of_wrong_settings]
+         a_killed_test_leaves_nothing_of_a_cluster, a_cluster_tells_of_wrong_settings, controls_reach_a_broker_while_it_runs,
+         controls_go_to_a_node_that_runs, controls_warn_of_nothing_and_ignore_proxies_and_the_users_admin_listener,
+         a_binary_without_controls_starts, an_older_version_holds_also_after_a_restart,
+         the_schema_registry_keeps_its_url_and_schemas_through_a_restart]

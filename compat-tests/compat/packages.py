@@ -1,7 +1,8 @@
 """The packages of scripts/packages, each installed and used outside the checkout as docs/tests.md or docs/install.md says.
 
 A section names a block of code after its language: ```sh install, ```sh test, or the file that it is (```go orders_test.go).
-compat-tests/packages has the projects that the pages are followed in. The files of docs/examples/tests are put into them.
+compat-tests/packages has the projects that the pages are followed in. The files of docs/examples/tests are put into them,
+and the blocks of docs/recipes.md into that of Python.
 """
 
 import contextlib
@@ -19,14 +20,19 @@ import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from . import cache, first_use, holders, network, nodes, summary
+from . import cache, first_use, fixtures, holders, network, nodes, summary
 
 PROJECTS = cache.COMPAT / "packages"
-NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES")
+NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES", "AS_VERSION", "SCHEMA_REGISTRY")
 DOCS = cache.ROOT / "docs"
-# Of each use: its section of docs/tests.md, and where its file of docs/examples/tests goes.
+# Of each use: its section of docs/tests.md, and where its files of docs/examples/tests go.
 SECTIONS = {"run": "Any command", "python": "Python", "node": "Node.js", "java": "Java", "go": "Go"}
-EXAMPLES = {"python": "test_failures.py", "node": "failures.test.mjs", "java": "src/test/java/FailuresTest.java", "go": "failures_test.go"}
+EXAMPLES = {
+    "python": ["test_failures.py"],
+    "node": ["failures.test.mjs", "recipes.test.mjs"],
+    "java": ["src/test/java/FailuresTest.java", "src/test/java/RecipesTest.java"],
+    "go": ["failures_test.go", "recipes_test.go"],
+}
 # Headers that stand in for the binaries which cannot run here: by target, with npm's and pip's names of the platform.
 FOREIGN = {
     "aarch64-apple-darwin": (struct.pack("<8I", 0xFEEDFACF, 0x0100_000C, 0, 2, 0, 0, 0, 0), "darwin-arm64", "macosx_11_0_arm64"),
@@ -50,7 +56,7 @@ class Project:
             shutil.copytree(PROJECTS / name, self.directory, dirs_exist_ok=True)
         for file in filter(lambda block: "." in block, self.blocks):
             (self.directory / file).write_text(self.blocks[file])
-        if example := EXAMPLES.get(name):
+        for example in EXAMPLES.get(name, []):
             shutil.copy(DOCS / "examples" / "tests" / Path(example).name, self.directory / example)
 
     @contextlib.contextmanager
@@ -142,7 +148,8 @@ def python(project: Project) -> None:
     project.shell("python3 -m venv .venv")
     project.env.update(PATH=f"{project.directory}/.venv/bin:{project.env['PATH']}", PIP_CONSTRAINT="constraints.txt")
     project.build_foreign()
-    project.follow_page(says="4 passed")
+    fixtures.write_recipes(project.directory)
+    project.follow_page(says="= 28 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',
@@ -156,7 +163,7 @@ def python(project: Project) -> None:
 def node(project: Project) -> None:
     project.env.update(npm_config_audit="false", npm_config_update_notifier="false")
     project.build_foreign()
-    project.follow_page(says=r"pass 4\b")
+    project.follow_page(says=r"pass 19\b")
     project.shell("node_modules/.bin/ottla --version", says=r"^ottla \d")
     with project.case("its command passes signals and the exit code on"):
         project.shell("node_modules/.bin/ottla run -- sh -c 'exit 7'", code=7)
@@ -201,7 +208,7 @@ def java(project: Project) -> None:
     with repository.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(repository / "ottla", ignore_errors=True)
-        project.follow_page(says="Tests run: 6, Failures: 0, Errors: 0, Skipped: 0")
+        project.follow_page(says="Tests run: 21, Failures: 0, Errors: 0, Skipped: 0")
     project.keeps_promises("java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Djava.io.tmpdir=$TMPDIR",
                            "-cp", f"{project.directory}/target/test-classes:{project.dist}/*", "Holder")
     with project.case("the jar for macOS has its binary under the names that a JVM has there"):
@@ -213,7 +220,7 @@ def java(project: Project) -> None:
 def go(project: Project) -> None:
     project.env.update(CGO_ENABLED="0", GOTOOLCHAIN="local")
     project.put_on_path(nodes.ottla_binary())
-    project.follow_page(says=r"(?s)(--- PASS.*){4}")
+    project.follow_page(says=r"(?s)(\n--- PASS.*?){17}")
     with project.case("gofmt and go vet find nothing"):
         project.shell('"$(go env GOROOT)/bin/gofmt" -l . && go vet ottla/ottlatest ./holder', says=r"\A\Z")
     with project.case("it compiles for macOS"):

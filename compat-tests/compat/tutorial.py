@@ -1,4 +1,4 @@
-"""The terminal sessions of the tutorial, README and connecting.md: each command runs, and prints what the page shows.
+"""The terminal sessions of the tutorial, README and other pages: each command runs, and prints what the page shows.
 
 A session is a ```console block. A line with `$ ` is a command, and what follows is its output, in which `…` stands for
 any text, or alone for any lines. Blanks, empty lines and the warnings that tools log do not count. In a
@@ -31,6 +31,8 @@ BEFORE = {"README.md": "```console server\n$ ottla\n…\n… Kafka Server starte
 AFTER = {
     "README.md": "```console\n$ cat brokers\n1\n3\n```\n",
     "docs/tutorial.md": '```console\n$ ls "$TMPDIR"\n```\n',
+    "docs/controls.md": "",
+    "docs/schema-registry.md": "",
     "docs/connecting.md": """```console
 $ ottla kafka-cluster list-endpoints --bootstrap-server host.docker.internal:19092
 …

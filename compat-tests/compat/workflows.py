@@ -201,6 +201,13 @@ def the_action_starts_a_cluster_that_later_steps_control(home: Path, server: str
 
 
 @case
+def the_action_starts_a_schema_registry(home: Path, server: str) -> None:
+    with Job(home, server) as job:
+        job.uses("v1.2.3", cache.ROOT, **{"start": "true", "schema-registry": "0"})
+        assert job.run('curl --silent --fail --noproxy "*" "$SCHEMA_REGISTRY_URL/subjects"').strip() == "[]"
+
+
+@case
 def the_action_says_why_no_broker_starts(home: Path, server: str) -> None:
     with Job(home, server) as job:
         expect_refusal(job, "start is 'yes'; allowed are true and false", "v1.2.3", start="yes")

@@ -158,6 +158,6 @@ def files(jars, version):
         f"//! Written by `scripts/generate` from the message schemas of Apache Kafka {version}; do not edit.\n\n"
         "#![allow(missing_docs, clippy::field_reassign_with_default, clippy::nonminimal_bool)]\n\n"
         "#[cfg(test)]\npub(crate) mod crate_checks;\n"
-        + "".join(f"pub mod {snake(m.name)};\n" for m in modules) + "pub mod messages;\npub mod table;\n\n"
+        + "".join(f"pub mod {snake(m.name)};\n" for m in modules) + "pub mod messages;\npub mod releases;\npub mod table;\n\n"
         + "".join(f"pub use {snake(m.name)}::{m.root.rust_name};\n" for m in modules))
     return out

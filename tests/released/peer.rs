@@ -170,6 +170,7 @@ fn requests_about_security() -> Vec<(&'static str, Request)> {
         iterations: 4096,
         salt: Bytes::from_static(b"salt"),
         salted_password: Bytes::from_static(b"salted"),
+        keys: None,
     };
     let scram = AlterUserScramCredentials { deletions: vec![(text("bob"), 2)], upsertions: vec![upsertion] };
     let filter = Acl::coded([2, 2, 3, 1], [Some(text("name")), None, Some(text("*"))]);

@@ -154,7 +154,7 @@ impl World {
             disk: Disk { sim: SimStorage::new(), careless: bug == Some(Bug::CleanedNotSynced) },
             rng,
             bug,
-            now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 },
+            now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000, ahead_ms: 0 },
             config,
             log: None,
             cleaning: None,

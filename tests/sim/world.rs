@@ -220,7 +220,7 @@ impl World {
         let cache_bytes = [0, 2_000, 1 << 20][rng.below(3) as usize];
         let mut world = World {
             disk: Disk::new(SimStorage::new(), bug),
-            now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 },
+            now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000, ahead_ms: 0 },
             topics,
             node: None,
             producers,

@@ -96,6 +96,7 @@ start() {
   state=$(mktemp -d "$RUNNER_TEMP/ottla.XXXXXX")
   options=("--nodes=$INPUT_NODES" "--log=$state/log")
   [ -z "$INPUT_PORT" ] || options+=("--port=$INPUT_PORT")
+  [ -z "$INPUT_SCHEMA_REGISTRY" ] || options+=("--schema-registry=$INPUT_SCHEMA_REGISTRY")
   while read -r setting; do
     [ -z "$setting" ] || options+=("--override=$setting")
   done <<<"$INPUT_OVERRIDES"
@@ -118,6 +119,7 @@ hold() {
   {
     echo "KAFKA_BOOTSTRAP_SERVERS=$KAFKA_BOOTSTRAP_SERVERS"
     [ -z "${OTTLA_CLUSTER_DIR:-}" ] || echo "OTTLA_CLUSTER_DIR=$OTTLA_CLUSTER_DIR"
+    [ -z "$INPUT_SCHEMA_REGISTRY" ] || echo "SCHEMA_REGISTRY_URL=$SCHEMA_REGISTRY_URL"
   } >"$1.partial"
   mv "$1.partial" "$1"
   exec sleep $((30 * 24 * 3600))

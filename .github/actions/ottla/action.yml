@@ -19,6 +19,9 @@ inputs:
   overrides:
     description: Settings of the broker, one `key=value` on each line. The job's KAFKA_* variables do not reach it.
     default: ""
+  schema-registry:
+    description: The port of a schema registry, or 0 for a free one. SCHEMA_REGISTRY_URL then has its URL.
+    default: ""
 
 outputs:
   bootstrap-servers:
@@ -62,3 +65,4 @@ runs:
         INPUT_NODES: ${{ inputs.nodes }}
         INPUT_PORT: ${{ inputs.port }}
         INPUT_OVERRIDES: ${{ inputs.overrides }}
+        INPUT_SCHEMA_REGISTRY: ${{ inputs.schema-registry }}

@@ -33,6 +33,7 @@ EVERYTHING = {
     "extraVolumeMounts": [{"name": "more", "mountPath": "/etc/ottla/more"}],
 }
 MONITORED = {"metrics": {"serviceMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}}
+WITH_REGISTRY = {"schemaRegistry": {"enabled": True}}
 # Values, and what the refusal has to name.
 REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"replicas": 0}, "replicas"),
@@ -47,6 +48,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"sasl": {"mechanisms": ["GSSAPI"]}}, "mechanisms"),
     ({"acls": {"enabled": True}}, "sasl.secretName"),
     ({"acls": {"superUsers": ["User:admin"]}}, "acls.enabled"),
+    ({"schemaRegistry": True}, "schemaRegistry"),
     ({"external": {"type": "NodePort"}}, "external.allowAnonymous"),
     ({**SECURED, "external": {"type": "LoadBalancer", "pods": [{"host": "a"}]}}, "external.pods has 1"),
     ({**SECURED, "external": {"type": "NodePort", "sourceRanges": ["192.0.2.0/24"]}}, "external.sourceRanges"),
@@ -74,7 +76,7 @@ def render(values: dict[str, Any], name: str = "kafka") -> str:
 
 
 def lint_finds_nothing() -> None:
-    for values in ({}, {"replicas": 1}, {**EVERYTHING, **MONITORED}):
+    for values in ({}, {"replicas": 1}, {**EVERYTHING, **MONITORED, **WITH_REGISTRY}):
         done = attempt(values, "lint", "--strict")
         # A template's `fail` is only a line of the log to the linter.
         assert done.returncode == 0 and "Fail" not in done.stderr, done.stdout + done.stderr
@@ -99,6 +101,16 @@ def an_image_without_a_registry_is_not_pulled() -> None:
     assert "imagePullPolicy: IfNotPresent" in render(EVERYTHING), "an image of a registry would not be pulled"
 
 
+def one_value_adds_the_schema_registry_to_the_pods_and_the_service() -> None:
+    # `helm upgrade --reuse-values` of an older release has no such key.
+    assert "8081" not in render({}) + render({"schemaRegistry": None}), "the registry is on by default"
+    _, *manifests = render({**EVERYTHING, **WITH_REGISTRY}).split("# Source: ")
+    service, pods = (manifest for manifest in manifests if "8081" in manifest)
+    assert "\n  name: kafka-ottla\n" in service and "port: 8081, targetPort: schema-registry}" in service, service
+    assert "{name: schema-registry, containerPort: 8081}" in pods, pods
+    assert re.search(r'name: OTTLA_SCHEMA_REGISTRY\s+value: "8081"', pods), pods
+
+
 def bad_values_are_refused_by_name() -> None:
     for values, named in REFUSED:
         done = attempt(values, "template")
@@ -110,5 +122,6 @@ CASES = [
     the_version_is_that_of_the_workspace,
     the_cluster_id_depends_on_the_release_alone,
     an_image_without_a_registry_is_not_pulled,
+    one_value_adds_the_schema_registry_to_the_pods_and_the_service,
     bad_values_are_refused_by_name,
 ]

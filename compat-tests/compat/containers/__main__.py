@@ -7,7 +7,7 @@ import traceback
 from collections.abc import Callable
 
 from .. import summary
-from . import bitnami, compose, contract, engine, harnesses, startup
+from . import bitnami, compose, contract, engine, harnesses, schema_registry, startup
 
 
 def run_cases(only: str) -> int:
@@ -15,6 +15,7 @@ def run_cases(only: str) -> int:
     cases: dict[str, Callable[[], None] | None] = {
         **{f"contract {case.__name__}": case for case in contract.CASES},
         **{f"bitnami {case.__name__}": case for case in bitnami.CASES},
+        **{f"schema-registry {case.__name__}": case for case in schema_registry.CASES},
         **{use.name: None if use.is_left_out() else use.check for use in harnesses.USES},
         **{f"compose {project.name}": project.check for project in compose.PROJECTS},
     }

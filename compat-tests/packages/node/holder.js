@@ -4,13 +4,16 @@ const { start, startCluster } = require("ottla");
 
 const words = process.argv.slice(2);
 const settings = Object.fromEntries(words.flatMap((key, at) => (at % 2 ? [] : [[key, words[at + 1]]])));
-(process.env.NODES ? startCluster(Number(process.env.NODES), settings) : start(settings)).then(async (broker) => {
+const { NODES, AS_VERSION, SCHEMA_REGISTRY } = process.env;
+const options = { asVersion: AS_VERSION, schemaRegistry: Boolean(SCHEMA_REGISTRY) };
+(NODES ? startCluster(Number(NODES), settings, options) : start(settings, options)).then(async (broker) => {
   console.log(broker.bootstrapServers);
   for await (const line of createInterface({ input: process.stdin })) {
     if (line === "end") break;
-    const [action, node] = line.split(" ");
+    const [action, node] = line.replace("clear", "clearFaults").split(" ");
     try {
-      console.log((await Reflect.get(broker, action)(Number(node))) ?? "");
+      if (action === "registry") console.log(broker.schemaRegistryUrl);
+      else console.log((await Reflect.get(broker, action)(Number(node))) ?? "");
     } catch (error) {
       console.log(`error: ${error}`);
     }

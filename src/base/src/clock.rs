@@ -1,6 +1,8 @@
 //! Time, handed in. Cores receive a [`Now`] with every input and never ask for one.
 
 use chrono::{DateTime, FixedOffset, Utc};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// One reading of both clocks.
@@ -10,6 +12,8 @@ pub struct Now {
     pub mono_ms: u64,
     /// Milliseconds since the Unix epoch; may jump. For record timestamps, retention and offset expiry.
     pub wall_ms: i64,
+    /// How far a test has moved `wall_ms` ahead of the machine's time, by which clients stamp their records.
+    pub ahead_ms: i64,
 }
 
 impl Now {
@@ -19,6 +23,7 @@ impl Now {
         Now {
             mono_ms: self.mono_ms.saturating_add(ms),
             wall_ms: self.wall_ms.saturating_add(i64::try_from(ms).unwrap_or(i64::MAX)),
+            ..self
         }
     }
 }
@@ -52,7 +57,61 @@ impl Clock for SystemClock {
     fn now(&self) -> Now {
         let mono = self.origin.elapsed().as_millis();
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).map(|d| d.as_millis()).unwrap_or(0);
-        Now { mono_ms: u64::try_from(mono).unwrap_or(u64::MAX), wall_ms: i64::try_from(wall).unwrap_or(i64::MAX) }
+        Now {
+            mono_ms: u64::try_from(mono).unwrap_or(u64::MAX),
+            wall_ms: i64::try_from(wall).unwrap_or(i64::MAX),
+            ahead_ms: 0,
+        }
+    }
+}
+
+/// The time that tests have skipped. It counts for what clients leave at a node: records, groups, transactions, locks.
+#[derive(Debug, Default)]
+pub struct Skipped {
+    mono_ms: AtomicU64,
+    wall_ms: AtomicI64,
+}
+
+impl Skipped {
+    pub fn skip(&self, ms: u64) {
+        self.wall_ms.fetch_add(i64::try_from(ms).unwrap_or(i64::MAX), Ordering::SeqCst);
+        self.mono_ms.fetch_add(ms, Ordering::SeqCst);
+    }
+
+    /// Sets the calendar back to the machine's. The monotonic clock cannot go back.
+    pub fn forget(&self) {
+        self.wall_ms.store(0, Ordering::SeqCst);
+    }
+
+    pub fn ahead_ms(&self) -> i64 {
+        self.wall_ms.load(Ordering::SeqCst)
+    }
+
+    /// Moves both clocks of a reading on.
+    pub fn after(&self, now: Now) -> Now {
+        let mono_ms = now.mono_ms.saturating_add(self.mono_ms.load(Ordering::SeqCst));
+        Now { mono_ms, ..self.after_on_calendar(now) }
+    }
+
+    /// Moves the calendar alone.
+    pub fn after_on_calendar(&self, now: Now) -> Now {
+        let ahead_ms = self.ahead_ms();
+        Now { wall_ms: now.wall_ms.saturating_add(ahead_ms), ahead_ms, ..now }
+    }
+}
+
+/// A clock that is ahead of another by what was skipped.
+#[derive(Debug)]
+pub struct SkippingClock {
+    pub clock: Arc<dyn Clock>,
+    pub skipped: Arc<Skipped>,
+    /// [`Skipped::after`] or [`Skipped::after_on_calendar`].
+    pub after: fn(&Skipped, Now) -> Now,
+}
+
+impl Clock for SkippingClock {
+    fn now(&self) -> Now {
+        (self.after)(&self.skipped, self.clock.now())
     }
 }
 

@@ -1,6 +1,6 @@
 //! What every other crate stands on: plain types and the seams to the outside world.
 //!
-//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`java`], [`pattern`],
+//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`java`], [`json`], [`pattern`],
 //! [`config`].
 //! Runs on whatever thread calls it; holds no state of its own.
 //!
@@ -11,6 +11,7 @@ pub mod clock;
 pub mod config;
 pub mod ids;
 pub mod java;
+pub mod json;
 pub mod pattern;
 pub mod rng;
 pub mod scram;

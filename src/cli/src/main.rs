@@ -7,16 +7,20 @@
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
 
 mod cluster;
+mod for_tests;
 mod logging;
 mod run;
+mod schema_registry;
 mod scripts;
 mod storage_tool;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand};
+use for_tests::ForTests;
 use ottla_broker::boot::{Options, ephemeral};
 use ottla_broker::telemetry::lines::LINES;
 use ottla_os::output::{has_reader_gone, is_one_place};
+use schema_registry::WithRegistry;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -24,6 +28,7 @@ use std::process::ExitCode;
 const COMMIT: &str = env!("OTTLA_BUILT_FROM");
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("OTTLA_BUILT_FROM"), ")");
 const ADMIN_LISTENER_VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
+const ADMIN_FILE_VARIABLE: &str = "OTTLA_ADMIN_FILE";
 const READY_FILE_VARIABLE: &str = "OTTLA_READY_FILE";
 
 const AFTER_HELP: &str = "\
@@ -31,6 +36,8 @@ Examples:
   ottla                                   a broker on localhost:9092
   ottla run -- make test                  one for a command, which finds it in $KAFKA_BOOTSTRAP_SERVERS
   ottla --ephemeral --port 0              one on a free port, whose data goes away when it stops
+  ottla --ephemeral --ui --test-controls  one with a web page, and with faults, a clock and a reset for tests
+  ottla --schema-registry 8081            one with a schema registry
   ottla cluster                           three nodes on this machine
   ottla server.properties                 with Kafka's configuration file
   ottla kafka-topics --bootstrap-server localhost:9092 --list
@@ -55,6 +62,24 @@ struct Arguments {
     #[arg(long, value_name = "[HOST:]PORT")]
     admin_listener: Option<String>,
 
+    /// Written, with the admin listener's URL, before the ready file. Also $OTTLA_ADMIN_FILE.
+    #[arg(long, value_name = "PATH")]
+    admin_file: Option<PathBuf>,
+
+    /// The id and the admin listener of a node to which test controls are handed on (`ottla cluster`).
+    #[arg(long = "admin-peer", hide = true, value_name = "ID@HOST:PORT", value_parser = admin_peer)]
+    admin_peers: Vec<(i32, String)>,
+
+    #[command(flatten)]
+    for_tests: ForTests,
+
+    #[command(flatten)]
+    registry: WithRegistry,
+
+    /// Written, with the schema registry's URL, before the ready file. Also $OTTLA_SCHEMA_REGISTRY_FILE.
+    #[arg(long, value_name = "PATH")]
+    schema_registry_file: Option<PathBuf>,
+
     /// Keep data in a temporary directory, sync nothing, remove it at exit.
     #[arg(long)]
     ephemeral: bool,
@@ -76,6 +101,8 @@ enum Command {
     Config(Configuration),
     /// Runs several nodes on this machine, for development.
     Cluster(cluster::ClusterArguments),
+    /// Serves the schema registry of a broker in a process of its own, as a compose file's service does.
+    SchemaRegistry(schema_registry::FrontArguments),
     /// Lists Kafka's console tools that this program has. Run one as `ottla kafka-topics …`, or by a link of its name.
     Tools(scripts::ToolsArguments),
     /// Formats the log directories of a node, as `kafka-storage format` does.
@@ -130,6 +157,16 @@ impl Configuration {
     }
 }
 
+fn admin_peer(text: &str) -> Result<(i32, String), &'static str> {
+    let peer = text.split_once('@').and_then(|(id, address)| Some((id.parse().ok()?, address.to_owned())));
+    peer.ok_or("allowed is ID@HOST:PORT")
+}
+
+/// A path in a variable that is not empty.
+fn path_in(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
 fn environment() -> Vec<(String, String)> {
     std::env::vars_os().filter_map(|(k, v)| Some((k.into_string().ok()?, v.into_string().ok()?))).collect()
 }
@@ -150,6 +187,7 @@ fn main() -> ExitCode {
         Some(Command::FeatureDependencies(given)) => storage_tool::run("feature-dependencies", &given.arguments),
         Some(Command::RandomUuid(given)) => storage_tool::run("random-uuid", &given.arguments),
         Some(Command::Tools(given)) => scripts::tools(&given),
+        Some(Command::SchemaRegistry(given)) => schema_registry::run(&given),
         Some(Command::Run(given)) => run::run(&given),
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::Config(configuration)) => print_config(&configuration.options()),
@@ -157,13 +195,20 @@ fn main() -> ExitCode {
             if arguments.stop_with_parent && !stop_with_parent() {
                 return ExitCode::FAILURE;
             }
-            run(Options {
-                ready_file: arguments.ready_file,
-                admin_listener: arguments.admin_listener,
-                ephemeral: arguments.ephemeral,
-                ephemeral_id: arguments.ephemeral_id,
-                ..arguments.configuration.options()
-            })
+            run(
+                &arguments.for_tests,
+                Options {
+                    admin_file: arguments.admin_file,
+                    admin_peers: arguments.admin_peers,
+                    schema_registry: arguments.registry.address(),
+                    schema_registry_file: arguments.schema_registry_file,
+                    ready_file: arguments.ready_file,
+                    admin_listener: arguments.admin_listener,
+                    ephemeral: arguments.ephemeral,
+                    ephemeral_id: arguments.ephemeral_id,
+                    ..arguments.configuration.options()
+                },
+            )
         }
     }
 }
@@ -223,10 +268,19 @@ fn mistaken(properties: Option<&Path>) -> Option<String> {
     is_word.then(text)
 }
 
-fn run(mut options: Options) -> ExitCode {
+fn run(for_tests: &ForTests, mut options: Options) -> ExitCode {
     options.commit = COMMIT;
-    let named = std::env::var_os(READY_FILE_VARIABLE).filter(|path| !path.is_empty());
-    options.ready_file = options.ready_file.or(named.map(PathBuf::from));
+    options.ready_file = options.ready_file.or_else(|| path_in(READY_FILE_VARIABLE));
+    options.admin_file = options.admin_file.or_else(|| path_in(ADMIN_FILE_VARIABLE));
+    options.schema_registry = options.schema_registry.or_else(|| WithRegistry::default().address());
+    options.schema_registry_file = options.schema_registry_file.or_else(|| path_in(schema_registry::FILE_VARIABLE));
+    match for_tests.chosen() {
+        Ok(it) => (options.test_controls, options.ui, options.as_version) = (it.test_controls, it.ui, it.as_version),
+        Err(reason) => {
+            eprintln!("ottla: {reason}");
+            return ExitCode::FAILURE;
+        }
+    }
     if let Err(error) = logging::init() {
         eprintln!("ottla: the log cannot be written: {error}");
         return ExitCode::FAILURE;

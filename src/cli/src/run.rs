@@ -4,6 +4,8 @@
 //! use the broker to clean up. The command keeps standard input, output and error to itself.
 
 use crate::cluster::{self, node};
+use crate::for_tests::ForTests;
+use crate::schema_registry::WithRegistry;
 use clap::Args;
 use ottla_broker::boot::{Options, ephemeral, explain_config};
 use ottla_os::signal::Signal;
@@ -20,6 +22,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 const BOOTSTRAP_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
+const ADMIN_URL_VARIABLE: &str = "OTTLA_ADMIN_URL";
+const REGISTRY_URL_VARIABLE: &str = "SCHEMA_REGISTRY_URL";
 /// The exit codes of `env` and `timeout`, which commands seldom have themselves.
 const NO_BROKER: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
@@ -35,7 +39,9 @@ Examples:
   ottla run -- sh -c 'ottla kafka-topics --bootstrap-server \"$KAFKA_BOOTSTRAP_SERVERS\" --list'
 
 The broker ignores KAFKA_* variables; the command gets them. With several nodes the command can call
-`ottla cluster kill|pause|resume|restart NODE`. The exit code is the command's, or 125 if no broker started.";
+`ottla cluster kill|pause|resume|restart NODE`. It finds an admin listener in $OTTLA_ADMIN_URL,
+and a schema registry in $SCHEMA_REGISTRY_URL.
+The exit code is the command's, or 125 if no broker started.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
@@ -55,6 +61,12 @@ pub struct RunArguments {
     /// Where the first node answers /health, /ready and /metrics; the others take the ports that follow.
     #[arg(long, value_name = "[HOST:]PORT")]
     admin_listener: Option<String>,
+
+    #[command(flatten)]
+    for_tests: ForTests,
+
+    #[command(flatten)]
+    registry: WithRegistry,
 
     /// Keeps the broker's log in this file. Those of several nodes are added when the command has ended.
     #[arg(long, value_name = "FILE")]
@@ -102,6 +114,17 @@ async fn run_command(
     command.args(rest).env(BOOTSTRAP_VARIABLE, bootstrap);
     if broker.nodes > 1 {
         command.env(cluster::DIR_VARIABLE, &broker.dir);
+    }
+    // The first node takes the controls for all.
+    let admin = std::fs::read_to_string(broker.dir.join("admin")).unwrap_or_default();
+    if let Some(url) = admin.trim().split(',').next().filter(|url| !url.is_empty()) {
+        command.env(ADMIN_URL_VARIABLE, url);
+        if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.ui) {
+            eprintln!("ottla: the page is at {url}/");
+        }
+    }
+    if let Ok(urls) = std::fs::read_to_string(broker.dir.join("schema-registry")) {
+        command.env(REGISTRY_URL_VARIABLE, urls.trim());
     }
     let mut child = match command.spawn() {
         Ok(child) => child,
@@ -206,11 +229,22 @@ impl Broker {
         for name in of_kafka.chain(node::chosen_variables().map(OsString::from)) {
             command.env_remove(name);
         }
+        let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
+        let admin_listener = arguments.admin_listener.as_deref().or(chosen.needs_admin_listener().then_some("0"));
+        if let Some(address) = admin_listener {
+            command.arg(format!("--admin-listener={address}")).arg("--admin-file").arg(dir.join("admin"));
+        }
+        if let Some(address) = arguments.registry.address() {
+            command
+                .arg(format!("--schema-registry={address}"))
+                .arg("--schema-registry-file")
+                .arg(dir.join("schema-registry"));
+        }
         let mut child = command
             .args(["--ephemeral", "--ephemeral-id", &id, "--stop-with-parent", "--ready-file"])
             .arg(dir.join("ready"))
             .args(port.map(|port| format!("--port={port}")))
-            .args(arguments.admin_listener.iter().map(|address| format!("--admin-listener={address}")))
+            .args(arguments.for_tests.arguments())
             .args(arguments.overrides.iter().map(|text| format!("--override={text}")))
             .stdin(Stdio::null())
             .stdout(log.as_ref().map(File::try_clone).transpose()?.map_or_else(Stdio::null, Stdio::from))

@@ -10,14 +10,15 @@ readonly NODE_ID=${POD_NAME##*-}
 readonly HOST=$POD_NAME.$PODS_DOMAIN
 
 main() {
-    local admin=0.0.0.0
+    local everywhere=0.0.0.0
     check_controllers
     if [[ -d $USERS ]]; then write_users; fi
     { cat /etc/ottla/chart/server.properties && own_properties; } >"$RUN/server.properties"
-    if [[ $POD_IP == *:* ]]; then admin='[::]'; fi
+    if [[ $POD_IP == *:* ]]; then everywhere='[::]'; fi
+    if [[ ${OTTLA_SCHEMA_REGISTRY-} =~ ^[0-9]+$ ]]; then OTTLA_SCHEMA_REGISTRY=$everywhere:$OTTLA_SCHEMA_REGISTRY; fi
     umask 007
     # With CLUSTER_ID the node formats an empty volume. As a controller it then has no vote until it has caught up.
-    exec ottla "$RUN/server.properties" --admin-listener "$admin:9404"
+    exec ottla "$RUN/server.properties" --admin-listener "$everywhere:9404"
 }
 
 refuse() {

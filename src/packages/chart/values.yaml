@@ -58,6 +58,11 @@ acls:
   # Such as User:admin. The nodes are super users anyway.
   superUsers: []
 
+schemaRegistry:
+  # Every pod serves a schema registry with Confluent's API, on port 8081 of the Service for clients. It has the TLS
+  # and the authentication of the Kafka listeners. The Services of `external` do not have this port.
+  enabled: false
+
 # Access from outside of Kubernetes, by a Service for each pod.
 external:
   # NodePort, LoadBalancer, or empty for none.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,6 +14,9 @@ import (
 type Cluster struct {
 	// BootstrapServers is host:port of each node, joined by commas.
 	BootstrapServers string
+	// SchemaRegistryURL has the URL of each node, joined by commas. It is empty without Options.SchemaRegistry.
+	SchemaRegistryURL string
+	*Controls
 
 	directory string
 	process   *process
@@ -21,7 +25,13 @@ type Cluster struct {
 // StartCluster returns an empty cluster that serves until the test ends. If it cannot, the test fails with the reason.
 func StartCluster(t testing.TB, nodes int, settings Settings) *Cluster {
 	t.Helper()
-	cluster, err := NewCluster(nodes, settings)
+	return Options{}.StartCluster(t, nodes, settings)
+}
+
+// StartCluster is the function StartCluster with these options.
+func (o Options) StartCluster(t testing.TB, nodes int, settings Settings) *Cluster {
+	t.Helper()
+	cluster, err := o.NewCluster(nodes, settings)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,13 +41,28 @@ func StartCluster(t testing.TB, nodes int, settings Settings) *Cluster {
 
 // NewCluster is StartCluster for where there is no test, such as TestMain. The caller stops the cluster.
 func NewCluster(nodes int, settings Settings) (*Cluster, error) {
+	return Options{}.NewCluster(nodes, settings)
+}
+
+// NewCluster is the function NewCluster with these options.
+func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
 	id := newID()
-	process, err := serve(id, settings, &output{}, "cluster", "--nodes="+strconv.Itoa(nodes))
+	words := append([]string{"cluster", "--nodes=" + strconv.Itoa(nodes)}, o.flags(id, "0")...)
+	process, err := serve(id, settings, &output{}, "", words...)
 	if err != nil {
 		return nil, err
 	}
-	return &Cluster{BootstrapServers: process.address, directory: id.directory(), process: process}, nil
+	return &Cluster{
+		BootstrapServers:  process.address,
+		SchemaRegistryURL: process.registryURL,
+		Controls:          newControls(process.adminURLs),
+		directory:         id.directory(),
+		process:           process,
+	}, nil
 }
+
+// AdminURLs returns http://host:port of each node's admin listener.
+func (c *Cluster) AdminURLs() []string { return slices.Clone(c.urls) }
 
 // Log returns what a node has logged so far. Stop removes it.
 func (c *Cluster) Log(node int) (string, error) {
@@ -64,6 +89,9 @@ func (c *Cluster) Stop() {
 	for _, line := range strings.SplitAfter(log, "\n") {
 		warnOfUnknownKey(line)
 	}
+	for at := range c.urls {
+		c.setSilent(at+1, true)
+	}
 	c.process.stop()
 }
 
@@ -72,5 +100,6 @@ func (c *Cluster) ask(action string, node int) error {
 	if err != nil {
 		return fmt.Errorf("%s (%w)", strings.TrimSpace(string(said)), err)
 	}
+	c.setSilent(node, action == "kill" || action == "pause")
 	return nil
 }

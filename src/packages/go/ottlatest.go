@@ -3,6 +3,7 @@
 package ottlatest
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"maps"
@@ -18,12 +19,37 @@ const janitorScript = `trap "" HUP INT TERM; read line; rm -rf "$0"`
 // Settings has keys of Kafka's server.properties. It may be nil.
 type Settings map[string]string
 
+// Options has what is no key of server.properties. Its methods are the functions of the same names.
+type Options struct {
+	// AsVersion is the Kafka release, such as "3.6", whose API versions the broker keeps to.
+	AsVersion string
+	// SchemaRegistry makes the broker serve a schema registry, at SchemaRegistryURL.
+	SchemaRegistry bool
+}
+
+// flags are no variables, so that an older binary refuses them.
+func (o Options) flags(id id, registryPort string) (flags []string) {
+	if o.AsVersion != "" {
+		flags = append(flags, "--as-version="+o.AsVersion)
+	}
+	if o.SchemaRegistry {
+		flags = append(flags, "--schema-registry="+registryPort, "--schema-registry-file="+id.registryFile())
+	}
+	return flags
+}
+
 // Broker is a running broker. It ends with this process at the latest.
 type Broker struct {
 	// BootstrapServers is host:port.
 	BootstrapServers string
+	// AdminURL is http://host:port of the admin listener.
+	AdminURL string
+	// SchemaRegistryURL is empty without Options.SchemaRegistry.
+	SchemaRegistryURL string
+	*Controls
 
 	id       id
+	options  Options
 	settings Settings
 	log      output
 
@@ -36,7 +62,13 @@ type Broker struct {
 // Start returns an empty broker that serves until the test ends. If it cannot, the test fails with the reason.
 func Start(t testing.TB, settings Settings) *Broker {
 	t.Helper()
-	broker, err := New(settings)
+	return Options{}.Start(t, settings)
+}
+
+// Start is the function Start with these options.
+func (o Options) Start(t testing.TB, settings Settings) *Broker {
+	t.Helper()
+	broker, err := o.New(settings)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,14 +77,18 @@ func Start(t testing.TB, settings Settings) *Broker {
 }
 
 // New is Start for where there is no test, such as TestMain. The caller stops the broker.
-func New(settings Settings) (*Broker, error) {
-	b := &Broker{id: newID(), settings: Settings{"listeners": "PLAINTEXT://127.0.0.1:0"}}
+func New(settings Settings) (*Broker, error) { return Options{}.New(settings) }
+
+// New is the function New with these options.
+func (o Options) New(settings Settings) (*Broker, error) {
+	b := &Broker{id: newID(), options: o, settings: Settings{"listeners": "PLAINTEXT://127.0.0.1:0"}}
 	maps.Copy(b.settings, settings)
-	process, err := serve(b.id, b.settings, &b.log)
+	process, err := serve(b.id, b.settings, &b.log, "0", o.flags(b.id, "0")...)
 	if err != nil {
 		return nil, err
 	}
-	b.process, b.BootstrapServers = process, process.address
+	b.process, b.BootstrapServers, b.SchemaRegistryURL = process, process.address, process.registryURL
+	b.Controls, b.AdminURL = newControls(process.adminURLs), strings.Join(process.adminURLs, "")
 	return b, nil
 }
 
@@ -80,9 +116,12 @@ func (b *Broker) Restart() error {
 	if strings.Contains(b.settings["listeners"], ":0") {
 		port = []string{"--port", b.BootstrapServers[strings.LastIndex(b.BootstrapServers, ":")+1:]}
 	}
-	process, err := serve(b.id, b.settings, &b.log, port...)
+	adminPort := cmp.Or(b.AdminURL[strings.LastIndex(b.AdminURL, ":")+1:], "0")
+	flags := b.options.flags(b.id, b.SchemaRegistryURL[strings.LastIndex(b.SchemaRegistryURL, ":")+1:])
+	process, err := serve(b.id, b.settings, &b.log, adminPort, append(flags, port...)...)
 	b.process = process
 	if err == nil {
+		b.setSilent(1, false)
 		_ = b.janitor.Process.Kill() // fails only when it has ended already
 	}
 	b.endJanitor()
@@ -94,6 +133,7 @@ func (b *Broker) Stop() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.process != nil {
+		b.setSilent(1, true)
 		b.process.stop()
 		b.process = nil
 		b.endJanitor()
@@ -115,6 +155,7 @@ func (b *Broker) kill() (err error) {
 		}
 		b.janitor = janitor
 	}
+	b.setSilent(1, true)
 	b.process.kill()
 	return nil
 }

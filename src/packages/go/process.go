@@ -24,6 +24,8 @@ func newID() id { return id(fmt.Sprintf("%016x", rand.Uint64())) }
 
 func (i id) directory() string { return filepath.Join(os.TempDir(), "ottla-"+string(i)) }
 
+func (i id) registryFile() string { return filepath.Join(i.directory(), "schema-registry") }
+
 // output is what processes have written.
 type output struct {
 	mu   sync.Mutex
@@ -44,19 +46,27 @@ func (o *output) String() string {
 
 // process is one run of the binary.
 type process struct {
-	address string
-	cmd     *exec.Cmd
-	ended   chan struct{}
+	address     string
+	adminURLs   []string
+	registryURL string
+	cmd         *exec.Cmd
+	ended       chan struct{}
 }
 
-// serve runs the binary, and returns when it serves.
-func serve(id id, settings Settings, log *output, words ...string) (*process, error) {
+// serve runs the binary, and returns when it serves. A cluster gets no adminPort: it chooses its own.
+func serve(id id, settings Settings, log *output, adminPort string, words ...string) (*process, error) {
 	readyFile := id.directory() + ".ready"
 	words = append(words, "--ephemeral", "--ephemeral-id="+string(id), "--stop-with-parent", "--ready-file="+readyFile)
 	for key, value := range settings {
 		words = append(words, "--override="+key+"="+value)
 	}
 	p := &process{cmd: command(binary(), words...), ended: make(chan struct{})}
+	// Variables, not flags, so that an older binary starts too.
+	adminFile := filepath.Join(id.directory(), "admin")
+	p.cmd.Env = append(p.cmd.Env, "OTTLA_TEST_CONTROLS=1", "OTTLA_ADMIN_FILE="+adminFile)
+	if adminPort != "" {
+		p.cmd.Env = append(p.cmd.Env, "OTTLA_ADMIN_LISTENER="+adminPort)
+	}
 	spawned := make(chan error)
 	go p.run(spawned, log)
 	if err := <-spawned; err != nil {
@@ -65,6 +75,12 @@ func serve(id id, settings Settings, log *output, words ...string) (*process, er
 	if err := p.waitFor(readyFile); err != nil {
 		p.stop()
 		return nil, fmt.Errorf("%w:\n%s", err, log)
+	}
+	if urls, err := os.ReadFile(adminFile); err == nil {
+		p.adminURLs = strings.Split(strings.TrimSpace(string(urls)), ",")
+	}
+	if urls, err := os.ReadFile(id.registryFile()); err == nil {
+		p.registryURL = strings.TrimSpace(string(urls))
 	}
 	return p, nil
 }

@@ -3,9 +3,71 @@
 /** Keys of Kafka's server.properties. */
 export type Settings = Readonly<Record<string, string | number | boolean>>;
 
-export interface Broker extends AsyncDisposable {
+export interface Options {
+  /** The Kafka release, such as "3.6", whose API versions the broker keeps to. */
+  readonly asVersion?: string;
+  /** Whether to serve a schema registry, at `schemaRegistryUrl`. */
+  readonly schemaRegistry?: boolean;
+}
+
+/** A request must match all of `topic` to `clientId`. Give one effect: `error`, `delayMs`, `disconnect` or `loseReply`. */
+export interface FaultOptions {
+  readonly topic?: string;
+  readonly partition?: number;
+  readonly group?: string;
+  readonly transactionalId?: string;
+  readonly clientId?: string;
+  /** The work is not done, and gets an error such as "NOT_ENOUGH_REPLICAS". */
+  readonly error?: string;
+  /** The work is done at once, and the response comes later. */
+  readonly delayMs?: number;
+  /** The work is not done, and the connection closes. */
+  readonly disconnect?: boolean;
+  /** The work is done, and the connection closes. */
+  readonly loseReply?: boolean;
+  /** Ends the fault after this many requests. */
+  readonly times?: number;
+  /** Ends the fault after this much real time. */
+  readonly forMs?: number;
+}
+
+/** A fault that is set. `await using` removes it. */
+export interface Fault extends AsyncDisposable {
+  /** How many requests the fault has hit. `remove` keeps the count; clearFaults, reset and a restart lose it. */
+  hits(): Promise<number>;
+  /** Ends the fault. It does nothing if the fault is gone already. */
+  remove(): Promise<void>;
+}
+
+/** The test controls. One that is refused rejects with the broker's message. */
+export interface Controls {
+  /** Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication. */
+  login(user: string, password: string): void;
+  /** Makes requests of an API, such as "Produce", fail. */
+  fault(api: string, options: FaultOptions): Promise<Fault>;
+  /** Removes all faults. */
+  clearFaults(): Promise<void>;
+  /** Makes a consumer group rebalance. Resolves when that has begun. */
+  rebalance(group: string): Promise<void>;
+  /** Fences a producer as a second one with its id would, and aborts its open transaction. */
+  fence(transactionalId: string): Promise<void>;
+  /** Moves the broker's clock forward. What became due, such as retention, has happened when this resolves. */
+  advance(ms: number): Promise<void>;
+  /** Deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay. */
+  reset(): Promise<void>;
+  /** Keeps topics, records and committed offsets in memory for `restore`. A restart forgets them. */
+  snapshot(name: string): Promise<void>;
+  /** Resets, and then brings back what a snapshot has. */
+  restore(name: string): Promise<void>;
+}
+
+export interface Broker extends Controls, AsyncDisposable {
   /** `host:port` */
   readonly bootstrapServers: string;
+  /** `http://host:port` of the admin listener. */
+  readonly adminUrl: string;
+  /** The URL of the schema registry. It is empty without the option `schemaRegistry`. */
+  readonly schemaRegistryUrl: string;
   /** What the broker has logged so far, also before restarts. */
   log(): string;
   /** Ends the broker as a crash does. Its data stay for `restart`. */
@@ -20,9 +82,13 @@ export interface Broker extends AsyncDisposable {
 }
 
 /** Its nodes are 1, 2, …, each of them broker and controller. */
-export interface Cluster extends AsyncDisposable {
+export interface Cluster extends Controls, AsyncDisposable {
   /** `host:port` of each node, joined by commas. */
   readonly bootstrapServers: string;
+  /** `http://host:port` of each node's admin listener. */
+  readonly adminUrls: readonly string[];
+  /** The URL of each node's schema registry, joined by commas. It is empty without the option `schemaRegistry`. */
+  readonly schemaRegistryUrl: string;
   /** What a node has logged so far. `stop` removes it. */
   log(node: number): string;
   /** Ends a node as a crash does. */
@@ -33,6 +99,10 @@ export interface Cluster extends AsyncDisposable {
   resume(node: number): Promise<void>;
   /** Stops a node cleanly if it runs, and starts it. Waits until it serves, unless a majority of the nodes is down. */
   restart(node: number): Promise<void>;
+  /** Makes a node the leader of a partition, by default the next in-sync replica. Resolves to the new leader. */
+  moveLeader(topic: string, partition: number, to?: number): Promise<number>;
+  /** As `moveLeader`, for the coordinator of a group or of a transactional id. */
+  moveCoordinator(of: { group: string } | { transactionalId: string }, to?: number): Promise<number>;
   /** Ends all nodes and removes their data. A second call does nothing. */
   stop(): Promise<void>;
 }
@@ -41,10 +111,10 @@ export interface Cluster extends AsyncDisposable {
  * Starts an empty broker on a free port. Resolves when it serves, or rejects with its reason.
  * It ends at the latest with the process or worker thread that started it, and keeps neither alive.
  */
-export function start(settings?: Settings): Promise<Broker>;
+export function start(settings?: Settings, options?: Options): Promise<Broker>;
 
 /** As `start`, for a cluster: by default of three nodes. */
-export function startCluster(nodes?: number, settings?: Settings): Promise<Cluster>;
+export function startCluster(nodes?: number, settings?: Settings, options?: Options): Promise<Cluster>;
 
 /** $OTTLA_BIN, or the binary of this package. */
 export function binary(): string;

@@ -9,6 +9,7 @@ const { join } = require("node:path");
 // Not the global ones, which tests replace with fake timers.
 const { setTimeout, clearTimeout } = require("node:timers");
 const { promisify } = require("node:util");
+const { connect } = require("./controls");
 const { packed } = require("./packed");
 
 const PATIENCE_MS = 60_000;
@@ -23,14 +24,17 @@ function binary() {
 }
 
 /** @type {typeof import("./index").start} */
-async function start(settings = {}) {
+async function start(settings = {}, options = {}) {
   const { id, directory } = newDirectory();
   const all = { listeners: "PLAINTEXT://127.0.0.1:0", ...settings };
-  let running = await serve([], id, all);
+  let running = await serve(versionFlags(options), id, all, options.schemaRegistry ? "0" : "", "0");
+  const { schemaRegistryUrl } = running;
+  const adminUrl = running.adminUrls[0] ?? "";
   const bootstrapServers = running.address;
   const port = `${all.listeners}`.includes(":0") ? [`--port=${bootstrapServers.split(":").at(-1)}`] : [];
   let earlierLog = "";
   let isStopped = false;
+  let isRunning = true;
   /** @type {Awaited<ReturnType<typeof run>> | undefined} */
   let janitor;
 
@@ -38,17 +42,22 @@ async function start(settings = {}) {
     if (isStopped) throw new Error("the broker is stopped, and its data are removed");
     // A broker that is down cannot remove its data when this process ends.
     janitor ??= await run("/bin/sh", ["-c", JANITOR, directory]);
+    isRunning = false;
     await running.end("SIGKILL");
   }
 
   async function restart() {
     await kill();
-    const next = await serve(port, id, all).catch(async (error) => {
+    const adminPort = adminUrl.split(":").at(-1) || "0";
+    const registryPort = schemaRegistryUrl.split(":").at(-1) ?? "";
+    const words = [...versionFlags(options), ...port];
+    const next = await serve(words, id, all, registryPort, adminPort).catch(async (error) => {
       await stop();
       throw error;
     });
     earlierLog += running.log();
     running = next;
+    isRunning = true;
     await janitor?.end("SIGKILL");
     janitor = undefined;
   }
@@ -56,6 +65,7 @@ async function start(settings = {}) {
   async function stop() {
     if (isStopped) return;
     isStopped = true;
+    isRunning = false;
     await running.end("SIGTERM");
     janitor?.child.stdin.end();
     await janitor?.end(0);
@@ -69,7 +79,10 @@ async function start(settings = {}) {
     return done;
   };
   return {
+    ...connect(running.adminUrls, () => isRunning).controls,
     bootstrapServers,
+    adminUrl,
+    schemaRegistryUrl,
     log: () => earlierLog + running.log(),
     kill: queued(kill),
     restart: queued(restart),
@@ -79,19 +92,35 @@ async function start(settings = {}) {
 }
 
 /** @type {typeof import("./index").startCluster} */
-async function startCluster(nodes = 3, settings = {}) {
+async function startCluster(nodes = 3, settings = {}, options = {}) {
   const { id, directory } = newDirectory();
-  const { address, end } = await serve(["cluster", `--nodes=${nodes}`], id, settings);
+  const words = ["cluster", `--nodes=${nodes}`, ...versionFlags(options)];
+  const registryPort = options.schemaRegistry ? "0" : "";
+  const { address, adminUrls, schemaRegistryUrl, end } = await serve(words, id, settings, registryPort);
+  const runningNodes = new Set(adminUrls.map((_, at) => at + 1));
+  const { controls, moves } = connect([...adminUrls], (node) => runningNodes.has(node));
   const log = (/** @type {number} */ node) => readFileSync(join(directory, `node-${node}`, "log"), "utf8");
   const ask = (/** @type {string} */ action) => async (/** @type {number} */ node) => {
     await promisify(execFile)(binary(), ["cluster", action, `${node}`, `--dir=${directory}`], { env: environment() });
+    if (action === "kill" || action === "pause") runningNodes.delete(Number(node));
+    else runningNodes.add(Number(node));
   };
   async function stop() {
     if (existsSync(join(directory, "node-1", "log"))) warnOfUnknownKeys(log(1));
+    runningNodes.clear();
     await end("SIGTERM");
   }
   const actions = { kill: ask("kill"), pause: ask("pause"), resume: ask("resume"), restart: ask("restart") };
-  return { bootstrapServers: address, log, ...actions, stop, [Symbol.asyncDispose]: stop };
+  const addresses = { bootstrapServers: address, adminUrls, schemaRegistryUrl };
+  return { ...addresses, log, ...actions, ...controls, ...moves, stop, [Symbol.asyncDispose]: stop };
+}
+
+/**
+ * A flag, not a variable, so that an older binary refuses it.
+ * @param {import("./index").Options} options
+ */
+function versionFlags({ asVersion }) {
+  return asVersion === undefined ? [] : [`--as-version=${asVersion}`];
 }
 
 /** An --ephemeral-id and its directory. It is short, because a cluster has a socket there, whose path has a limit. */
@@ -105,13 +134,20 @@ function newDirectory() {
  * @param {string[]} words
  * @param {string} id
  * @param {import("./index").Settings} settings
+ * @param {string} registryPort Empty for no schema registry.
+ * @param {string} [adminListener] A cluster chooses its admin ports itself.
  */
-async function serve(words, id, settings) {
+async function serve(words, id, settings, registryPort, adminListener) {
+  const adminFile = join(tmpdir(), `ottla-${id}`, "admin");
+  // Variables, not flags, so that an older binary starts too.
+  const variables = { OTTLA_TEST_CONTROLS: "1", OTTLA_ADMIN_FILE: adminFile, OTTLA_ADMIN_LISTENER: adminListener };
   const readyFile = join(tmpdir(), `ottla-${id}.ready`);
   const flags = ["--ephemeral", `--ephemeral-id=${id}`, "--stop-with-parent", `--ready-file=${readyFile}`];
+  const registryFile = join(tmpdir(), `ottla-${id}`, "schema-registry");
+  if (registryPort) flags.push(`--schema-registry=${registryPort}`, `--schema-registry-file=${registryFile}`);
   const overrides = Object.entries(settings).map(([key, value]) => `--override=${key}=${value}`);
   const program = binary();
-  const { child, log, end } = await run(program, [...words, ...flags, ...overrides]).catch((cause) => {
+  const { child, log, end } = await run(program, [...words, ...flags, ...overrides], variables).catch((cause) => {
     throw new Error(`${program} cannot be run (OTTLA_BIN names the binary): ${cause.message}`, { cause });
   });
   child.once("close", () => warnOfUnknownKeys(log()));
@@ -127,17 +163,20 @@ async function serve(words, id, settings) {
   const address = readFileSync(readyFile, "utf8").trim();
   // A killed broker would leave it behind, and the next start would seem ready at once.
   rmSync(readyFile);
-  return { address, log, end };
+  const adminUrls = existsSync(adminFile) ? readFileSync(adminFile, "utf8").trim().split(",") : [];
+  const schemaRegistryUrl = registryPort && readFileSync(registryFile, "utf8").trim();
+  return { address, adminUrls, schemaRegistryUrl, log, end };
 }
 
 /**
  * Starts a process that does not keep this one alive.
  * @param {string} program
  * @param {string[]} args
+ * @param {NodeJS.ProcessEnv} [variables]
  */
-async function run(program, args) {
+async function run(program, args, variables) {
   // In a session of its own it can still clean up when the whole process group is killed.
-  const child = spawn(program, args, { env: environment(), detached: true });
+  const child = spawn(program, args, { env: { ...environment(), ...variables }, detached: true });
   const closed = new Promise((resolve) => child.once("close", resolve));
   await once(child, "spawn");
   let log = "";

@@ -204,7 +204,7 @@ impl Machine {
     }
 
     pub fn clock(&self, now: u64) -> Now {
-        Now { mono_ms: now - self.born, wall_ms: WALL_MS + now as i64 + self.skew_ms }
+        Now { mono_ms: now - self.born, wall_ms: WALL_MS + now as i64 + self.skew_ms, ahead_ms: 0 }
     }
 
     /// The first three vote.

@@ -15,6 +15,8 @@ import (
 
 type actions map[string]func(node int) error
 
+var options = ottlatest.Options{AsVersion: os.Getenv("AS_VERSION"), SchemaRegistry: os.Getenv("SCHEMA_REGISTRY") != ""}
+
 // The main thread never ends, so no other goroutine may get it.
 func init() { runtime.LockOSThread() }
 
@@ -44,28 +46,32 @@ func main() {
 }
 
 func broker(settings ottlatest.Settings) actions {
-	b, err := ottlatest.New(settings)
+	b, err := options.New(settings)
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(b.BootstrapServers)
 	return actions{
-		"kill":    func(int) error { return b.Kill() },
-		"restart": func(int) error { return b.Restart() },
-		"log":     func(int) error { fmt.Println(b.Log()); return nil },
-		"stop":    func(int) error { b.Stop(); return nil },
+		"kill":     func(int) error { return b.Kill() },
+		"restart":  func(int) error { return b.Restart() },
+		"clear":    func(int) error { return b.ClearFaults() },
+		"log":      func(int) error { fmt.Println(b.Log()); return nil },
+		"stop":     func(int) error { b.Stop(); return nil },
+		"registry": func(int) error { fmt.Println(b.SchemaRegistryURL); return nil },
 	}
 }
 
 func cluster(nodes int, settings ottlatest.Settings) actions {
-	c, err := ottlatest.NewCluster(nodes, settings)
+	c, err := options.NewCluster(nodes, settings)
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(c.BootstrapServers)
 	return actions{
 		"kill": c.Kill, "pause": c.Pause, "resume": c.Resume, "restart": c.Restart,
-		"log":  func(node int) error { text, err := c.Log(node); fmt.Println(text); return err },
-		"stop": func(int) error { c.Stop(); return nil },
+		"log":      func(node int) error { text, err := c.Log(node); fmt.Println(text); return err },
+		"stop":     func(int) error { c.Stop(); return nil },
+		"clear":    func(int) error { return c.ClearFaults() },
+		"registry": func(int) error { fmt.Println(c.SchemaRegistryURL); return nil },
 	}
 }

@@ -1,5 +1,6 @@
 //! What the command line and the environment say about a start.
 
+use crate::node::as_version::Release;
 use crate::time::MovableClock;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,8 +19,19 @@ pub struct Options {
     pub port: Option<u16>,
     /// A file that is written once the node serves.
     pub ready_file: Option<PathBuf>,
-    /// `PORT` or `HOST:PORT` for probes and metrics.
+    /// `PORT` or `HOST:PORT` for probes, metrics, the test controls and the page.
     pub admin_listener: Option<String>,
+    /// A file that gets the admin listener's URL, before the ready file.
+    pub admin_file: Option<PathBuf>,
+    /// Ids and admin listeners (`HOST:PORT`) of the nodes of a development cluster, to which controls are handed on.
+    pub admin_peers: Vec<(i32, String)>,
+    /// `PORT` or `HOST:PORT`.
+    pub schema_registry: Option<String>,
+    /// A file that gets the schema registry's URL, before the ready file.
+    pub schema_registry_file: Option<PathBuf>,
+    pub test_controls: bool,
+    pub ui: bool,
+    pub as_version: Option<&'static Release>,
     /// Keep data for the life of the process only.
     pub ephemeral: bool,
     /// Names the directory of an ephemeral node, which otherwise gets a random name.

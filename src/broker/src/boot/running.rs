@@ -36,6 +36,8 @@ pub struct RunningNode {
     pub(super) metadata_source: MetadataSource,
     pub(super) publisher: Option<JoinHandle<()>>,
     pub(super) ready_file: Option<PathBuf>,
+    /// Files, and the URLs that they get: of the admin listener, of the schema registry.
+    pub(super) url_files: Vec<(PathBuf, String)>,
     /// The directory of an ephemeral node, removed at the stop.
     pub(super) ephemeral: Option<PathBuf>,
     /// The locks of the log directories, held until the last file is closed.
@@ -83,6 +85,9 @@ impl RunningNode {
 
     /// Announces that the node serves: `/ready`, the lines that harnesses wait for, and the ready file.
     pub(super) fn announce(&self) -> Result<(), StartError> {
+        if let Some(controls) = &self.node.controls {
+            controls.first_image.get_or_init(|| self.node.metadata.image_full());
+        }
         self.node.serves.store(true, Ordering::Release);
         let id = self.node.id;
         if self.node.config.roles.broker {
@@ -97,6 +102,9 @@ impl RunningNode {
         let start_ms = self.node.clock.now().wall_ms;
         info!(target: "org.apache.kafka.common.utils.AppInfoParser", "Kafka startTimeMs: {start_ms}");
         info!(target: "kafka.server.KafkaRaftServer", "[KafkaRaftServer nodeId={id}] Kafka Server started");
+        for (path, url) in &self.url_files {
+            write_ready_file(path, url)?;
+        }
         match &self.ready_file {
             Some(path) => write_ready_file(path, &self.bootstrap),
             None => Ok(()),
@@ -117,7 +125,7 @@ impl RunningNode {
     pub(super) fn stop_hurried_by(mut self, hurry: impl Future<Output = ()>) -> Result<(), StartError> {
         let id = self.node.id;
         info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] shutting down");
-        if let Some(path) = &self.ready_file {
+        for path in self.ready_file.iter().chain(self.url_files.iter().map(|(path, _)| path)) {
             let _ = std::fs::remove_file(path);
         }
         let epoch = self.node.controller.broker_epoch();

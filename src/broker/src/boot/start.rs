@@ -24,8 +24,8 @@ use crate::coordinator::Coordinators;
 use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::security::Security;
-use crate::server::admin;
 use crate::server::listeners::{Bound, Listeners};
+use crate::server::{admin, http, schema_registry};
 use crate::telemetry::metrics::Metrics;
 use crate::time;
 use ottla_base::clock::Clock;
@@ -35,6 +35,7 @@ use ottla_base::rng::Rng;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
 use ottla_os::socket::SocketOptions;
+use ottla_registry::settings::Level;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +93,7 @@ fn boot(
     storage: Arc<dyn Storage>,
     control: Runtime,
 ) -> Result<RunningNode, StartError> {
-    if let Some(path) = &options.ready_file {
+    for path in options.ready_file.iter().chain(&options.admin_file).chain(&options.schema_registry_file) {
         ready_file::remove_stale(path)?;
     }
     let config = load_config(&options, ephemeral_dir.as_deref())?;
@@ -117,13 +118,20 @@ fn start_with(
 ) -> Result<RunningNode, StartError> {
     raise_open_files_limit();
     log_start(&config, options.commit);
+    if let Some(release) = options.as_version {
+        info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
+    }
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
     let release_rounds = Arc::new(ReleaseRounds::default());
     let data = data_runtime(&options, &release_rounds)?;
 
     let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
+    let is_needed = options.test_controls || options.ui || options.admin_file.is_some();
+    let admin = admin.or(is_needed.then_some(if options.port == Some(0) { "0" } else { admin::DEFAULT_PORT }));
     let admin = admin.map(admin::bind).transpose().map_err(failed)?;
+    let mut url_files = Vec::from_iter(options.admin_file.clone().zip(admin.as_ref().map(|bound| bound.url.clone())));
+    let (registry, default_level) = bind_registry(&options, &config)?;
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
     reserve::release(&dirs.metadata_dir);
     let socket_options =
@@ -136,6 +144,8 @@ fn start_with(
         options: &options,
         storage,
         clock,
+        skipped: Arc::default(),
+        default_level,
         security,
         metrics: Arc::new(Metrics::new(admin.is_some())),
         dirs: &dirs,
@@ -154,7 +164,9 @@ fn start_with(
     if let Some(listener) = admin {
         // Probes are answered before the logs are loaded, which may take longer than a probe waits.
         control
-            .block_on(async { admin::open(listener, node, data.handle().clone(), options.commit) })
+            .block_on(async {
+                admin::open(listener, node, data.handle().clone(), options.commit, &options.admin_peers)
+            })
             .map_err(failed)?;
     }
     if let Err(error) = control.block_on(register_in_time(node, &registration)) {
@@ -168,6 +180,12 @@ fn start_with(
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
     spawn_background_tasks(&wired, &registration, release_rounds, control.handle(), data.handle());
 
+    if let Some(bound) = registry {
+        let _entered = data.enter();
+        let url = schema_registry::open(bound, node).map_err(failed)?;
+        url_files.extend(options.schema_registry_file.map(|path| (path, url)));
+    }
+
     Ok(RunningNode {
         node: wired.node,
         bootstrap: bootstrap_server(&registration),
@@ -178,9 +196,26 @@ fn start_with(
         metadata_source: wired.metadata_source,
         publisher: Some(wired.publisher),
         ready_file: options.ready_file,
+        url_files,
         ephemeral,
         _locks: dirs.locks,
     })
+}
+
+/// The port of the schema registry, if it has one, and the level that holds while none is stored.
+fn bind_registry(options: &Options, config: &NodeConfig) -> Result<(Option<http::Bound>, Level), StartError> {
+    const NAME: &str = schema_registry::LEVEL_VARIABLE;
+    let level = |text| Level::parse(text).map_err(|allowed| failed(format!("{NAME} is {text:?}: {allowed}")));
+    let level = options.variable(NAME).map(level).transpose()?.unwrap_or_default();
+    let Some(address) = &options.schema_registry else { return Ok((None, level)) };
+    if !config.roles.broker {
+        warn!(target: "kafka.server.KafkaRaftServer", "This node is a controller only, and serves no schema registry");
+        return Ok((None, level));
+    }
+    // Nobody could reach the loopback of a container.
+    let is_in_image = options.variable("OTTLA_VOLUME").is_some() && address.parse::<u16>().is_ok();
+    let address = if is_in_image { format!("0.0.0.0:{address}") } else { address.clone() };
+    Ok((Some(schema_registry::bind(&address).map_err(failed)?), level))
 }
 
 fn log_start(config: &NodeConfig, commit: &str) {

@@ -12,7 +12,9 @@ use super::registration::Registration;
 use crate::controller::observer::ObserverThread;
 use crate::controller::thread::{ControllerThread, QuorumStart};
 use crate::controller::{ControllerHandle, MetadataCache, Notice};
-use crate::coordinator::{ApiSupport, Brokers, Coordinators, GroupCoordinators, Host, ShareCoordinators, Transactions};
+use crate::coordinator::{
+    ApiSupport, Brokers, Coordinators, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions,
+};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
@@ -28,11 +30,13 @@ use crate::security::Security;
 use crate::server::listeners::Listeners;
 use crate::telemetry::metrics::Metrics;
 use crate::time;
-use ottla_base::clock::Clock;
+use ottla_base::clock::{Clock, Now, Skipped, SkippingClock};
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use ottla_core::broker_lifecycle::BrokerLifecycle;
 use ottla_core::fetch_session::FetchSessions;
+use ottla_registry::machine::RegistryConfig;
+use ottla_registry::settings::Level;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -54,6 +58,9 @@ pub(super) struct Wiring<'a> {
     pub options: &'a Options,
     pub storage: Arc<dyn Storage>,
     pub clock: Arc<dyn Clock>,
+    pub skipped: Arc<Skipped>,
+    /// Of schemas, while none is stored.
+    pub default_level: Level,
     pub security: Arc<Security>,
     pub metrics: Arc<Metrics>,
     pub dirs: &'a Directories,
@@ -102,6 +109,11 @@ impl Wiring<'_> {
         Ok(Wired { node, metadata_source, publisher, notices, effects })
     }
 
+    fn skipping_clock(&self, after: fn(&Skipped, Now) -> Now) -> Arc<dyn Clock> {
+        let (clock, skipped) = (Arc::clone(&self.clock), Arc::clone(&self.skipped));
+        if self.options.test_controls { Arc::new(SkippingClock { clock, skipped, after }) } else { clock }
+    }
+
     fn replica_manager(
         &mut self,
         config: &NodeConfig,
@@ -110,7 +122,8 @@ impl Wiring<'_> {
         let parts = Parts {
             node_id: config.node_id,
             storage: Arc::clone(&self.storage),
-            clock: Arc::clone(&self.clock),
+            // Followers and flushes keep the machine's pace.
+            clock: self.skipping_clock(Skipped::after_on_calendar),
             dirs: self.dirs.dirs.clone(),
             metadata_dir: self.dirs.metadata_dir.clone(),
             config: config.broker.clone(),
@@ -180,7 +193,7 @@ impl Wiring<'_> {
             Arc::clone(&self.security.controllers),
         ));
         let host = Host {
-            clock: Arc::clone(&self.clock),
+            clock: self.skipping_clock(Skipped::after),
             metadata: Arc::clone(&metadata),
             runtime: self.data.clone(),
             dialer: Arc::clone(&self.security.brokers),
@@ -189,6 +202,11 @@ impl Wiring<'_> {
         let share_coordinators =
             ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), self.rng.fork());
         let dead_letter_leaders = Brokers::new(&config, &host, format!("dlq-client-{id}"));
+        let admin_brokers = Brokers::new(&config, &host, format!("broker-{id}-admin-listener"));
+        let (cluster_id, commit) = (self.dirs.cluster_id.clone(), self.options.commit);
+        let registry = RegistryConfig { cluster_id, default_level: self.default_level, commit };
+        let schemas =
+            Schemas::for_schemas(registry, self.options.schema_registry.is_some(), host.clone(), self.rng.fork());
         let groups = GroupCoordinators::new(&config, host, self.rng.fork());
         let transactions = Transactions::new(
             &config,
@@ -200,13 +218,17 @@ impl Wiring<'_> {
         );
         // Groups are loaded first: transactions send them markers.
         let coordinators: Vec<Arc<dyn Coordinators>> =
-            vec![groups.clone(), transactions.shards.clone(), share_coordinators.clone()];
+            vec![groups.clone(), transactions.shards.clone(), share_coordinators.clone(), schemas.clone()];
         let budget_bytes = usize::try_from(config.sockets.memory_budget_bytes).unwrap_or(usize::MAX);
         let session_partitions_max = FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES);
         Node {
             id,
             cluster_id: self.dirs.cluster_id.clone(),
             clock: Arc::clone(&self.clock),
+            skipped: Arc::clone(&self.skipped),
+            controls: self.options.test_controls.then(Default::default),
+            request_log: self.options.ui.then(Default::default),
+            as_version: self.options.as_version,
             budget: Budget::new(budget_bytes),
             peer_budget: Budget::new(budget_bytes / PEER_BUDGET_DIVISOR),
             connections: ConnectionCounts::new(limits.clone()),
@@ -219,7 +241,9 @@ impl Wiring<'_> {
             groups,
             transactions,
             share_coordinators,
+            schemas,
             dead_letter_leaders,
+            admin_brokers,
             api_support,
             coordinators,
             fetch_sessions: Mutex::new(FetchSessions::new(

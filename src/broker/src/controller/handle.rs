@@ -144,6 +144,13 @@ impl ControllerHandle {
         result
     }
 
+    /// The offset up to which a node needs the metadata to know all that has been decided, also for clients of other nodes.
+    pub async fn last_decided(&self, limit: Duration) -> Result<i64, ApiError> {
+        let nothing = Request::CreateTopics(Default::default());
+        let (decided, offset) = self.decide(nothing, i32::try_from(limit.as_millis()).unwrap_or(i32::MAX)).await;
+        decided.map(|_| offset)
+    }
+
     /// As [`ControllerHandle::request`], with the offset of the metadata that the answer depends on.
     pub async fn decide(&self, request: Request, timeout_ms: i32) -> Decided {
         // Kafka's controller also drops a request whose time is over before it begins.

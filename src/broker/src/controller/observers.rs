@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn whoever_fetched_lately_is_shown_with_how_far_it_is() {
-        let at = |ms: u64| Now { mono_ms: ms, wall_ms: 1_000_000 + ms as i64 };
+        let at = |ms: u64| Now { mono_ms: ms, wall_ms: 1_000_000 + ms as i64, ahead_ms: 0 };
         let observers = Observers::default();
         observers.fetched(3, 7, Uuid::from_u128(1), 5, 9, at(10));
         observers.fetched(3, 8, Uuid::from_u128(2), 9, 9, at(20));

@@ -4,6 +4,7 @@
 
 use super::shards::Host;
 use crate::time::{self, Instant};
+use bytes::Bytes;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_client::connection::left_until;
 use ottla_client::{Node, Request, Session};
@@ -51,8 +52,27 @@ impl Brokers {
         request: &R,
         versions: RangeInclusive<i16>,
     ) -> Result<R::Response, KafkaError> {
-        let pool = self.pool(broker).ok_or(KafkaError::NetworkException)?;
-        let deadline = Instant::now() + self.timeout;
+        let exchange =
+            async |session: &mut Session, limit| session.ask(request, session.version(R::KEY, &versions)?, limit).await;
+        self.exchange(broker, R::KEY, exchange).await.map_err(|_| KafkaError::NetworkException)
+    }
+
+    /// The same with a body of our own API. BROKER_NOT_AVAILABLE says that it was not sent.
+    pub async fn call(&self, broker: i32, api_key: i16, body: &[u8], bytes_max: usize) -> Result<Bytes, KafkaError> {
+        let exchange = async |session: &mut Session, limit| {
+            Ok(session.connection.call(api_key, 0, body, bytes_max, limit).await?)
+        };
+        self.exchange(broker, api_key, exchange).await
+    }
+
+    async fn exchange<T>(
+        &self,
+        broker: i32,
+        api_key: i16,
+        ask: impl AsyncFnOnce(&mut Session, Duration) -> ottla_client::Result<T>,
+    ) -> Result<T, KafkaError> {
+        let pool = self.pool(broker).ok_or(KafkaError::BrokerNotAvailable)?;
+        let (deadline, mut failure) = (Instant::now() + self.timeout, KafkaError::BrokerNotAvailable);
         let exchange = async {
             let _turn = time::timeout_at(deadline, pool.turns.acquire()).await.map_err(std::io::Error::from)?;
             let idle =
@@ -61,18 +81,17 @@ impl Brokers {
                 Some(session) => session,
                 None => self.connect(broker, deadline).await?,
             };
-            let response = session.ask(request, session.version(R::KEY, &versions)?, left_until(deadline)).await?;
+            failure = KafkaError::NetworkException;
+            let response = ask(&mut session, left_until(deadline)).await?;
             pool.idle.lock().push(session);
             ottla_client::Result::Ok(response)
         };
-        tokio::select! {
+        let answered = tokio::select! {
             biased;
-            () = self.is_gone(broker, pool.broker_epoch) => Err(KafkaError::NetworkException),
-            answered = exchange => answered.map_err(|error| {
-                tracing::debug!(broker, api = R::KEY, "no answer: {error}");
-                KafkaError::NetworkException
-            }),
-        }
+            () = self.is_gone(broker, pool.broker_epoch) => None,
+            answered = exchange => answered.inspect_err(|error| tracing::debug!(broker, api = api_key, "no answer: {error}")).ok(),
+        };
+        answered.ok_or(failure)
     }
 
     async fn connect(&self, broker: i32, deadline: Instant) -> ottla_client::Result<Session> {

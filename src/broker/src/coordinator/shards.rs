@@ -29,7 +29,7 @@ use ottla_record::compression::Compression;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt::{self, Debug};
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -56,6 +56,13 @@ pub trait Kind: Debug + Send + Sync + 'static {
     type Machine: StateMachine;
     const NAME: &'static str;
     const TOPIC: &'static str;
+    /// Clients may write to the topic. Then the shard appends only behind what it has read; see [`Shards::follow`].
+    const HAS_OTHER_WRITERS: bool = false;
+
+    /// Whether this partition is loaded when the node begins to lead it.
+    fn is_wanted(&self, _index: i32) -> bool {
+        true
+    }
 
     /// One that knows nothing yet.
     fn machine(&self, leader_epoch: i32, image: &Arc<MetadataImage>) -> Self::Machine;
@@ -89,6 +96,15 @@ pub trait Coordinators: Debug + Send + Sync {
 
     /// Timers fire from now on.
     fn keep_time(self: Arc<Self>);
+
+    /// A test has skipped time: fires the timers that are due. With `checks`, periodic checks are due too.
+    fn on_time_skipped(&self, checks: bool);
+
+    /// The partitions whose shards are loading, or have not done and replicated all that is due.
+    fn unsettled(&self) -> Vec<i32>;
+
+    /// The earliest timer of the shards that are at rest, on the monotonic clock.
+    fn next_deadline(&self) -> Option<u64>;
 }
 
 /// The parts of the node that every coordinator works with.
@@ -156,6 +172,8 @@ struct ShardHandle<S: StateMachine> {
     place: Mutex<Place<S>>,
     /// Locked during an append: who has set it knows that none is under way, without waiting for a large operation.
     is_unloaded: Mutex<bool>,
+    /// Where the log ends for the shard. Changed under `is_unloaded`.
+    end_offset: AtomicI64,
 }
 
 impl<S: StateMachine> ShardHandle<S> {
@@ -181,6 +199,7 @@ enum Job<S: StateMachine> {
     Loaded,
     Replicated,
     Timers,
+    TimeSkipped,
     Unload,
 }
 
@@ -189,7 +208,7 @@ impl<S: StateMachine> Job<S> {
     fn steps(&self, shard: &Shard<S>, now: Now) -> usize {
         match self {
             Job::Request(request, _) => shard.state().steps(request, now),
-            Job::Read(_) => STEPS_LARGE,
+            Job::Read(_) | Job::TimeSkipped => STEPS_LARGE,
             Job::Loaded => usize::try_from(shard.end_offset()).unwrap_or(usize::MAX),
             Job::Replicated => shard.uncommitted(),
             Job::Timers | Job::Unload => 0,
@@ -293,6 +312,25 @@ impl<K: Kind> Shards<K> {
             self.enter(&handle, &mut *handle.lock_with_room()?, Job::Request(request, Some(sender)));
             Ok(receiver)
         }))
+    }
+
+    /// Loads a partition that this node leads, unless its shard has read all of it.
+    pub(super) fn follow(self: &Arc<Self>, replica: &Arc<Replica>) {
+        let slot = self.shards.read().get(&replica.index).map(Slot::handle);
+        let has_read_all = |handle: Arc<ShardHandle<K::Machine>>| {
+            let _no_append = handle.is_unloaded.lock();
+            Arc::ptr_eq(&handle.replica, replica)
+                && handle.end_offset.load(Ordering::Relaxed) == replica.view().log.log_end_offset
+        };
+        if slot.is_none_or(|slot| slot.is_ok_and(|handle| !has_read_all(handle))) {
+            self.unload(replica.index);
+            Arc::clone(self).load(vec![Arc::clone(replica)]);
+        }
+    }
+
+    /// Waits for a shard that is being loaded.
+    pub(super) async fn loaded(&self, index: i32) -> Result<(), KafkaError> {
+        self.active(Some(index)).await.map(drop)
     }
 
     /// Tells the shard of a partition, if there is one.
@@ -510,6 +548,7 @@ impl<K: Kind> Shards<K> {
                 // It is about to be unloaded. Where another leads by now, the log may hold something else at these offsets.
                 _ => Outcome::empty(),
             },
+            Job::TimeSkipped => shard.on_time_skipped(now),
             Job::Timers | Job::Unload => Outcome::empty(),
         };
         let replies = shard.settle_within(outcome, now, timer_steps, |entries| {
@@ -583,14 +622,18 @@ impl<K: Kind> Shards<K> {
             return Err(KafkaError::NotLeaderOrFollower);
         }
         let origin = AppendOrigin::Coordinator;
-        match replica.append_now(|token| PartitionAppend {
+        let end = K::HAS_OTHER_WRITERS.then(|| handle.end_offset.load(Ordering::Relaxed));
+        match replica.append_now_at(end, |token| PartitionAppend {
             batches: [batch].into(),
             origin,
             txn,
             acks: Acks::Leader,
             token,
         }) {
-            (Ok(info), high_watermark) => Ok(Appended { base_offset: info.first_offset, high_watermark }),
+            (Ok(info), high_watermark) => {
+                handle.end_offset.store(info.last_offset + 1, Ordering::Relaxed);
+                Ok(Appended { base_offset: info.first_offset, high_watermark })
+            }
             (Err(failure), _) => Err(errors::append(&failure)),
         }
     }
@@ -678,8 +721,9 @@ impl<K: Kind> Shards<K> {
         let handle = loaded.map(|loading| {
             let state =
                 ShardState { shard: loading.into_shard(), waiting: HashMap::new(), refusals: Refusals::default() };
+            let end_offset = state.shard.end_offset().into();
             let place = Mutex::new(Place { state: Some(Box::new(state)), backlog: VecDeque::new() });
-            Arc::new(ShardHandle { replica: Arc::clone(replica), place, is_unloaded: Mutex::new(false) })
+            Arc::new(ShardHandle { replica: Arc::clone(replica), place, is_unloaded: Mutex::new(false), end_offset })
         });
         // Locked before anybody can find it: what it decides on its own comes before what it is asked.
         let place = handle.as_ref().map(|handle| handle.place.lock());
@@ -769,9 +813,34 @@ impl<K: Kind> Coordinators for Shards<K> {
         }
     }
 
+    fn on_time_skipped(&self, checks: bool) {
+        for handle in self.active_handles() {
+            self.enter(&handle, &mut handle.place.lock(), if checks { Job::TimeSkipped } else { Job::Timers });
+        }
+        // The timer task sleeps for as long as was left before.
+        self.earlier.notify_one();
+    }
+
+    fn unsettled(&self) -> Vec<i32> {
+        let handles: Vec<_> = self.shards.read().iter().map(|(index, slot)| (*index, slot.handle())).collect();
+        let now = self.host.clock.now();
+        let is_busy =
+            |shard: &Shard<K::Machine>| shard.is_due(now) || shard.uncommitted() > 0 || shard.state().is_finishing();
+        let unsettled = handles.into_iter().filter(|(_, handle)| match handle {
+            Ok(handle) => handle.place.lock().state.as_ref().is_none_or(|state| is_busy(&state.shard)),
+            Err(error) => *error == KafkaError::CoordinatorLoadInProgress,
+        });
+        unsettled.map(|(index, _)| index).collect()
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
+        let handles = self.active_handles();
+        handles.iter().filter_map(|handle| handle.place.lock().state.as_ref()?.shard.next_deadline()).min()
+    }
+
     fn load(self: Arc<Self>, replicas: Vec<Arc<Replica>>) {
         let mut large = Vec::new();
-        for replica in replicas {
+        for replica in replicas.into_iter().filter(|replica| self.kind.is_wanted(replica.index)) {
             let number = self.next_load.fetch_add(1, Ordering::Relaxed);
             {
                 let mut shards = self.shards.write();
@@ -830,7 +899,8 @@ mod tests {
     #[test]
     fn refusals_are_logged_once_in_a_while_with_the_number_of_those_between() {
         let mut refusals = Refusals::default();
-        let noted = [5, 6, 10_004, 10_005, 10_006].map(|mono_ms| refusals.note(Now { mono_ms, wall_ms: 0 }));
+        let noted =
+            [5, 6, 10_004, 10_005, 10_006].map(|mono_ms| refusals.note(Now { mono_ms, wall_ms: 0, ahead_ms: 0 }));
         assert_eq!(noted, [Some(0), None, None, Some(2), None]);
     }
 }

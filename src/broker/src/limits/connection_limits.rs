@@ -178,7 +178,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    fn new() -> Arc<Activity> {
+    pub fn new() -> Arc<Activity> {
         Arc::new(Activity { opened: Instant::now(), last: AtomicU64::new(0) })
     }
 

@@ -2,26 +2,31 @@
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
 //! controller), [`shares`] (of share consumers), `topics` (those that come into being by being used), `streams_topics`
-//! (those that streams groups ask for).
+//! (those that streams groups ask for), [`controls`] and [`as_version`] (for tests).
 
+pub mod as_version;
 pub mod config;
 pub mod configs;
+pub mod controls;
 pub mod lifecycle;
 pub mod shares;
 mod streams_topics;
 pub mod topics;
 
 use crate::controller::{ControllerHandle, MetadataCache};
-use crate::coordinator::{ApiSupport, Brokers, Coordinators, GroupCoordinators, ShareCoordinators, Transactions};
+use crate::coordinator::{
+    ApiSupport, Brokers, Coordinators, GroupCoordinators, Schemas, ShareCoordinators, Transactions,
+};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;
 use crate::replica::{Replica, ReplicaManager};
 use crate::security::Security;
 use crate::telemetry::metrics::Metrics;
+use crate::telemetry::request_log::RequestLog;
 use config::NodeConfig;
 use lifecycle::SharedLifecycle;
-use ottla_base::clock::Clock;
+use ottla_base::clock::{Clock, Now, Skipped};
 use ottla_base::rng::Rng;
 use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::FetchSessions;
@@ -39,6 +44,13 @@ pub struct Node {
     pub config: NodeConfig,
     /// Time.
     pub clock: Arc<dyn Clock>,
+    /// What tests have skipped of it. Logs and coordinators have clocks that count this in.
+    pub skipped: Arc<Skipped>,
+    /// With `--test-controls`.
+    pub controls: Option<controls::Controls>,
+    /// With `--ui`.
+    pub request_log: Option<RequestLog>,
+    pub as_version: Option<&'static as_version::Release>,
     /// Bytes that requests may hold.
     pub budget: Arc<Budget>,
     /// Another one, for Fetches and for what nodes ask each other: they must not wait for Produces that wait for them.
@@ -60,10 +72,13 @@ pub struct Node {
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
     pub share_coordinators: Arc<ShareCoordinators>,
+    pub schemas: Arc<Schemas>,
     /// The way to the leaders of dead-letter topics.
     pub dead_letter_leaders: Brokers,
+    /// The way of the admin listener and the schema registry to other brokers.
+    pub admin_brokers: Brokers,
     pub api_support: Arc<ApiSupport>,
-    /// The shards of all three.
+    /// The shards of all four.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Incremental fetch sessions.
     pub fetch_sessions: Mutex<FetchSessions<std::sync::Weak<crate::replica::Replica>>>,
@@ -82,6 +97,16 @@ pub struct Node {
 }
 
 impl Node {
+    /// The time of records, groups, transactions and share locks. Connections and other nodes keep that of `clock`.
+    pub fn data_time(&self) -> Now {
+        self.skipped.after(self.clock.now())
+    }
+
+    /// See [`controls::Controls::has_forgotten_clients`].
+    pub fn has_forgotten_clients(&self) -> bool {
+        self.controls.as_ref().is_some_and(|controls| controls.has_forgotten_clients.load(Ordering::Relaxed))
+    }
+
     /// Whether the broker's session has ended, as far as it can tell itself.
     pub fn is_cut_off(&self) -> bool {
         self.lifecycle.with(|lifecycle| lifecycle.is_cut_off(self.clock.now()))

@@ -58,7 +58,7 @@ impl Node {
         for name in names {
             if validate_topic_name(name).is_err() {
                 results.push((name.clone(), KafkaError::InvalidTopicException));
-            } else if is_internal_topic(name) {
+            } else if is_internal_topic(name) || name == ottla_registry::TOPIC && self.schemas.is_in_use() {
                 let made = self.ensure_internal_topic(name).await;
                 results.push((name.clone(), made.err().unwrap_or(KafkaError::None)));
             } else {
@@ -113,6 +113,7 @@ impl Node {
             SHARE_GROUP_STATE_TOPIC if self.api_support.check(WriteShareGroupStateRequest::KEY).await.is_ok() => {
                 self.share_state_topic()
             }
+            ottla_registry::TOPIC => self.schemas_topic(),
             // Not every broker could lead it.
             _ => return Err(KafkaError::UnknownTopicOrPartition),
         };
@@ -125,6 +126,14 @@ impl Node {
         match made {
             Ok(Ok(made)) => made.unwrap_or(Err(KafkaError::CoordinatorNotAvailable)),
             Ok(Err(_)) | Err(_) => Err(KafkaError::CoordinatorNotAvailable),
+        }
+    }
+
+    /// For the write of a transactional producer. After a reset it may have no coordinator, and would not ask for one: it
+    /// would try for ever, where the coordinator tells it that its id is gone.
+    pub async fn revive_transactions(&self) {
+        if self.has_forgotten_clients() {
+            let _ = Box::pin(self.ensure_internal_topic(TRANSACTION_STATE_TOPIC)).await;
         }
     }
 
@@ -147,6 +156,20 @@ impl Node {
             (keys::topic::CLEANUP_POLICY.into(), Some("compact".into())),
             (keys::topic::COMPRESSION_TYPE.into(), Some("producer".into())),
             (keys::topic::SEGMENT_BYTES.into(), Some(groups.offsets_topic_segment_bytes.to_string())),
+        ];
+        topic
+    }
+
+    fn schemas_topic(&self) -> CreatableTopic {
+        let mut topic =
+            CreatableTopic::new(ottla_registry::TOPIC, 1, self.config.groups.offsets_topic_replication_factor);
+        topic.configs = vec![
+            (keys::topic::CLEANUP_POLICY.into(), Some("compact".into())),
+            // An id that a power failure takes back would be given to another schema, while records still have it.
+            (keys::topic::FLUSH_MESSAGES.into(), Some("1".into())),
+            (keys::topic::UNCLEAN_LEADER_ELECTION_ENABLE.into(), Some("false".into())),
+            // The largest schema, as a string of JSON.
+            (keys::topic::MAX_MESSAGE_BYTES.into(), Some((8 << 20).to_string())),
         ];
         topic
     }

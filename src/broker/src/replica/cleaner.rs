@@ -68,6 +68,8 @@ pub struct CleanerState {
     offsets: Mutex<BTreeMap<(String, i32), i64>>,
     /// Log directories whose checkpoint could not be written, and holds what is out of date. Locked after `offsets`.
     unwritten: Mutex<BTreeSet<usize>>,
+    /// Held during a look, so that two do not choose the same log.
+    looking: Mutex<()>,
     in_progress: Mutex<HashSet<Key>>,
     uncleanable: Mutex<HashSet<Key>>,
     /// Those that could not be cleaned for now, by the order in which that was seen.
@@ -88,6 +90,7 @@ impl CleanerState {
             settings: watch::Sender::new(CleanerSettings::of(config)),
             offsets: Mutex::new(offsets),
             unwritten: Mutex::new(unwritten),
+            looking: Mutex::default(),
             in_progress: Mutex::default(),
             uncleanable: Mutex::default(),
             held_up: Mutex::default(),
@@ -182,9 +185,31 @@ pub async fn run(manager: Arc<ReplicaManager>) {
     }
 }
 
+/// Cleans on this thread until no log is due, and waits for cleanings that are under way. False if `deadline` comes
+/// first.
+pub fn clean_all(manager: &Arc<ReplicaManager>, deadline: time::Instant) -> bool {
+    let is_at_rest = || manager.cleaner.in_progress.lock().is_empty();
+    while manager.cleaner.settings.borrow().enabled {
+        let was_at_rest = is_at_rest();
+        let has_cleaned = match look(manager) {
+            Look::Clean(job) => job.run(manager),
+            Look::Nothing { .. } if was_at_rest && is_at_rest() => break,
+            Look::Nothing { .. } => false,
+        };
+        if time::Instant::now() >= deadline {
+            return false;
+        }
+        if !has_cleaned {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+    true
+}
+
 /// Deletes what retention no longer keeps of compacted logs, and begins to clean the dirtiest one.
 pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
     let state = &manager.cleaner;
+    let _alone = state.looking.lock();
     let now_ms = manager.clock().now().wall_ms;
     // Nobody asks any more for those that were deleted.
     let is_here = |(topic_id, index): &Key| manager.get(*topic_id, *index).is_some();

@@ -243,6 +243,14 @@ impl EffectRunner {
         self.enqueue(self.clock.now().mono_ms.saturating_add(delay_ms), Removal::Dir(path));
     }
 
+    /// Lets every removal that waits be due.
+    pub fn hurry_removals(&self) {
+        let mut removals = self.removals.lock();
+        removals.due =
+            std::mem::take(&mut removals.due).into_iter().map(|((_, id), removal)| ((0, id), removal)).collect();
+        self.changed.notify_one();
+    }
+
     fn enqueue(&self, due_mono_ms: u64, removal: Removal) {
         let mut removals = self.removals.lock();
         removals.next += 1;

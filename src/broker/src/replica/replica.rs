@@ -348,7 +348,7 @@ impl Replica {
             effects,
             key: (topic_id, index),
             disk_full,
-            told_coordinator: is_internal_topic(&topic).then_some(-1),
+            told_coordinator: (is_internal_topic(&topic) || &*topic == ottla_registry::TOPIC).then_some(-1),
             told_offline: false,
             unflushed: Vec::new(),
         };
@@ -429,13 +429,23 @@ impl Replica {
     /// Appends on behalf of this node and waits for the owner, not for replication. The result is the append's own; the
     /// second value is the high watermark after it.
     pub fn append_now(&self, work: impl FnOnce(ProduceToken) -> PartitionAppend<ProduceToken>) -> (AppendResult, i64) {
+        self.append_now_at(None, work)
+    }
+
+    /// The same, but refused as by a former leader unless the log ends at `end`.
+    pub fn append_now_at(
+        &self,
+        end: Option<i64>,
+        work: impl FnOnce(ProduceToken) -> PartitionAppend<ProduceToken>,
+    ) -> (AppendResult, i64) {
         let (token, result) = oneshot::channel();
         let work = work(token);
         debug_assert_eq!(work.acks, Acks::Leader);
         self.meters.mark(TopicMeter::TotalProduceRequests, 1);
         let sizes: Vec<BatchSize> = work.batches.iter().map(BatchSize::of).collect();
         self.actor.with(|state| {
-            let result = state.append_now(work, result);
+            let is_overtaken = end.is_some_and(|end| end != state.partition.log().log_end_offset());
+            let result = if is_overtaken { Err(AppendFailure::NotLeader) } else { state.append_now(work, result) };
             if result.is_ok() {
                 sizes.into_iter().for_each(|size| self.meters.appended(size));
             }

@@ -2,6 +2,7 @@
 
 use super::Replica;
 use bytes::Bytes;
+use ottla_base::clock::Now;
 use ottla_base::config::topic::{TopicCompression, TopicSettings};
 use ottla_core::log::AppendOrigin;
 use ottla_record::batch::MAX_DECOMPRESSED_BYTES;
@@ -32,9 +33,9 @@ pub async fn validate(
     settings: &Arc<TopicSettings>,
     records: &Bytes,
     version: i16,
-    wall_ms: i64,
+    now: Now,
 ) -> Option<Result<ValidatedBatch, ProduceError>> {
-    if let Some(validated) = validate_at_once(replica, settings, records, version, wall_ms) {
+    if let Some(validated) = validate_at_once(replica, settings, records, version, now) {
         return Some(validated);
     }
     let (replica, settings, records) = (Arc::clone(replica), Arc::clone(settings), records.clone());
@@ -42,7 +43,7 @@ pub async fn validate(
     let validating = tokio::spawn(async move {
         let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
         let validating = tokio::task::spawn_blocking(move || {
-            validate_for_produce(&records, &rules(&replica, &settings, version), wall_ms)
+            validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms)
         });
         validating.await.ok()
     });
@@ -55,17 +56,17 @@ fn validate_at_once(
     settings: &TopicSettings,
     records: &Bytes,
     version: i16,
-    wall_ms: i64,
+    now: Now,
 ) -> Option<Result<ValidatedBatch, ProduceError>> {
     let is_compressed = records.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0);
     let compresses = settings.compression != TopicCompression::Producer;
     let inline_max = if compresses { INLINE_COMPRESSED_BYTES } else { INLINE_BYTES };
     if !compresses || records.len() <= inline_max {
-        let mut rules = rules(replica, settings, version);
+        let mut rules = rules(replica, settings, version, now);
         if is_compressed {
             rules.max_decompressed_bytes = inline_max;
         }
-        match validate_for_produce(records, &rules, wall_ms) {
+        match validate_for_produce(records, &rules, now.wall_ms) {
             // How much comes out of it is known only by taking it out.
             Err(error) if is_compressed && error.code == ProduceErrorCode::MessageTooLarge => {}
             validated => return Some(validated),
@@ -74,7 +75,7 @@ fn validate_at_once(
     None
 }
 
-fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16) -> ProduceRules<'a> {
+fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16, now: Now) -> ProduceRules<'a> {
     let size = |n: i32| usize::try_from(n).unwrap_or(0);
     ProduceRules {
         topic: &replica.topic,
@@ -83,7 +84,8 @@ fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16) -
         api_version,
         compacted: settings.compact,
         timestamp_type: settings.message_timestamp_type,
-        timestamp_before_max_ms: settings.message_timestamp_before_max_ms,
+        // Clients go on with the machine's time when a test has moved the node's.
+        timestamp_before_max_ms: settings.message_timestamp_before_max_ms.saturating_add(now.ahead_ms),
         timestamp_after_max_ms: settings.message_timestamp_after_max_ms,
         max_message_bytes: size(settings.max_message_bytes),
         segment_bytes: size(settings.segment_bytes),

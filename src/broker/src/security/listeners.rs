@@ -20,6 +20,17 @@ pub struct Guard {
     pub failure_delay: Duration,
 }
 
+impl Guard {
+    pub fn requires_certificates(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.requires_certificates())
+    }
+
+    /// Whether it takes anybody.
+    pub fn is_open(&self) -> bool {
+        self.sasl.is_none() && !self.requires_certificates()
+    }
+}
+
 /// When a configuration is taken over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Moment {
@@ -123,6 +134,11 @@ impl Guards {
 
     pub fn has_listener(&self, name: &str) -> bool {
         self.listeners.contains_key(name)
+    }
+
+    /// Of all listeners, also those that take nobody.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.listeners.keys().map(String::as_str)
     }
 
     /// Those of the listeners that take connections.

@@ -18,7 +18,7 @@ use ottla_base::config::{BrokerConfig, ConfigError, Origin, dynamic, providers};
 use ottla_core::metadata::MetadataImage;
 use ottla_security::JavaOptions;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -98,6 +98,16 @@ impl Security {
     /// `None` for a listener that cannot be guarded as it is configured: it takes nobody.
     pub fn of_listener(&self, name: &str) -> Option<Arc<Guard>> {
         self.open.load().get(name).cloned()
+    }
+
+    /// [`Security::of_listener`] for each listener of the broker.
+    pub fn of_broker(&self, config: &BrokerConfig) -> BTreeMap<String, Option<Arc<Guard>>> {
+        let guards = self.guards.load();
+        guards
+            .names()
+            .filter(|name| !config.is_controller_listener(name))
+            .map(|name| (name.to_owned(), self.of_listener(name)))
+            .collect()
     }
 
     /// Whether the node could go on with `config`, which a request makes by setting or removing the keys `named`. What

@@ -27,6 +27,7 @@ use crate::server::login::{Login, Taken};
 use crate::server::output::{Output, Part};
 use crate::server::registry::{self, Api, HandlerFuture, Reply};
 use crate::server::request_time::{Counted, Timed};
+use crate::server::tap;
 use crate::time::{self, Instant, Sleep};
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -343,7 +344,7 @@ impl Connection<'_> {
         let api = match registry::find(&header, &self.info) {
             registry::Found::Api(api) => api,
             registry::Found::ApiVersionsFallback => {
-                self.answer(Handling::Ready(registry::api_versions_fallback(&header)));
+                self.answer(Handling::Ready(registry::api_versions_fallback(&header, &self.info)));
                 return Ok(());
             }
             registry::Found::Refused(reason) => return Err(Closed::BadRequest(reason)),
@@ -411,7 +412,9 @@ impl Connection<'_> {
         let counted = Counted::of(&context, api);
         let was_empty = self.queue.is_empty();
         let (answer, polled) = Timed::measure(&mut timed, || {
-            let mut answer = Handling::Awaited(api.start(context, body));
+            let is_tapped = self.info.node.controls.is_some() || self.info.node.request_log.is_some();
+            let started = if is_tapped { tap::start(api, context, body) } else { api.start(context, body) };
+            let mut answer = Handling::Awaited(started);
             let polled = answer.poll(cx);
             (answer, polled)
         });

@@ -5,14 +5,16 @@ use crate::limits::connection_limits::Activity;
 use crate::limits::quotas::Client;
 use crate::limits::unauthenticated::Unauthenticated;
 use crate::node::Node;
+use crate::node::as_version::{self, Release};
 use crate::replica::replica::{ProduceToken, Replica};
 use crate::security::authorization::{Audit, Caller};
 use crate::security::listeners::Guard;
+use crate::telemetry::metrics::ErrorCounts;
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_base::clock::Now;
 use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
+use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::log::{Producer, TxnCheck};
 use ottla_core::partition::PartitionAppend;
 use ottla_protocol::api::{Listener, PEER};
@@ -26,6 +28,7 @@ use std::sync::{Arc, OnceLock};
 use super::output::FrameBuilder;
 use super::registry::{self, ENVELOPE_KEY, Reply};
 use super::request_time::Spent;
+use super::tap::{self, Met, Tap};
 
 /// What all requests of one connection share.
 #[derive(Debug)]
@@ -38,6 +41,8 @@ pub struct ConnectionInfo {
     pub listener: Arc<str>,
     /// It is a controller listener: only what controllers serve is answered.
     pub is_controller: bool,
+    /// The admin listener calls handlers through it. It has asked for its user's rights itself.
+    pub is_own: bool,
     pub peer: SocketAddr,
     /// TLS and SASL of its listener, as they were when it came.
     pub guard: Arc<Guard>,
@@ -61,7 +66,43 @@ pub struct ConnectionInfo {
     pub software: OnceLock<(String, String)>,
 }
 
+/// The number of the next connection, on whichever listener.
+static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
+
 impl ConnectionInfo {
+    /// One to a broker's listener, of which nothing is known yet.
+    pub fn new(
+        node: &Arc<Node>,
+        listener: Arc<str>,
+        peer: SocketAddr,
+        guard: Arc<Guard>,
+        activity: Arc<Activity>,
+    ) -> ConnectionInfo {
+        ConnectionInfo {
+            number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
+            node: Arc::clone(node),
+            listener,
+            is_controller: false,
+            is_own: false,
+            peer,
+            guard,
+            unauthenticated: None,
+            caller: OnceLock::new(),
+            unordered: AtomicUsize::new(0),
+            throttle_ms: AtomicU32::new(0),
+            cork: Cork::default(),
+            activity,
+            follower: AtomicI32::new(-1),
+            shares: false.into(),
+            software: OnceLock::new(),
+        }
+    }
+
+    /// The older release that this request's client is to find. Nodes keep all versions among themselves.
+    pub fn as_version(&self, header: &RequestHeader) -> Option<&'static Release> {
+        self.node.as_version.filter(|_| !self.is_controller && !tap::is_of_broker(header.client_id()))
+    }
+
     pub fn caller(&self) -> Option<&Caller> {
         self.caller.get()
     }
@@ -164,6 +205,8 @@ pub struct RequestContext {
     pub spent: Option<Arc<Spent>>,
     /// Who has first sent it, if a broker has handed it on.
     pub forwarded: Option<Arc<Caller>>,
+    /// With `--test-controls` or `--ui`, if a client has sent it.
+    pub tap: Option<Arc<Tap>>,
 }
 
 impl RequestContext {
@@ -173,7 +216,8 @@ impl RequestContext {
         // What nodes ask each other is not limited, and before a login there is nobody to count.
         let is_limited = !matches!(header.api_key, PEER | ENVELOPE_KEY) && connection.caller().is_some();
         let spent = (is_limited && connection.node.quotas.request.is_enabled()).then(Arc::default);
-        RequestContext { connection: Arc::clone(connection), header, received, frame_bytes, spent, forwarded: None }
+        let connection = Arc::clone(connection);
+        RequestContext { connection, header, received, frame_bytes, spent, forwarded: None, tap: None }
     }
 
     /// The node.
@@ -196,9 +240,53 @@ impl RequestContext {
         self.forwarded.as_deref().or(self.connection.caller())
     }
 
-    /// The one place where a right is asked. The error is the one of the resource's type, and is logged.
+    /// The one place where a right is asked. The error is the one of the resource's type, and is logged; or
+    /// that of a fault ([`RequestContext::injected`]).
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
-        self.ask(operation, resource, Audit::Refusal)
+        self.ask(operation, resource, Audit::Refusal)?;
+        self.injected(Met::Resource(resource))
+    }
+
+    /// The error that a test wants for what the handler is about to work on. For where no right is asked.
+    #[inline]
+    pub fn injected(&self, met: Met<'_>) -> Result<(), KafkaError> {
+        self.tap.as_ref().map_or(Ok(()), |tap| tap.meet(self, met))
+    }
+
+    /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
+    pub fn predates(&self, feature: &str) -> bool {
+        self.connection.as_version(&self.header).is_some_and(|release| as_version::finalized(release, feature) == 0)
+    }
+
+    /// The error of a member's heartbeat. Clients give up for good when their group is not found; where a test control has
+    /// removed it, they are to join again.
+    pub fn for_member(&self, member_epoch: i32, failure: ApiError) -> ApiError {
+        let is_removed = self.node().has_forgotten_clients();
+        match failure.error {
+            KafkaError::GroupIdNotFound if is_removed && member_epoch != 0 => {
+                ApiError::bare(KafkaError::UnknownMemberId)
+            }
+            _ => failure,
+        }
+    }
+
+    /// Whether a fault is set that may hit this request.
+    pub fn may_be_hit(&self) -> bool {
+        let Some(controls) = self.tap.as_ref().and(self.node().controls.as_ref()) else { return false };
+        controls
+            .faults
+            .load()
+            .iter()
+            .any(|fault| fault.is_for(self.header.api_key, self.client_id()) && fault.is_active())
+    }
+
+    /// For a response with records. Others are walked for their errors.
+    pub fn count_errors(&self, api: &'static str, codes: impl Iterator<Item = i16>) {
+        self.node().metrics.count_errors(api, || {
+            let counts = ErrorCounts::from_iter(codes);
+            self.tap.iter().for_each(|tap| tap.note_errors(counts.codes()));
+            counts
+        });
     }
 
     /// The same where a denial is no refusal: there is another way, or the resource is merely left out.
@@ -212,6 +300,9 @@ impl RequestContext {
             registry::names_right(key, operation, resource.parts().0),
             "{key} asks for {operation} on {resource:?}"
         );
+        if self.connection.is_own {
+            return Ok(());
+        }
         let caller = self.caller().ok_or(KafkaError::IllegalSaslState)?;
         self.node()
             .security

@@ -4,7 +4,7 @@
 //! socket is handed to the data runtime, within the limits of `connection_limits`.
 
 use super::admission;
-use super::context::{ConnectionInfo, Cork};
+use super::context::ConnectionInfo;
 use crate::controller::failure_detection;
 use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
@@ -12,8 +12,8 @@ use crate::time;
 use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
 use ottla_os::socket::configure_accepted;
 use std::net::TcpListener;
-use std::sync::atomic::{AtomicI32, AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -22,9 +22,6 @@ use tracing::{debug, info, warn};
 /// Of the descriptors that the process may have, the last ones are kept for what the node itself opens: one in so many, and no more than this.
 const KEPT_SHARE: u64 = 8;
 const KEPT_MAX: u64 = 1024;
-
-/// The number of the next connection, on whichever listener.
-static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
 
 /// Whether a new descriptor is one of those that clients are to leave. Where it is logs that have the others, clients get as many as are kept.
 fn is_kept(descriptor: u64, limit: u64, connections: usize) -> bool {
@@ -132,21 +129,9 @@ pub async fn accept_loop(
         };
         let Some(guard) = node.security.of_listener(&name) else { continue };
         let info = Arc::new(ConnectionInfo {
-            number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
-            node: Arc::clone(&node),
-            listener: Arc::clone(&name),
             is_controller,
-            peer,
             unauthenticated: (guard.tls.is_some() || guard.sasl.is_some()).then(|| unauthenticated_pool.enter()),
-            guard,
-            caller: OnceLock::new(),
-            unordered: AtomicUsize::new(0),
-            throttle_ms: AtomicU32::new(0),
-            cork: Cork::default(),
-            activity: Arc::clone(&slot.activity),
-            follower: AtomicI32::new(-1),
-            shares: false.into(),
-            software: OnceLock::new(),
+            ..ConnectionInfo::new(&node, Arc::clone(&name), peer, guard, Arc::clone(&slot.activity))
         });
         let node = Arc::clone(&node);
         let mut stop = stop.clone();

@@ -2,7 +2,9 @@
 //!
 //! In reading order: [`listeners`] come and go, [`listener`] accepts, `admission` and `login` find out who it is,
 //! [`input`] is what has come, [`connection`] orders it, [`output`] is what it writes, [`registry`] finds the API, [`context`] is
-//! what a request knows, [`handlers`] answer, [`request_time`] is what it took. [`admin`] is the listener for probes and metrics.
+//! what a request knows, [`handlers`] answer, [`request_time`] is what it took. [`admin`] is the listener for probes, metrics, the test
+//! controls and the page, and [`tap`] is where the last two meet requests. [`schema_registry`] has a port of its own, and [`http`]
+//! is what both share.
 //!
 //! Runs on the data runtime (tokio, multi-thread), except `listener` and `admin`, which run on the control runtime.
 
@@ -11,6 +13,7 @@ mod admission;
 pub mod connection;
 pub mod context;
 pub mod handlers;
+pub mod http;
 mod input;
 pub mod listener;
 pub mod listeners;
@@ -18,3 +21,5 @@ mod login;
 pub mod output;
 pub mod registry;
 pub mod request_time;
+pub mod schema_registry;
+pub mod tap;

@@ -5,6 +5,7 @@
 use super::context::{ConnectionInfo, RequestContext};
 use super::handlers;
 use super::output::Part;
+use crate::node::as_version::{self, Release};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_core::acl::{Operation, Resource, ResourceType};
@@ -104,6 +105,13 @@ impl Api {
             Rights::Cluster(operation, _) => vec![(operation, ResourceType::Cluster)],
             Rights::Asked(rights) => rights.to_vec(),
         }
+    }
+
+    /// The lowest and the highest version that clients are told of. `None` if the older `release` has none of ours.
+    pub fn advertised(&self, release: Option<&Release>) -> Option<(i16, i16)> {
+        let Some(release) = release else { return Some((self.advertised_min, self.max)) };
+        let (min, max) = as_version::versions(release, self.key).filter(|(_, max)| *max >= self.min)?;
+        Some((min.max(self.advertised_min), max.min(self.max)))
     }
 
     /// Whether requests on such a listener are answered; otherwise it is not advertised there, and closes the connection.
@@ -210,7 +218,7 @@ pub fn lacks(api: &str, operation: Operation, error: ottla_core::errors::KafkaEr
 /// Whether the table says that an API asks for a right.
 pub fn names_right(key: i16, operation: Operation, resource_type: ResourceType) -> bool {
     APIS.iter()
-        .chain([&handlers::peer::API])
+        .chain([&handlers::peer::API, &handlers::schema_call::API])
         .any(|api| api.key == key && api.named_rights().contains(&(operation, resource_type)))
 }
 
@@ -225,19 +233,24 @@ pub enum Found {
     Refused(String),
 }
 
+pub fn by_key(key: i16) -> Option<&'static Api> {
+    APIS.binary_search_by_key(&key, |api| api.key).ok().map(|i| &APIS[i])
+}
+
 /// Finds the API of a request.
 pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
-    if header.api_key == PEER && connection.is_controller {
-        return Found::Api(&handlers::peer::API);
+    if header.api_key == PEER {
+        return Found::Api(if connection.is_controller { &handlers::peer::API } else { &handlers::schema_call::API });
     }
-    match APIS.binary_search_by_key(&header.api_key, |api| api.key).ok().map(|i| &APIS[i]) {
-        Some(api) if !api.is_served_on(connection.listener_type()) => Found::Refused(format!(
+    let api = by_key(header.api_key);
+    match api.and_then(|api| Some((api, api.advertised(connection.as_version(header))?.1))) {
+        Some((api, _)) if !api.is_served_on(connection.listener_type()) => Found::Refused(format!(
             "Received request for disabled api with key {} ({}) and version {}",
             api.key, api.name, header.api_version
         )),
-        Some(api) if (api.min..=api.max).contains(&header.api_version) => Found::Api(api),
-        Some(api) if api.key == API_VERSIONS_KEY => Found::ApiVersionsFallback,
-        Some(api) => Found::Refused(format!(
+        Some((api, max)) if (api.min..=max).contains(&header.api_version) => Found::Api(api),
+        Some((api, _)) if api.key == API_VERSIONS_KEY => Found::ApiVersionsFallback,
+        Some((api, _)) => Found::Refused(format!(
             "Received request for api with key {} ({}) and unsupported version {}",
             api.key, api.name, header.api_version
         )),
@@ -246,9 +259,10 @@ pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
 }
 
 /// The answer to an ApiVersions request of an unknown version: version 0, error 35, ApiVersions' own range (KIP-511).
-pub fn api_versions_fallback(header: &RequestHeader) -> Reply {
-    let Api { key, min, max, .. } = handlers::api_versions::API;
-    let api_keys = vec![ApiVersion { api_key: key, min_version: min, max_version: max }];
+pub fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo) -> Reply {
+    let (min_version, max_version) =
+        handlers::api_versions::API.advertised(connection.as_version(header)).unwrap_or_default();
+    let api_keys = vec![ApiVersion { api_key: API_VERSIONS_KEY, min_version, max_version }];
     let response = ApiVersionsResponse { error_code: 35, api_keys, ..Default::default() };
     let mut out = BytesMut::with_capacity(32);
     out.put_i32(0);

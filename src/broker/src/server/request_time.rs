@@ -169,19 +169,23 @@ impl Counted {
         if let Reply::Frame(frame) = reply
             && self.api.key != PEER
         {
-            node.metrics.count_errors(self.api.name, || self.errors_in(frame));
+            node.metrics.count_errors(self.api.name, || errors_in(self.api.key, self.version, frame));
         }
     }
+}
 
-    fn errors_in(&self, frame: &[u8]) -> ErrorCounts {
-        let has_tags = api_info(self.api.key).is_some_and(|api| api.response_header_version(self.version) >= 1);
-        // Behind the size, the correlation id and the header's empty tagged fields.
-        let body = frame.get(8 + usize::from(has_tags)..).unwrap_or_default();
-        let mut counts = ErrorCounts::default();
-        // The node has encoded it, so it is valid.
-        let _ = error_codes(self.api.key, self.version, body, |code| counts.add(code));
-        counts
-    }
+/// The error codes in a whole response frame that this node has encoded.
+pub(super) fn errors_in(api_key: i16, version: i16, frame: &[u8]) -> ErrorCounts {
+    let mut counts = ErrorCounts::default();
+    let _ = error_codes(api_key, version, &frame[body_position(api_key, version).min(frame.len())..], |code| {
+        counts.add(code)
+    });
+    counts
+}
+
+/// Behind the size of such a frame, the correlation id and the header's empty tagged fields.
+pub(super) fn body_position(api_key: i16, version: i16) -> usize {
+    8 + usize::from(api_info(api_key).is_some_and(|api| api.response_header_version(version) >= 1))
 }
 
 #[cfg(test)]

@@ -84,7 +84,7 @@ async fn send_some(node: &Node, letters: &DlqRecords) -> Result<i64, ApiError> {
     let bytes_max = bytes_max.and_then(|text| text.trim().parse().ok());
     let bytes_max = usize::try_from(bytes_max.unwrap_or(node.config.values.of(keys::MESSAGE_MAX_BYTES))).unwrap_or(0);
     let copies = is_true(of_group(&image, &key.group_id, COPY_RECORD));
-    let wall_ms = node.clock.now().wall_ms;
+    let wall_ms = node.data_time().wall_ms;
     let built = match node.replicas.get(key.topic_id, key.partition).filter(|_| copies) {
         None => letters.batch(None, bytes_max, wall_ms),
         Some(source) => {
@@ -157,7 +157,7 @@ async fn create(node: &Node, name: &str) -> Result<(), ApiError> {
 async fn append(node: &Node, topic: &TopicImage, index: i32, records: Bytes) -> Result<(), KafkaError> {
     let replica = node.replicas.get(topic.id, index).ok_or(KafkaError::NotLeaderOrFollower)?;
     replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
-    let validated = validate(&replica, &replica.settings(), &records, PRODUCE_VERSION, node.clock.now().wall_ms).await;
+    let validated = validate(&replica, &replica.settings(), &records, PRODUCE_VERSION, node.data_time()).await;
     let validated = validated.ok_or(KafkaError::UnknownServerError)?.map_err(|error| error_of(error.code.code()))?;
     let batch = AppendBatch { header: validated.header, pinned: validated.payload.len(), records: validated.payload };
     let (size, (token, appended)) = (BatchSize::of(&batch), oneshot::channel());

@@ -61,7 +61,7 @@ fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Result<i
         // An earlier leader may have shown more.
         _ if view.leader_start_offset > view.log.high_watermark => return Err(KafkaError::OffsetNotAvailable),
         Reset::Latest => return Ok(view.log.high_watermark),
-        Reset::Ago(ms) => node.clock.now().wall_ms.saturating_sub(ms).max(0),
+        Reset::Ago(ms) => node.data_time().wall_ms.saturating_sub(ms).max(0),
     };
     let found = view.log.offset_for_timestamp(time);
     let found = found.map_err(|error| node.replicas.report_read(replica, view.log.log_start_offset, &error))?;

@@ -53,7 +53,7 @@ fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<SharePartitionHandle
             if view.leader_epoch > state.leader_epoch && matches!(state.phase, Phase::Active(_)) {
                 node.shares.served.lock().add(key, view.leader_epoch);
             }
-            let now_ms = node.clock.now().mono_ms;
+            let now_ms = node.data_time().mono_ms;
             state.needs_validation |= now_ms.saturating_sub(state.asked_ms) >= IDLE_MS;
             (state.leader_epoch, state.is_abandoned) = (view.leader_epoch.max(state.leader_epoch), false);
             state.asked_ms = now_ms;
@@ -88,7 +88,7 @@ pub fn open(
     let turn = Arc::clone(&node.shares.loads).try_acquire_owned().map_err(|_| KafkaError::CoordinatorNotAvailable)?;
     let state = SharePartitionState {
         leader_epoch: view.leader_epoch,
-        asked_ms: node.clock.now().mono_ms,
+        asked_ms: node.data_time().mono_ms,
         ..SharePartitionState::default()
     };
     let new = Arc::new(SharePartitionHandle { key: key.clone(), state: Mutex::new(state) });
@@ -244,7 +244,7 @@ async fn ask_coordinator(node: Arc<Node>, handle: Arc<SharePartitionHandle>, fir
         let mut state = handle.state.lock();
         let Phase::Active(partition) = &mut state.phase else { return };
         if has_update {
-            let written = partition.on_written(result.is_ok(), &settings, node.clock.now());
+            let written = partition.on_written(result.is_ok(), &settings, node.data_time());
             for (_, answer) in state.acknowledgements.extract_if(.., |(write, _)| *write == written) {
                 let _ = answer.send(result.clone());
             }
@@ -284,7 +284,7 @@ fn change(
 ) {
     let settings = settings(node, &handle.key.group_id);
     let mut state = handle.state.lock();
-    let is_idle = node.clock.now().mono_ms.saturating_sub(state.asked_ms) >= IDLE_MS;
+    let is_idle = node.data_time().mono_ms.saturating_sub(state.asked_ms) >= IDLE_MS;
     if let Phase::Active(partition) = &mut state.phase {
         let needs_validation = (change(partition, &settings) || is_idle) && partition.needs_write();
         state.needs_validation |= needs_validation;
@@ -293,10 +293,19 @@ fn change(
 }
 
 async fn expire(node: Arc<Node>, handle: Arc<SharePartitionHandle>, at_ms: u64) {
-    time::sleep(Duration::from_millis(at_ms.saturating_sub(node.clock.now().mono_ms))).await;
+    time::sleep(Duration::from_millis(at_ms.saturating_sub(node.data_time().mono_ms))).await;
     handle.state.lock().timer_ms.take_if(|set| *set == at_ms);
     if leads(&node, &handle) {
-        change(&node, &handle, &|partition, settings| partition.expire(settings, node.clock.now()));
+        change(&node, &handle, &|partition, settings| partition.expire(settings, node.data_time()));
+    }
+}
+
+/// A test has skipped time: ends the locks that are due, and sets the timers of the others anew.
+pub fn on_time_skipped(node: &Arc<Node>) {
+    let handles: Vec<_> = node.shares.partitions.lock().values().cloned().collect();
+    for handle in handles.iter().filter(|handle| leads(node, handle)) {
+        handle.state.lock().timer_ms = None;
+        change(node, handle, &|partition, settings| partition.expire(settings, node.data_time()));
     }
 }
 
@@ -364,7 +373,7 @@ pub fn acknowledge(
     let handle = find(node, &key_of(&member.group_id, id))?;
     let mut state = handle.state.lock();
     let Phase::Active(partition) = &mut state.phase else { return None };
-    let taken = partition.acknowledge(&member.member_id, all, settings, node.clock.now());
+    let taken = partition.acknowledge(&member.member_id, all, settings, node.data_time());
     let acknowledged = match taken.inspect(|_| node.metrics.acknowledged(all)) {
         Ok(Some(write)) => {
             let (answer, answered) = oneshot::channel();

@@ -79,7 +79,7 @@ impl Reading<'_> {
                 });
             batches.push(LogBatch { offsets: Span { first, last: header.last_offset() }, is_aborted });
         }
-        let acquired = partition.acquire(next, &batches, &self.wanted, settings, self.node.clock.now());
+        let acquired = partition.acquire(next, &batches, &self.wanted, settings, self.node.data_time());
         let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Ok(Taken::default()) };
         let bytes_of = |count: usize| headers[..count].iter().map(|header| header.size_in_bytes() as u64).sum::<u64>();
         let from = bytes_of(batches.partition_point(|batch| batch.offsets.last < first.offsets.first));

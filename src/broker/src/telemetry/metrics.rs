@@ -106,6 +106,10 @@ impl Requests {
 pub struct ErrorCounts(SmallVec<[(i16, u64); 4]>);
 
 impl ErrorCounts {
+    pub fn codes(&self) -> impl Iterator<Item = i16> {
+        self.0.iter().map(|(code, _)| *code)
+    }
+
     pub fn add(&mut self, code: i16) {
         match self.0.iter_mut().find(|(known, _)| *known == code) {
             Some((_, count)) => *count += 1,

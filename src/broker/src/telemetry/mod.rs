@@ -4,6 +4,7 @@
 pub mod lines;
 pub mod loggers;
 pub mod metrics;
+pub mod request_log;
 
 use slog::{Drain, Level, Logger, OwnedKVList, Record, o};
 

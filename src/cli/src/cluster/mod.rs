@@ -5,12 +5,17 @@
 //! socket in its directory ([`control`]).
 
 mod control;
+mod http_ports;
 pub mod node;
+mod ports;
 mod prepare;
 
-use crate::ADMIN_LISTENER_VARIABLE;
+use crate::for_tests::ForTests;
+use crate::schema_registry::{self, WithRegistry};
+use crate::{ADMIN_FILE_VARIABLE, ADMIN_LISTENER_VARIABLE};
 use clap::{Args, Subcommand};
 use control::{SOCKET, Stopper};
+use http_ports::{FirstPort, HttpPorts};
 use node::{Node, addresses};
 use ottla_broker::boot::{Signals, ephemeral, write_ready_file};
 use ottla_os::signal::Signal;
@@ -60,34 +65,26 @@ pub struct ClusterArguments {
     ready_file: Option<PathBuf>,
 
     /// Where the first node answers /health, /ready and /metrics; the others take the ports that follow.
-    #[arg(long, value_name = "[HOST:]PORT", value_parser = AdminListener::parse)]
-    admin_listener: Option<AdminListener>,
+    #[arg(long, value_name = "[HOST:]PORT", value_parser = FirstPort::parse)]
+    admin_listener: Option<FirstPort>,
+
+    /// Written, with the URLs of the nodes' admin listeners, before the ready file. Also $OTTLA_ADMIN_FILE.
+    #[arg(long, value_name = "PATH")]
+    admin_file: Option<PathBuf>,
+
+    #[command(flatten)]
+    for_tests: ForTests,
+
+    #[command(flatten)]
+    registry: WithRegistry,
+
+    /// Written, with the URLs of the nodes' schema registries, before the ready file. Also $OTTLA_SCHEMA_REGISTRY_FILE.
+    #[arg(long, value_name = "PATH")]
+    schema_registry_file: Option<PathBuf>,
 
     /// Sets a configuration key of every node.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
-}
-
-#[derive(Clone, Debug)]
-struct AdminListener {
-    host: String,
-    first_port: u16,
-}
-
-impl AdminListener {
-    fn parse(text: &str) -> Result<AdminListener, String> {
-        let (host, port) = text.rsplit_once(':').unwrap_or(("127.0.0.1", text));
-        let port_max = u16::MAX - NODES_MAX;
-        let first_port = port.parse().ok().filter(|port| *port <= port_max && !host.is_empty());
-        let first_port =
-            first_port.ok_or_else(|| format!("allowed are PORT and HOST:PORT, with a port from 0 to {port_max}"))?;
-        Ok(AdminListener { host: host.to_owned(), first_port })
-    }
-
-    /// With port 0 each node takes a free one.
-    fn of_node(&self, id: u16) -> String {
-        format!("{}:{}", self.host, if self.first_port == 0 { 0 } else { self.first_port + id - 1 })
-    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -161,6 +158,9 @@ async fn carry_out(mut arguments: ClusterArguments) -> io::Result<()> {
     if let Some((command, place)) = arguments.action.as_ref().map(Action::command) {
         return control::ask(&command, &place.dir).await;
     }
+    arguments.admin_file = arguments.admin_file.or_else(|| crate::path_in(ADMIN_FILE_VARIABLE));
+    arguments.schema_registry_file =
+        arguments.schema_registry_file.or_else(|| crate::path_in(schema_registry::FILE_VARIABLE));
     if arguments.ephemeral {
         let random = || format!("cluster-{}", ephemeral::random_id());
         arguments.dir = ephemeral::dir(&arguments.ephemeral_id.clone().unwrap_or_else(random));
@@ -187,6 +187,7 @@ fn say(line: &str) {
 /// Runs the cluster until it is stopped, and returns who has asked for that through the socket.
 async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     let mut signals = Signals::new()?;
+    let mut http_ports = HttpPorts::choose(arguments)?;
     let place = if arguments.ephemeral { "TMPDIR" } else { "--dir" };
     let unusable =
         |e| io::Error::other(format!("{} cannot be used: {e}; choose another {place}", arguments.dir.display()));
@@ -198,7 +199,14 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     }
     let _ = std::fs::remove_file(&socket);
     let control = control::listen(&arguments.dir).await.map_err(unusable)?;
-    let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(std::fs::remove_file(path)));
+    let forget_ready = || {
+        arguments
+            .ready_file
+            .iter()
+            .chain(&arguments.admin_file)
+            .chain(&arguments.schema_registry_file)
+            .for_each(|path| drop(std::fs::remove_file(path)))
+    };
     // Of a cluster that was killed.
     forget_ready();
     if arguments.admin_listener.is_none() && std::env::var_os(ADMIN_LISTENER_VARIABLE).is_some_and(|it| !it.is_empty())
@@ -207,10 +215,11 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
             "ottla: {ADMIN_LISTENER_VARIABLE} is for a single node, and is not used; --admin-listener gives each node a port"
         );
     }
-    let nodes: Arc<[Mutex<Node>]> = prepare::prepare(arguments)?.into_iter().map(Mutex::new).collect();
+    let nodes: Arc<[Mutex<Node>]> = prepare::prepare(arguments, &http_ports)?.into_iter().map(Mutex::new).collect();
+    http_ports.release();
     let (started, has_started) = watch::channel(false);
     let start = async {
-        start(&nodes, arguments).await?;
+        start(&nodes, arguments, &http_ports).await?;
         started.send_replace(true);
         std::future::pending().await
     };
@@ -236,7 +245,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
 }
 
 /// Starts the nodes, and says where they are once all of them serve.
-async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments) -> io::Result<()> {
+async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Result<()> {
     for node in nodes {
         let mut node = node.lock().await;
         node.released().await;
@@ -253,6 +262,7 @@ async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments) -> io::Resul
             arguments.dir.display()
         );
     }
+    http_ports.announce(arguments)?;
     let bootstrap = addresses.join(",");
     say(&format!("bootstrap.servers={bootstrap}"));
     if let Some(path) = &arguments.ready_file {

@@ -2,6 +2,7 @@
 
 use ottla_base::config::layers::environment_key;
 use ottla_base::storage::lock::{DirLock, LockError};
+use ottla_broker::server::schema_registry::VARIABLE;
 use ottla_os::signal::Signal;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,16 +28,15 @@ pub fn log_of(node_dir: &Path) -> PathBuf {
 pub struct Node {
     pub id: u16,
     pub dir: PathBuf,
-    /// They win over what its properties have from an earlier command.
-    overrides: Vec<String>,
-    admin_listener: Option<String>,
+    /// Beside its properties and its ready file.
+    arguments: Vec<String>,
     child: Option<Child>,
     is_paused: bool,
 }
 
 impl Node {
-    pub fn new(id: u16, dir: PathBuf, overrides: Vec<String>, admin_listener: Option<String>) -> Node {
-        Node { id, dir, overrides, admin_listener, child: None, is_paused: false }
+    pub fn new(id: u16, dir: PathBuf, arguments: Vec<String>) -> Node {
+        Node { id, dir, arguments, child: None, is_paused: false }
     }
 
     fn ready_file(&self) -> PathBuf {
@@ -55,8 +55,7 @@ impl Node {
             .arg("--ready-file")
             .arg(self.ready_file())
             .arg("--stop-with-parent")
-            .args(self.admin_listener.iter().map(|address| format!("--admin-listener={address}")))
-            .args(self.overrides.iter().map(|text| format!("--override={text}")))
+            .args(&self.arguments)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -184,7 +183,10 @@ fn is_chosen(variable: &str) -> bool {
         "log.dirs",
         "metadata.log.dir",
     ];
-    ["CLUSTER_ID", crate::ADMIN_LISTENER_VARIABLE, crate::READY_FILE_VARIABLE].contains(&variable)
+    let of_http =
+        [crate::ADMIN_LISTENER_VARIABLE, crate::ADMIN_FILE_VARIABLE, VARIABLE, crate::schema_registry::FILE_VARIABLE];
+    ["CLUSTER_ID", crate::READY_FILE_VARIABLE].contains(&variable)
+        || of_http.contains(&variable)
         || environment_key(variable).is_some_and(|key| KEYS.contains(&&*key))
 }
 

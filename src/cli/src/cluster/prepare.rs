@@ -1,19 +1,26 @@
 //! The directories of a development cluster: ports, properties and formatting.
 
+use super::http_ports::HttpPorts;
 use super::node::{self, Node, chosen_variables};
+use super::ports::free_ports;
 use super::{ClusterArguments, NODES_MAX};
 use ottla_base::config::properties::escape;
-use ottla_base::rng::Rng;
 use std::fmt::Write as _;
 use std::io;
-use std::net::TcpListener;
 use std::path::Path;
 
 /// Writes the properties of nodes that are not there yet, and formats their directories.
-pub fn prepare(arguments: &ClusterArguments) -> io::Result<Vec<Node>> {
+pub fn prepare(arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Result<Vec<Node>> {
     let dir_of = |id: u16| node::dir_of(&arguments.dir, id);
-    let admin_listener = |id| arguments.admin_listener.as_ref().map(|listener| listener.of_node(id));
-    let node = |id| Node::new(id, dir_of(id), arguments.overrides.clone(), admin_listener(id));
+    // They win over what a node's properties have from an earlier command.
+    let overrides: Vec<_> = arguments.overrides.iter().map(|text| format!("--override={text}")).collect();
+    let node = |id| {
+        Node::new(
+            id,
+            dir_of(id),
+            [http_ports.arguments(id), arguments.for_tests.arguments(), overrides.clone()].concat(),
+        )
+    };
     let nodes = || (1..=arguments.nodes).map(node);
     let is_there = |id: &u16| dir_of(*id).join("server.properties").exists();
     let there = (1..=NODES_MAX).take_while(is_there).count();
@@ -101,23 +108,9 @@ fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Pa
 /// Two for each node: first those for clients, then those for controllers.
 fn ports(arguments: &ClusterArguments) -> io::Result<Vec<u16>> {
     let count = 2 * arguments.nodes;
-    match arguments.port {
+    match arguments.port.filter(|port| *port != 0) {
         Some(first) if first.checked_add(count).is_some() => Ok((first..first + count).collect()),
         Some(first) => Err(io::Error::other(format!("--port {first} leaves no room for {count} ports"))),
-        None => {
-            // Below those that the system gives to clients: while a node is down, a client that tries its port again and again could
-            // be given that very port, connect to itself, and keep the node from it.
-            let end = ottla_os::socket::ephemeral_port_min();
-            let span = u64::from(end.max(12_000) - 10_000);
-            let mut rng = Rng::from_entropy();
-            let mut found = Vec::new();
-            while found.len() < usize::from(count) {
-                let port = 10_000 + u16::try_from(rng.below(span)).unwrap_or(0);
-                if !found.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok() {
-                    found.push(port);
-                }
-            }
-            Ok(found)
-        }
+        None => free_ports("127.0.0.1", count)?.iter().map(|held| Ok(held.local_addr()?.port())).collect(),
     }
 }

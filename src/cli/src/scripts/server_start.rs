@@ -23,7 +23,7 @@ pub fn run(program: &str, arguments: &[String]) -> ExitCode {
     let is_daemon = first == "-daemon";
     match Arguments::read(if is_daemon { rest } else { arguments }) {
         Ok(_) if is_daemon => daemon(program, rest),
-        Ok(given) => crate::run(options(given)),
+        Ok(given) => crate::run(&Default::default(), options(given)),
         Err(sentence) => exit_code(Err(SYNTAX.usage(&sentence))),
     }
 }

@@ -9,7 +9,7 @@
 mod accumulator;
 mod config;
 mod keeper;
-mod partitioner;
+pub mod partitioner;
 mod queue;
 mod sender;
 mod transaction;

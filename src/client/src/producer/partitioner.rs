@@ -11,7 +11,7 @@ pub(super) enum Strategy {
     RoundRobin,
 }
 
-pub(super) fn partition_of_key(key: &[u8], partitions: usize) -> usize {
+pub fn partition_of_key(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions
 }
 

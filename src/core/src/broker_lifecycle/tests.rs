@@ -262,7 +262,7 @@ fn a_broker_that_is_not_heard_goes_on_asking_and_knows_when_its_session_has_ende
     assert_eq!(after_ms, LIMITS.heartbeat_ms + RETRY_MS, "nobody has answered for that long");
     life.answer(late, Ok(Response::BrokerHeartbeat(IN_SERVICE)), EPOCH);
     let ends_ms = heard_ms + LIMITS.session_ms;
-    let at = |mono_ms| Now { mono_ms, wall_ms: 0 };
+    let at = |mono_ms| Now { mono_ms, wall_ms: 0, ahead_ms: 0 };
     assert!(!life.broker.is_cut_off(at(ends_ms)) && life.broker.is_cut_off(at(ends_ms + 1)), "that was given up");
     life.answer(number, Ok(Response::BrokerHeartbeat(IN_SERVICE)), EPOCH);
     assert!(!life.broker.is_cut_off(at(ends_ms + 1)));

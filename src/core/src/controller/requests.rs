@@ -176,6 +176,9 @@ pub struct ScramUpsertion {
     pub salt: Bytes,
     /// What came out.
     pub salted_password: Bytes,
+    /// The stored key and the server key, in place of the salted password: a credential that is put back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<(Bytes, Bytes)>,
 }
 
 impl fmt::Debug for ScramUpsertion {

@@ -58,7 +58,7 @@ pub(crate) fn alter_credentials(ctx: &Context<'_>, request: &AlterUserScramCrede
         results.push((user.to_owned(), ApiError::NONE));
     }
     for (user, (mechanism, upsertion)) in upsertions.in_order() {
-        match mechanism.keys(&upsertion.salted_password) {
+        match upsertion.keys.clone().or_else(|| mechanism.keys(&upsertion.salted_password)) {
             Some((stored_key, server_key)) => {
                 let record = UserScramCredentialRecord {
                     name: user.to_owned(),
@@ -234,6 +234,7 @@ mod tests {
             iterations: 4096,
             salt: secret.clone(),
             salted_password: secret.clone(),
+            keys: None,
         };
         let record = UserScramCredentialRecord {
             name: "ann".to_owned(),

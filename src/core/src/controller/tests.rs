@@ -24,7 +24,7 @@ const CLUSTER: &str = "5L6g3nShT-eMCtK--X86sw";
 const DIRECTORY: Uuid = Uuid::from_u128(0xd1);
 
 fn now(ms: u64) -> Now {
-    Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + ms as i64 }
+    Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + ms as i64, ahead_ms: 0 }
 }
 
 fn schema() -> ConfigSchema {

@@ -481,7 +481,7 @@ mod tests {
     const B: Uuid = Uuid::from_u128(0xb);
 
     fn at(mono_ms: u64) -> Now {
-        Now { mono_ms, wall_ms: 0 }
+        Now { mono_ms, wall_ms: 0, ahead_ms: 0 }
     }
 
     fn voters() -> VoterSet {

@@ -113,6 +113,14 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
     /// A timer fired.
     fn on_timer(&mut self, key: Self::TimerKey, task: Self::TimerTask, cx: &mut Cx<'_, Self>);
 
+    /// A test has skipped time: what waits only for a periodic check is due now.
+    fn on_time_skipped(&mut self, _cx: &mut Cx<'_, Self>) {}
+
+    /// Whether it waits for calls to finish what it has decided.
+    fn is_finishing(&self) -> bool {
+        false
+    }
+
     /// The log has been replayed to its end: set the timers.
     fn on_loaded(&mut self, cx: &mut Cx<'_, Self>);
 
@@ -428,6 +436,11 @@ impl<S: StateMachine> Shard<S> {
             }
         }
         outcome
+    }
+
+    /// See [`StateMachine::on_time_skipped`].
+    pub fn on_time_skipped(&mut self, now: Now) -> Outcome<S> {
+        self.run(now, |state, cx| state.on_time_skipped(cx))
     }
 
     /// The earliest moment at which [`Shard::on_timer`] has something to do, on the monotonic clock.

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const NOW: Now = Now { mono_ms: 1_000_000, wall_ms: 0 };
+const NOW: Now = Now { mono_ms: 1_000_000, wall_ms: 0, ahead_ms: 0 };
 const SETTLED_MS: u64 = 250;
 
 fn named(topic: &str, partition: i32) -> FetchPartition {

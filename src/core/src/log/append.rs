@@ -478,7 +478,8 @@ impl Log {
         let end = start + stage.bytes;
         self.active.size = end;
         segment.set_size(end);
-        segment.set_modified_ms(now.wall_ms);
+        segment.set_written(now);
+        self.active.first_written_ms.get_or_insert(now.wall_ms);
         let mut at = start;
         let mut head = 0;
         for batch in stage.batches.drain(..) {

@@ -136,7 +136,7 @@ impl Candidate {
         let lag = config.min_compaction_lag_ms.max(0);
         if lag > 0 {
             for segment in dirty() {
-                if segment.largest_timestamp()? > now_ms.saturating_sub(lag) {
+                if segment.ages_from_ms()? > now_ms.saturating_sub(lag) {
                     uncleanable = uncleanable.min(segment.base_offset);
                     break;
                 }
@@ -649,11 +649,11 @@ impl Cleaning {
             new.with_indexes(|indexes, files| indexes.txn.append(files, txn))?;
         }
         new.with_indexes(|indexes, files| indexes.seal(files, new.base_offset))?;
-        let modified_ms = group.last().map_or(0, |s| s.modified_ms());
-        new.set_modified_ms(modified_ms);
+        let written = group.last().map(|s| s.written()).unwrap_or_default();
+        new.set_written(written);
         new.sync().and_then(|()| self.sync_dir()).map_err(of_sync)?;
         // Without it the time of the cleaning counts where records have no time. Cosmetic, so no reason to fail.
-        let _ = writer.file.set_modified_ms(modified_ms);
+        let _ = writer.file.set_modified_ms(written.wall_ms);
         new.close_files();
         self.check()
     }

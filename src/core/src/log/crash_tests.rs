@@ -805,7 +805,7 @@ fn a_log_that_was_renamed_to_be_deleted_does_not_come_back_by_a_power_cut() {
         disk.create_dir_all(Path::new("/logs")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
         let dir = Path::new("/logs/topic-0");
-        let now = Now { wall_ms: 1, mono_ms: 1 };
+        let now = Now { wall_ms: 1, mono_ms: 1, ahead_ms: 0 };
         let params = OpenParams { topic_id: Some(ottla_base::ids::Uuid::from_u128(1)), ..OpenParams::default() };
         let mut log = Log::open(Arc::new(disk.clone()), dir, LogConfig::default(), params, now).unwrap();
         // Somebody else's flush has put the directory on the medium.

@@ -124,6 +124,8 @@ struct Active {
     /// Largest timestamp of the first batch; `None` until it is known, negative when it has none.
     rolling_based_timestamp: Option<i64>,
     created_mono_ms: u64,
+    /// When this process first appended to it.
+    first_written_ms: Option<i64>,
     roll_jitter_ms: i64,
 }
 

@@ -73,7 +73,7 @@ impl Log {
         if self.config.retention_ms >= 0 {
             let retention_ms = self.config.retention_ms;
             deleted += self.delete_while(now, |segment, _| {
-                Ok(now.wall_ms.saturating_sub(segment.largest_timestamp()?) > retention_ms)
+                Ok(now.wall_ms.saturating_sub(segment.ages_from_ms()?) > retention_ms)
             })?;
         }
         Ok(deleted)

@@ -59,6 +59,13 @@ impl Log {
         Ok(if is_full(0) || !is_full(more) { Some(is_full(0)) } else { None })
     }
 
+    /// Rolls if `segment.ms` has passed, which the next append would find if it had the node's time.
+    pub fn roll_if_old(&mut self, now: Now) -> Result<(), StorageError> {
+        let since_ms = self.active.first_written_ms.unwrap_or(self.active_segment()?.modified_ms());
+        let is_old = self.active.size > 0 && now.wall_ms.saturating_sub(since_ms) > self.config.max_segment_ms();
+        if is_old { self.roll(None, now) } else { Ok(()) }
+    }
+
     /// Closes the active segment and begins a new one at the log end offset, or at `expected_next_offset` if that is
     /// higher. Asks for a flush of the closed segment.
     pub fn roll(&mut self, expected_next_offset: Option<i64>, now: Now) -> Result<(), StorageError> {
@@ -119,6 +126,7 @@ impl Log {
             bytes_since_last_index_entry: 0,
             rolling_based_timestamp: None,
             created_mono_ms: now.mono_ms,
+            first_written_ms: None,
             roll_jitter_ms: u64::try_from(jitter).map_or(0, |j| i64::try_from(self.rng.below(j)).unwrap_or(0)),
         };
         self.snapshot = None;

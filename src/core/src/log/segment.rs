@@ -14,6 +14,7 @@ use super::index::{IndexFile, OffsetEntry, TimeEntry};
 use super::reader::Next;
 use super::txn_index::{AbortedTxn, TxnIndex};
 use super::walk::Walk;
+use ottla_base::clock::Now;
 use ottla_base::storage::{Failure, File, OpenMode};
 use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify_stored_crc};
 use std::io;
@@ -56,6 +57,8 @@ pub(crate) struct Segment {
     pub files: Arc<LogFiles>,
     size: AtomicU64,
     modified_ms: AtomicI64,
+    /// [`Now::ahead_ms`] of the last append.
+    ahead_ms: AtomicI64,
     log: Mutex<LogFile>,
     indexes: Mutex<Indexes>,
 }
@@ -84,6 +87,7 @@ impl Segment {
             files,
             size: AtomicU64::new(found.log_len),
             modified_ms: AtomicI64::new(found.modified_ms),
+            ahead_ms: AtomicI64::new(0),
             log: Mutex::new(LogFile { open: None, suffix: "" }),
             indexes: Mutex::new(Indexes {
                 offset: IndexFile::new(file_name(base_offset, INDEX_SUFFIX), found.index_len),
@@ -196,8 +200,14 @@ impl Segment {
         self.size.store(size, Ordering::Release);
     }
 
-    pub fn set_modified_ms(&self, ms: i64) {
-        self.modified_ms.store(ms, Ordering::Relaxed);
+    pub fn set_written(&self, now: Now) {
+        self.modified_ms.store(now.wall_ms, Ordering::Relaxed);
+        self.ahead_ms.store(now.ahead_ms, Ordering::Relaxed);
+    }
+
+    /// What [`Segment::set_written`] was last told of the calendar.
+    pub fn written(&self) -> Now {
+        Now { mono_ms: 0, wall_ms: self.modified_ms(), ahead_ms: self.ahead_ms.load(Ordering::Relaxed) }
     }
 
     pub fn modified_ms(&self) -> i64 {
@@ -489,10 +499,17 @@ impl Segment {
         Ok(())
     }
 
-    /// For retention: the largest record timestamp, else when the file was last written.
+    /// The largest record timestamp, else when the file was last written.
     pub fn largest_timestamp(&self) -> Result<i64, StorageError> {
         let max = self.max_timestamp()?.timestamp;
         Ok(if max >= 0 { max } else { self.modified_ms.load(Ordering::Relaxed) })
+    }
+
+    /// The time from which retention and the lag of compaction count. Records that come with the machine's time while
+    /// the node's clock is ahead count as new, and so do those that come with the node's.
+    pub fn ages_from_ms(&self) -> Result<i64, StorageError> {
+        let (largest, written) = (self.largest_timestamp()?, self.written());
+        Ok(largest.saturating_add(written.ahead_ms).min(largest.max(written.wall_ms)))
     }
 
     /// Where to start looking for records at or after `timestamp`.

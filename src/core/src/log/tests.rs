@@ -10,7 +10,7 @@ use ottla_record::batch::{BatchBuilder, BatchHeader, batches};
 pub(super) const EPOCH: i32 = 3;
 
 pub(super) fn now(ms: u64) -> Now {
-    Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + i64::try_from(ms).unwrap() }
+    Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + i64::try_from(ms).unwrap(), ahead_ms: 0 }
 }
 
 pub(super) fn batch(records: usize, value: usize, timestamp: i64) -> AppendBatch {

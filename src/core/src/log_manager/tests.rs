@@ -11,7 +11,7 @@ use ottla_record::batch::{BatchBuilder, BatchHeader};
 use std::sync::Arc;
 
 const DIR: &str = "/d";
-const NOW: Now = Now { mono_ms: 1, wall_ms: 1_700_000_000_000 };
+const NOW: Now = Now { mono_ms: 1, wall_ms: 1_700_000_000_000, ahead_ms: 0 };
 
 /// One life of a process with two logs.
 struct Life {

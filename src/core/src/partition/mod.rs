@@ -35,6 +35,7 @@ pub mod leader;
 pub mod peers;
 #[cfg(test)]
 mod replication_tests;
+mod restore;
 #[cfg(test)]
 mod tests;
 

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 const WALL_MS: i64 = 1_700_000_000_000;
 
 fn at(ms: u64) -> Now {
-    Now { mono_ms: ms, wall_ms: WALL_MS + ms as i64 }
+    Now { mono_ms: ms, wall_ms: WALL_MS + ms as i64, ahead_ms: 0 }
 }
 
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use ottla_record::batch::BatchBuilder;
 use std::cell::Cell;
 use std::rc::Rc;
 
-pub(super) const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
+pub(super) const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000, ahead_ms: 0 };
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wait(Rc<Cell<u64>>, u64);

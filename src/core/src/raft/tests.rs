@@ -36,7 +36,7 @@ const DIRECTORY: Uuid = Uuid::from_u128(0xd1);
 const FORMATTED: &str = "meta.properties";
 
 pub(super) fn now(ms: u64) -> Now {
-    Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + ms as i64 }
+    Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + ms as i64, ahead_ms: 0 }
 }
 
 fn log_dir() -> PathBuf {

@@ -10,6 +10,9 @@ spec:
   selector: {{- include "ottla.selector" . | nindent 4 }}
   ports:
     - {name: tcp-client, port: 9092, targetPort: client}
+    {{- if (.Values.schemaRegistry).enabled }}
+    - {name: tcp-schema-registry, port: 8081, targetPort: schema-registry}
+    {{- end }}
 ---
 # The pods' names. They have to resolve before the pods are ready, or no controller would be elected.
 apiVersion: v1

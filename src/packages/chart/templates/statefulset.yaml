@@ -104,6 +104,10 @@ spec:
             # For Kafka's tools in `kubectl exec`, with /etc/ottla/chart/client.properties.
             - name: BOOTSTRAP
               value: $(POD_NAME).$(PODS_DOMAIN):9091
+            {{- if (.Values.schemaRegistry).enabled }}
+            - name: OTTLA_SCHEMA_REGISTRY
+              value: "8081"
+            {{- end }}
             {{- with .Values.external }}
             {{- if .type }}
             {{- $hosts := list }}
@@ -125,6 +129,9 @@ spec:
             - {name: controller, containerPort: 9093}
             {{- if .Values.external.type }}
             - {name: external, containerPort: 9094}
+            {{- end }}
+            {{- if (.Values.schemaRegistry).enabled }}
+            - {name: schema-registry, containerPort: 8081}
             {{- end }}
             - {name: admin, containerPort: 9404}
           # A pod is not ready, and so no other pod is updated or evicted, until its replicas are back in sync. Copying a

@@ -15,7 +15,9 @@ from concurrent.futures import Future
 from contextlib import AbstractContextManager
 from pathlib import Path
 
-__all__ = ["Broker", "Cluster", "StartError", "binary"]
+from ._controls import ControlError, Controls, Fault
+
+__all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "StartError", "binary"]
 
 _PATIENCE_SECONDS = 60
 # What the broker logs of a key that it does not know.
@@ -33,23 +35,32 @@ def binary() -> str:
     return os.environ.get("OTTLA_BIN") or str(Path(__file__).with_name("ottla"))
 
 
-class Broker(AbstractContextManager["Broker"]):
+class Broker(Controls, AbstractContextManager["Broker"]):
     """An empty broker on a free port. It serves when the constructor returns, and ends with this process at the latest.
 
-    `settings` has keys of Kafka's server.properties.
+    `settings` has keys of Kafka's server.properties. `as_version`, such as "3.6", keeps to that Kafka's API versions.
+    With `schema_registry` it serves a schema registry at `schema_registry_url`, which is otherwise empty.
     """
 
     bootstrap_servers: str
+    admin_url: str
+    schema_registry_url: str
 
-    def __init__(self, settings: Mapping[str, str | float | bool] | None = None) -> None:
+    def __init__(self, settings: Mapping[str, str | float | bool] | None = None, *, as_version: str | None = None,
+                 schema_registry: bool = False) -> None:
+        self._flags = _version_flags(as_version)
         self._id, self._directory = _new_directory()
         self._settings = {"listeners": "PLAINTEXT://127.0.0.1:0", **(settings or {})}
         self._lines: list[str] = []
         self._lock = threading.RLock()
         self._is_stopped = False
         self._janitor: subprocess.Popen[bytes] | None = None
-        self._process = _Process([], self._id, self._settings, self._lines)
+        self._process = _Process(self._flags, self._id, self._settings, self._lines, admin_listener="0",
+                                 registry_port="0" if schema_registry else "")
         self.bootstrap_servers = self._process.address
+        self.admin_url = "".join(self._process.admin_urls)
+        self.schema_registry_url = self._process.registry_url
+        super().__init__(self._process.admin_urls)
 
     def log(self) -> str:
         """What the broker has logged so far, also before restarts."""
@@ -64,6 +75,7 @@ class Broker(AbstractContextManager["Broker"]):
             self._janitor = self._janitor or subprocess.Popen(
                 ["/bin/sh", "-c", _JANITOR, self._directory], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL, env=_environment(), start_new_session=True)
+            self._silent_nodes.add(1)
             self._process.kill()
 
     def restart(self) -> None:
@@ -74,11 +86,14 @@ class Broker(AbstractContextManager["Broker"]):
         with self._lock:
             self.kill()
             port = ["--port", self.bootstrap_servers.rpartition(":")[2]] if ":0" in str(self._settings["listeners"]) else []
+            admin_port = self.admin_url.rpartition(":")[2] or "0"
             try:
-                self._process = _Process(port, self._id, self._settings, self._lines)
+                self._process = _Process([*self._flags, *port], self._id, self._settings, self._lines, admin_port,
+                                         registry_port=self.schema_registry_url.rpartition(":")[2])
             except BaseException:
                 self.stop()
                 raise
+            self._silent_nodes.clear()
             if self._janitor:
                 self._janitor.kill()
                 self._janitor.communicate()
@@ -89,6 +104,7 @@ class Broker(AbstractContextManager["Broker"]):
         with self._lock:
             if self._is_stopped:
                 return
+            self._silent_nodes.add(1)
             self._process.stop()
             if self._janitor:
                 self._janitor.communicate(b"\n")
@@ -99,15 +115,23 @@ class Broker(AbstractContextManager["Broker"]):
         self.stop()
 
 
-class Cluster(AbstractContextManager["Cluster"]):
+class Cluster(Controls, AbstractContextManager["Cluster"]):
     """An empty cluster with the nodes 1, 2, …, each of them broker and controller. It starts and ends as a `Broker` does."""
 
     bootstrap_servers: str
+    admin_urls: list[str]
+    # With `schema_registry`, the URL of each node, joined by commas.
+    schema_registry_url: str
 
-    def __init__(self, nodes: int = 3, settings: Mapping[str, str | float | bool] | None = None) -> None:
+    def __init__(self, nodes: int = 3, settings: Mapping[str, str | float | bool] | None = None, *,
+                 as_version: str | None = None, schema_registry: bool = False) -> None:
         identity, self._directory = _new_directory()
-        self._process = _Process(["cluster", f"--nodes={nodes}"], identity, settings or {}, [])
+        self._process = _Process(["cluster", f"--nodes={nodes}", *_version_flags(as_version)], identity, settings or {}, [],
+                                 registry_port="0" if schema_registry else "")
         self.bootstrap_servers = self._process.address
+        self.admin_urls = list(self._process.admin_urls)
+        self.schema_registry_url = self._process.registry_url
+        super().__init__(self._process.admin_urls)
 
     def log(self, node: int) -> str:
         """What a node has logged so far. `stop` removes it."""
@@ -129,9 +153,18 @@ class Cluster(AbstractContextManager["Cluster"]):
         """Stops a node cleanly if it runs, and starts it. Waits until it serves, unless a majority of the nodes is down."""
         self._ask("restart", node)
 
+    def move_leader(self, topic: str, partition: int, to: int | None = None) -> int:
+        """Makes a node the leader of a partition, by default the next in-sync replica. Returns the new leader."""
+        return int(self._post("leader", topic=topic, partition=partition, to=to)["to"])
+
+    def move_coordinator(self, *, group: str | None = None, transactional_id: str | None = None, to: int | None = None) -> int:
+        """As `move_leader`, for the coordinator of a group or of a transactional id."""
+        return int(self._post("coordinator", group=group, transactional_id=transactional_id, to=to)["to"])
+
     def stop(self) -> None:
         """Ends all nodes and removes their data. A second call does nothing."""
         log = self.log(1) if (self._directory / "node-1" / "log").exists() else ""
+        self._silent_nodes.update(range(1, len(self._urls) + 1))
         self._process.stop()
         _warn_of_unknown_keys(log)
 
@@ -143,15 +176,28 @@ class Cluster(AbstractContextManager["Cluster"]):
                               capture_output=True, encoding="utf-8", errors="replace", env=_environment(), check=False)
         if done.returncode:
             raise RuntimeError(done.stderr.strip())
+        if action in ("kill", "pause"):
+            self._silent_nodes.add(int(node))
+        else:
+            self._silent_nodes.discard(int(node))
 
 
 class _Process:
     """One run of the binary. It serves when the constructor returns, and appends its output to `lines`."""
 
-    def __init__(self, words: list[str], identity: str, settings: Mapping[str, object], lines: list[str]) -> None:
+    def __init__(self, words: list[str], identity: str, settings: Mapping[str, object], lines: list[str],
+                 admin_listener: str | None = None, registry_port: str = "") -> None:
+        admin_file = Path(tempfile.gettempdir(), f"ottla-{identity}", "admin")
+        # Variables, not flags, so that an older binary starts too. A cluster chooses its admin ports itself.
+        self._env = {**_environment(), "OTTLA_TEST_CONTROLS": "1", "OTTLA_ADMIN_FILE": str(admin_file)}
+        if admin_listener:
+            self._env["OTTLA_ADMIN_LISTENER"] = admin_listener
         ready_file = Path(tempfile.gettempdir(), f"ottla-{identity}.ready")
         command = [binary(), *words, "--ephemeral", f"--ephemeral-id={identity}", "--stop-with-parent", f"--ready-file={ready_file}"]
         command += [f"--override={key}={value}" for key, value in settings.items()]
+        registry_file = admin_file.with_name("schema-registry")
+        if registry_port:
+            command += [f"--schema-registry={registry_port}", f"--schema-registry-file={registry_file}"]
         self._lines = lines
         spawned: Future[subprocess.Popen[str]] = Future()
         self._parent = threading.Thread(target=self._run, args=(command, spawned), name="ottla", daemon=True)
@@ -159,6 +205,8 @@ class _Process:
         self._process = spawned.result()
         try:
             self.address = self._wait_for(ready_file)
+            self.admin_urls = admin_file.read_text(encoding="utf-8").strip().split(",") if admin_file.exists() else []
+            self.registry_url = registry_file.read_text(encoding="utf-8").strip() if registry_port else ""
         except BaseException:
             self.stop()
             raise
@@ -181,7 +229,7 @@ class _Process:
         try:
             # In a session of its own it can still clean up when the whole process group is killed.
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                       encoding="utf-8", errors="replace", env=_environment(), start_new_session=True)
+                                       encoding="utf-8", errors="replace", env=self._env, start_new_session=True)
         except (OSError, ValueError) as error:
             spawned.set_exception(StartError(f"{command[0]} cannot be run (OTTLA_BIN names the binary): {error}"))
             return
@@ -208,6 +256,11 @@ def _new_directory() -> tuple[str, Path]:
     """An --ephemeral-id and its directory. It is short, because a cluster has a socket there, whose path has a limit."""
     identity = secrets.token_hex(8)
     return identity, Path(tempfile.gettempdir(), f"ottla-{identity}")
+
+
+def _version_flags(as_version: str | None) -> list[str]:
+    """A flag, not a variable, so that an older binary refuses it."""
+    return [] if as_version is None else [f"--as-version={as_version}"]
 
 
 def _environment() -> dict[str, str]:

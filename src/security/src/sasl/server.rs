@@ -124,6 +124,33 @@ impl Server {
         self.enabled.iter().map(|enabled| enabled.mechanism.name())
     }
 
+    /// Whether PLAIN or SCRAM would let this user in with this password. With SCRAM it takes milliseconds, also for a
+    /// user that does not exist.
+    pub fn has_password(&self, user: &str, password: &str, accounts: &dyn Accounts) -> bool {
+        self.enabled.iter().any(|enabled| match &enabled.check {
+            Check::Passwords(users) => plain(users, &format!("\0{user}\0{password}")).is_ok(),
+            Check::Scram(hash, _) => {
+                let nobody = || Credential { iterations: ScramMechanism::MIN_ITERATIONS, ..Credential::default() };
+                let known = accounts.user(*hash, user).unwrap_or_else(nobody);
+                let keys = hash.keys(&hash.salted_password(password, &known.salt, known.iterations));
+                keys.is_some_and(|(stored_key, _)| is_equal(&stored_key, &known.stored_key))
+            }
+            Check::Tokens(_) => false,
+        })
+    }
+
+    /// Whom OAUTHBEARER would let in with this token.
+    pub fn user_of_token(&self, token: &str, wall_ms: i64) -> Option<String> {
+        self.enabled.iter().find_map(|enabled| match &enabled.check {
+            Check::Tokens(validator) => validator.validate(token, wall_ms).ok().map(|identity| identity.user),
+            Check::Passwords(_) | Check::Scram(..) => None,
+        })
+    }
+
+    pub fn has_passwords(&self) -> bool {
+        self.enabled.iter().any(|enabled| enabled.mechanism != Mechanism::OAuthBearer)
+    }
+
     /// `None` if the mechanism is not enabled.
     pub fn begin(&self, mechanism: &str) -> Option<Exchange> {
         let enabled = self.enabled.iter().find(|enabled| enabled.mechanism.name() == mechanism)?;

@@ -94,6 +94,12 @@ impl Server {
         Ok(Server { config: Arc::new(config), identities, clients, rules })
     }
 
+    pub fn requires_certificates(&self) -> bool {
+        self.clients
+            .as_ref()
+            .is_some_and(|trust| rustls::server::danger::ClientCertVerifier::client_auth_mandatory(&**trust))
+    }
+
     pub fn config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.config)
     }

@@ -14,6 +14,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl ReplicaManager {
+    /// Begins to remove the files of what is deleted, without waiting for `file.delete.delay.ms`.
+    pub fn remove_deleted_now(&self) {
+        self.effects.hurry_removals();
+    }
+
     /// Takes replicas out of service for good. Their logs are removed after a delay, or kept as strays. Checkpoints are
     /// written and synced once for each log directory, however many replicas go.
     pub(super) fn delete(&self, deletes: &[(Uuid, Arc<str>, i32)], kind: DirKind) {

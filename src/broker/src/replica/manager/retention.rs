@@ -14,6 +14,15 @@ impl ReplicaManager {
         }
     }
 
+    /// Rolls the segments for which `segment.ms` has passed, although nothing is appended.
+    pub fn roll_old_segments(self: &Arc<Self>) {
+        for replica in self.all() {
+            if let Err(error) = replica.with_partition(|partition, now| partition.log_mut().roll_if_old(now)) {
+                self.report(&replica, &error);
+            }
+        }
+    }
+
     /// Deletes what retention no longer keeps of one replica.
     pub(in crate::replica) fn enforce_retention_of(self: &Arc<Self>, replica: &Arc<Replica>) {
         let deleted = replica.with_partition(|partition, now| partition.log_mut().delete_old_segments(now));

@@ -1,26 +1,36 @@
-//! The admin listener: `/health`, `/ready`, `/in-sync` and `/metrics` over HTTP, one request for each connection.
+//! The admin listener: probes, metrics, the test controls and the page, over HTTP with one request for each connection.
 //!
-//! In reading order: this file, [`series`] (what `/metrics` says of the node), [`groups`] and [`lag`] (of its groups),
-//! [`process`] (of its process), [`page`] (the format).
+//! In reading order: this file (connections and routes), [`probes`], [`metrics`].
+//! For `/control/` and the page: [`fields`] (what they are sent), [`ask`] and [`offsets`] (what they ask the
+//! brokers), [`control`], [`ui`].
 //!
-//! Runs on the control runtime, so no disk holds up a probe. Metrics are gathered on its blocking pool.
+//! Connections run on the control runtime, so no disk holds up a probe. Controls and the page's questions run on the
+//! data runtime, to their end also if their connection is gone.
 //!
-//! Invariant: connections, their bytes and their time are bounded, and no request changes anything.
+//! Invariant: connections, their bytes and their time are bounded. Without `--test-controls` no request changes anything.
 
-mod groups;
-mod lag;
-mod page;
-mod process;
-mod series;
+mod ask;
+mod control;
+mod fields;
+mod metrics;
+pub(super) mod offsets;
+mod probes;
+mod ui;
 
 use crate::node::Node;
+use crate::server::http::login::{self, Door};
+use crate::server::http::{self, Answer, Bound, Refusal, Response};
 use crate::time;
-use ottla_core::broker_lifecycle::Phase;
+use hyper::body::Incoming;
+use hyper::{Method, Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -28,37 +38,47 @@ use tokio::task::JoinHandle;
 
 /// Names the address where the command line does not.
 pub const VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
+/// Where the controls and the page are if no address is named.
+pub const DEFAULT_PORT: &str = "9404";
 
+const LOGGER: &str = "kafka.server.KafkaRaftServer";
 const CONNECTIONS_MAX: usize = 64;
-/// Pages of metrics that are in memory at once.
-const SCRAPES_MAX: usize = 4;
 const HEAD_BYTES_MAX: usize = 16 << 10;
-const HEADERS_MAX: usize = 100;
+/// For a request to come and its response to be taken. The work of a control does not count.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
 /// After a connection could not be accepted.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Questions of the page that are worked on, or whose answers are in memory, at once.
+const QUESTIONS_MAX: usize = 8;
 
 /// Binds `PORT` on loopback, or `HOST:PORT`. The error is a sentence.
-pub fn bind(address: &str) -> Result<std::net::TcpListener, String> {
-    let (host, port) = address.rsplit_once(':').unwrap_or(("127.0.0.1", address));
-    let Some(port) = port.parse::<u16>().ok().filter(|_| !host.is_empty()) else {
-        return Err(format!(
-            "the admin listener (--admin-listener, {VARIABLE}) is {address:?}: allowed are PORT and HOST:PORT, with a port from 0 to 65535"
-        ));
-    };
-    let bound = || {
-        let listener = std::net::TcpListener::bind((host.trim_matches(['[', ']']), port))?;
-        listener.set_nonblocking(true)?;
-        io::Result::Ok(listener)
-    };
-    bound().map_err(|error| format!("the admin listener cannot bind to {host}:{port}: {error}"))
+pub fn bind(address: &str) -> Result<Bound, String> {
+    http::bind(address, "the admin listener", &format!("--admin-listener, {VARIABLE}"))
 }
 
-/// Begins to answer, on the runtime that is entered. `data` is the runtime whose load is shown.
-pub fn open(listener: std::net::TcpListener, node: &Arc<Node>, data: Handle, commit: &'static str) -> io::Result<()> {
-    tracing::info!(target: "kafka.server.KafkaRaftServer", "Admin listener on http://{}", listener.local_addr()?);
-    let process = process::Process::new(data, commit, node.clock.now());
-    let admin = Admin { node: Arc::clone(node), process, scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)) };
+/// Begins to answer, on the runtime that is entered. `peers` are the admin listeners of a development cluster.
+pub fn open(
+    Bound { listener, host, url }: Bound,
+    node: &Arc<Node>,
+    data: Handle,
+    commit: &'static str,
+    peers: &[(i32, String)],
+) -> io::Result<()> {
+    let address = listener.local_addr()?;
+    tracing::info!(target: LOGGER, "Admin listener on http://{address}");
+    let control = node.controls.as_ref().map(|_| Arc::new(control::Control::new(node, peers)));
+    let ui = node.request_log.as_ref().map(|_| ui::Ui::start(node, &data));
+    let who = |door| login::who_gets_in(node, address, door);
+    if control.is_some() {
+        let who = who(Door::Controls);
+        tracing::warn!(target: LOGGER, "The test controls are on, at {url}/control/. They fail requests and delete all data, for {who}. Never use them in production");
+    }
+    if ui.is_some() {
+        tracing::info!(target: LOGGER, "The page is at {url}/, for {}", who(Door::Page));
+    }
+    let metrics = Arc::new(metrics::Sources::new(node, data.clone(), commit));
+    let (logins, questions) = (login::Logins::default(), Arc::new(Semaphore::new(QUESTIONS_MAX)));
+    let admin = Admin { node: Arc::clone(node), host, data, metrics, control, ui, logins, questions };
     tokio::spawn(accept(TcpListener::from_std(listener)?, Arc::new(admin)));
     Ok(())
 }
@@ -66,113 +86,125 @@ pub fn open(listener: std::net::TcpListener, node: &Arc<Node>, data: Handle, com
 #[derive(Debug)]
 struct Admin {
     node: Arc<Node>,
-    process: process::Process,
-    scrapes: Arc<Semaphore>,
+    host: String,
+    data: Handle,
+    metrics: Arc<metrics::Sources>,
+    control: Option<Arc<control::Control>>,
+    ui: Option<Arc<ui::Ui>>,
+    logins: login::Logins,
+    questions: Arc<Semaphore>,
+}
+
+#[derive(Debug)]
+struct Connection {
+    local: SocketAddr,
+    peer: SocketAddr,
+    /// A control is under way.
+    is_working: AtomicBool,
 }
 
 async fn accept(listener: TcpListener, admin: Arc<Admin>) {
-    let mut open: Vec<JoinHandle<_>> = Vec::new();
+    let mut open: Vec<(Arc<Connection>, JoinHandle<()>)> = Vec::new();
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, peer)) = listener.accept().await else {
             time::sleep(PAUSE).await;
             continue;
         };
-        open.retain(|connection| !connection.is_finished());
+        let Ok(local) = stream.set_nodelay(true).and_then(|()| stream.local_addr()) else { continue };
+        open.retain(|(_, task)| !task.is_finished());
         if open.len() == CONNECTIONS_MAX {
             // Silent peers must not make a probe fail: the node would be restarted for it.
-            open.remove(0).abort();
+            let oldest = open.iter().position(|(connection, _)| !connection.is_working.load(Ordering::Relaxed));
+            open.remove(oldest.unwrap_or(0)).1.abort();
         }
-        open.push(tokio::spawn(time::timeout(CONNECTION_TIME_MAX, serve(stream, Arc::clone(&admin)))));
+        let connection = Arc::new(Connection { local, peer, is_working: AtomicBool::new(false) });
+        open.push((Arc::clone(&connection), tokio::spawn(serve(stream, connection, Arc::clone(&admin)))));
     }
 }
 
-async fn serve(mut stream: TcpStream, admin: Arc<Admin>) -> io::Result<()> {
-    let (method, path) = read_request(&mut stream).await?.unwrap_or_default();
-    let _slot;
-    let (status, body) = match (&*method, &*path) {
-        ("", _) => ("400 Bad Request", format!("expected is HTTP/1.1 with a head of at most {HEAD_BYTES_MAX} bytes\n")),
-        ("GET" | "HEAD", "/health") => ("200 OK", "ok\n".into()),
-        ("GET" | "HEAD", "/ready") => match why_not_ready(&admin.node) {
-            None => ("200 OK", "ready\n".into()),
-            Some(why) => ("503 Service Unavailable", format!("{why}\n")),
-        },
-        ("GET" | "HEAD", "/in-sync") => match why_not_ready(&admin.node).or_else(|| why_not_in_sync(&admin.node)) {
-            None => ("200 OK", "in sync\n".into()),
-            Some(why) => ("503 Service Unavailable", format!("{why}\n")),
-        },
-        ("GET" | "HEAD", "/metrics") => {
-            // The slot goes along: the work goes on when this connection is given up.
-            let slot = Arc::clone(&admin.scrapes).acquire_owned().await;
-            let (text, slot) = tokio::task::spawn_blocking(move || (page::render(admin), slot)).await?;
-            _slot = slot;
-            ("200 OK", text.map_err(io::Error::other)?)
-        }
-        ("GET" | "HEAD", _) => ("404 Not Found", "there are /in-sync, /health, /ready and /metrics\n".into()),
-        _ => ("405 Method Not Allowed", "allowed are GET and HEAD\n".into()),
-    };
-    let head = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\nContent-Length: {}\r\n\
-         Allow: GET, HEAD\r\nConnection: close\r\n\r\n",
-        body.len()
-    );
-    stream.set_nodelay(true)?;
-    stream.write_all(head.as_bytes()).await?;
-    if method != "HEAD" {
-        stream.write_all(body.as_bytes()).await?;
-    }
-    stream.shutdown().await
+async fn serve(stream: TcpStream, connection: Arc<Connection>, admin: Arc<Admin>) {
+    let respond = |request| async { Ok::<_, Infallible>(admin.respond(request, &connection).await) };
+    let mut builder = hyper::server::conn::http1::Builder::new();
+    builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
+    builder.max_buf_size(HEAD_BYTES_MAX);
+    let mut served = pin!(builder.serve_connection(TokioIo::new(stream), hyper::service::service_fn(respond)));
+    while time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err()
+        && connection.is_working.load(Ordering::Relaxed)
+    {}
 }
 
-/// The method, and the path without its query. `None` for what is no request, or too long.
-async fn read_request(stream: &mut TcpStream) -> io::Result<Option<(String, String)>> {
-    let (mut head, mut len) = (vec![0; HEAD_BYTES_MAX], 0);
-    loop {
-        let read = stream.read(&mut head[len..]).await?;
-        len += read;
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-        let mut request = httparse::Request::new(&mut headers);
-        match request.parse(&head[..len]) {
-            Ok(httparse::Status::Complete(_)) => {
-                let path = request.path.and_then(|target| target.split('?').next());
-                return Ok(request.method.map(str::to_owned).zip(path.map(str::to_owned)));
+impl Admin {
+    async fn respond(&self, request: Request<Incoming>, connection: &Connection) -> Response {
+        let (path, node) = (request.uri().path(), &self.node);
+        let file = self.ui.as_ref().and_then(|_| ui::file(path));
+        let is_call = self.control.is_some() && (path == "/control" || path.starts_with("/control/"))
+            || self.ui.is_some() && path.starts_with("/api/");
+        if (is_call || file.is_some())
+            && let Err(refusal) = http::check_origin(&request, connection.local, &self.host)
+        {
+            return refusal.response();
+        }
+        if is_call {
+            return self.call(request, connection).await.unwrap_or_else(Refusal::response);
+        }
+        let probe = |why_not: Option<String>, yes: &'static str| match why_not {
+            None => http::text(StatusCode::OK, yes),
+            Some(why) => http::text(StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
+        };
+        match path {
+            _ if !matches!(*request.method(), Method::GET | Method::HEAD) && !path.starts_with("/control/") => {
+                http::text(StatusCode::METHOD_NOT_ALLOWED, "allowed are GET and HEAD\n")
             }
-            Ok(httparse::Status::Partial) if read > 0 && len < head.len() => {}
-            _ => return Ok(None),
+            "/health" => probe(None, "ok\n"),
+            "/ready" => probe(probes::why_not_ready(node), "ready\n"),
+            "/in-sync" => probe(probes::why_not_ready(node).or_else(|| probes::why_not_in_sync(node)), "in sync\n"),
+            "/metrics" => match Arc::clone(&self.metrics).scrape().await {
+                Some(page) => http::text(StatusCode::OK, page),
+                None => http::text(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),
+            },
+            _ => file.unwrap_or_else(|| {
+                let hint = match path {
+                    "/" => "the page needs --ui; ",
+                    _ if path.starts_with("/control/") => "the test controls need --test-controls; ",
+                    _ => "",
+                };
+                http::text(StatusCode::NOT_FOUND, format!("{hint}there are /in-sync, /health, /ready and /metrics\n"))
+            }),
         }
     }
-}
 
-fn why_not_ready(node: &Node) -> Option<String> {
-    let with_cause = |state: &str| match node.controller.why_out_of_reach() {
-        Some(cause) => format!("{state}: {cause}"),
-        None => state.to_owned(),
-    };
-    if node.lifecycle.with(|lifecycle| lifecycle.phase()) > Phase::Running {
-        Some("the node stops".to_owned())
-    } else if !node.serves.load(Ordering::Acquire) {
-        Some(with_cause("the node starts"))
-    } else if !node.config.roles.broker {
-        node.controller.why_out_of_reach().filter(|_| node.controller.leader().id < 0)
-    } else {
-        // One that only misses its controllers serves on. If all of them were taken out of service, nobody could connect.
-        let is_fenced = node.metadata.image().broker(node.id).is_none_or(|broker| broker.fenced);
-        is_fenced.then(|| with_cause("the broker is fenced"))
+    /// A control, or a question of the page.
+    async fn call(&self, request: Request<Incoming>, connection: &Connection) -> Answer<Response> {
+        let node = &self.node;
+        if !node.config.roles.broker {
+            return Err(Refusal::conflict("this node is a controller only: ask a broker"));
+        } else if !node.serves.load(Ordering::Acquire) {
+            return Err(Refusal::unavailable("the node starts"));
+        }
+        let (head, body) = request.into_parts();
+        let door = if head.uri.path().starts_with("/control") { Door::Controls } else { Door::Page };
+        let user = self.logins.user(node, &head.headers, connection.peer, door).await?;
+        let (method, path, body) = (head.method, head.uri.path().to_owned(), http::read_json(body).await?);
+        let stops = |_| Refusal::unavailable("the node stops");
+        if let Some(control) = self.control.clone().filter(|_| door == Door::Controls) {
+            let admitted = control.admit(&user)?;
+            connection.is_working.store(true, Ordering::Relaxed);
+            let working = async move {
+                let _admitted = admitted;
+                control.carry_out(&user, &method, &path, body).await
+            };
+            let done = self.data.spawn(working).await;
+            connection.is_working.store(false, Ordering::Relaxed);
+            return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
+        }
+        let (Some(ui), Method::POST) = (self.ui.clone(), method) else { return Err(Refusal::method("POST")) };
+        // Small answers take no slot, so the page keeps its frame while others do not take their records.
+        let is_small = ["/api/node", "/api/brokers"].contains(&path.as_str());
+        let slot = if is_small { None } else { Arc::clone(&self.questions).acquire_owned().await.ok() };
+        let answering = async move {
+            let answer = ui.answer(&user, path.trim_start_matches("/api/"), body).await?;
+            Ok(http::json(StatusCode::OK, http::with_slot(answer.to_string(), slot)))
+        };
+        self.data.spawn(answering).await.map_err(stops)?
     }
-}
-
-/// What a rolling restart waits for before it stops the next node. Not counted are replicas that a reassignment adds, and
-/// those that have no leader to catch up with.
-fn why_not_in_sync(node: &Node) -> Option<String> {
-    let image = node.metadata.image();
-    let mut behind = image.topics().flat_map(|topic| {
-        let behind = topic.partitions.iter().filter(|(_, it)| {
-            it.leader >= 0
-                && it.replicas.contains(&node.id)
-                && !it.isr.contains(&node.id)
-                && !it.adding_replicas.contains(&node.id)
-        });
-        behind.map(|(index, _)| (&topic.name, index))
-    });
-    let (topic, index) = behind.next()?;
-    Some(format!("replicas that are not in sync: {}, such as {topic}-{index}", 1 + behind.count()))
 }

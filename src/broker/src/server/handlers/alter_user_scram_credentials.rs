@@ -40,6 +40,7 @@ async fn handle(
                 iterations: upsertion.iterations,
                 salt: upsertion.salt,
                 salted_password: upsertion.salted_password,
+                keys: None,
             })
             .collect(),
     };

@@ -2,6 +2,7 @@
 //!
 //! Behaviour
 //! - Lists what the registry has for this kind of listener. Features are those that the image holds (finalized) and the binary implements (supported).
+//! - With `--as-version`, only what that release of Kafka has too.
 //! - A version above 5 is answered in version 0 with error 35 and this API's own range (KIP-511; see the registry).
 //! - Version 3+: a client software name or version that does not match Kafka's pattern is INVALID_REQUEST.
 //! Versions
@@ -11,9 +12,11 @@
 //!   REBOOTSTRAP_REQUIRED (KIP-1242); a controller does not look.
 
 use super::{text, typed_api};
+use crate::node::as_version;
 use crate::server::context::RequestContext;
 use crate::server::registry;
 use ottla_core::errors::KafkaError;
+use ottla_core::metadata::VersionRange;
 use ottla_core::metadata::features::{KRAFT_VERSION, supported_features};
 use ottla_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
@@ -39,16 +42,20 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
     {
         return refused(KafkaError::RebootstrapRequired);
     }
-    let listener = context.connection.listener_type();
+    let (listener, release) = (context.connection.listener_type(), context.connection.as_version(&context.header));
     let api_keys = registry::APIS
         .iter()
         .filter(|api| api.is_served_on(listener))
-        .map(|api| ApiVersion { api_key: api.key, min_version: api.advertised_min, max_version: api.max })
+        .filter_map(|api| Some((api.key, api.advertised(release)?)))
+        .map(|(api_key, (min_version, max_version))| ApiVersion { api_key, min_version, max_version })
         .collect();
     let mut response = ApiVersionsResponse { api_keys, ..Default::default() };
     if version >= 3 {
         let image = node.metadata.image();
-        response.supported_features = supported_features()
+        let of_release =
+            |(name, min, max): &(&str, i16, i16)| ((*name).to_owned(), VersionRange { min: *min, max: *max });
+        response.supported_features = release
+            .map_or_else(supported_features, |release| release.supported.iter().map(of_release).collect())
             .into_iter()
             .filter(|(_, range)| version >= 4 || range.min > 0)
             .map(|(name, range)| SupportedFeatureKey {
@@ -61,6 +68,9 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
         response.finalized_features = image
             .finalized_features()
             .chain(Some((KRAFT_VERSION, node.metadata.kraft_version())))
+            .map(|(name, level)| {
+                (name, release.map_or(level, |release| level.min(as_version::finalized(release, name))))
+            })
             .filter(|(_, level)| *level > 0)
             .map(|(name, level)| FinalizedFeatureKey {
                 name: text(name),

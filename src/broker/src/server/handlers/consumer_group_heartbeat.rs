@@ -15,6 +15,7 @@ use ottla_core::acl::{Operation, Resource};
 use ottla_core::coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
 use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_core::metadata::features::GROUP_VERSION;
 use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
@@ -49,7 +50,7 @@ async fn ask(
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatResult, ApiError> {
     let node = context.node();
-    if !node.groups.has_consumer_protocol() {
+    if !node.groups.has_consumer_protocol() || context.predates(GROUP_VERSION) {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
     }
     context.authorize(Operation::Read, Resource::Group(group_id)).map_err(ApiError::bare)?;
@@ -85,7 +86,9 @@ async fn ask(
         .request(group_id, GroupRequest::ConsumerHeartbeat(context.group_context(), Box::new(heartbeat)))
         .await
     {
-        Ok(GroupResponse::ConsumerHeartbeat(answer)) => answer,
+        Ok(GroupResponse::ConsumerHeartbeat(answer)) => {
+            answer.map_err(|it| context.for_member(request.member_epoch, it))
+        }
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
         Err(error) => Err(ApiError::bare(error)),
     }

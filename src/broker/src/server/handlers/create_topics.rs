@@ -10,6 +10,7 @@ use super::mutations::Mutations;
 use super::{take_denied, text, topic_name, typed_api};
 use crate::node::configs::topic_entries;
 use crate::server::context::RequestContext;
+use crate::server::tap::Met;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::duplicates;
@@ -62,7 +63,9 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     // The controller refuses these whoever asks.
     let repeated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
     let denied = take_denied(&mut asked.topics, |topic| match topic.name.as_str() {
-        name if may_create_all || repeated.contains(name) || name == CLUSTER_METADATA_TOPIC => Ok(()),
+        name if may_create_all || repeated.contains(name) || name == CLUSTER_METADATA_TOPIC => {
+            context.injected(Met::Resource(Resource::Topic(name)))
+        }
         name => context.authorize(Operation::Create, Resource::Topic(name)),
     });
     let mut throttled = Vec::new();

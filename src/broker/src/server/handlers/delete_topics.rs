@@ -11,6 +11,7 @@ use super::mutations::Mutations;
 use super::with_own_text;
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
+use crate::server::tap::Met;
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::requests::{DeleteTopics, Request, Response};
@@ -40,6 +41,12 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
                 .is_ok()
         });
     }
+    topics.retain(|(name, id)| {
+        let image = node.metadata.image();
+        let known = name.as_deref().or(image.topic_name(*id).map(|name| &**name)).unwrap_or_default();
+        let injected = context.injected(Met::Resource(Resource::Topic(known)));
+        injected.map_err(|error| refused.push((name.clone(), *id, with_own_text(error)))).is_ok()
+    });
     if let Some(mut quota) = Mutations::of(&context, STRICT_SINCE) {
         let image = node.metadata.image();
         topics.retain(|(name, id)| {

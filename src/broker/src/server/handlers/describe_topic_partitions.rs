@@ -44,11 +44,14 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
             request.topics.iter().map(|t| refused(t.name.as_str(), KafkaError::UnknownServerError)).collect();
         return response;
     }
-    let is_denied = |name: &String| match all {
-        true => !context.may(Operation::Describe, Resource::Topic(name)),
-        false => context.authorize(Operation::Describe, Resource::Topic(name)).is_err(),
-    };
-    let denied: Vec<String> = names.extract_if(.., |name| is_denied(name)).collect();
+    let mut denied = Vec::new();
+    names.retain(|name| match all {
+        true => context.may(Operation::Describe, Resource::Topic(name)),
+        false => {
+            let allowed = context.authorize(Operation::Describe, Resource::Topic(name));
+            allowed.map_err(|error| denied.push(refused(name, error))).is_ok()
+        }
+    });
     let limit = node.config.max_request_partition_size_limit.min(request.response_partition_limit).max(1) as usize;
     let mut remaining = limit;
     for name in names {
@@ -100,9 +103,7 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
         topic.topic_authorized_operations =
             topic.name.as_ref().map_or(0, |name| context.authorized_operations(Resource::Topic(name)));
     }
-    response
-        .topics
-        .extend(denied.iter().filter(|_| !all).map(|name| refused(name, KafkaError::TopicAuthorizationFailed)));
+    response.topics.extend(denied);
     response
 }
 

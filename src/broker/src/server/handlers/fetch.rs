@@ -201,7 +201,12 @@ fn session_request(
             connection: context.connection.number,
             replica_id: params.replica_id,
             bound: params.bound,
-            settled_ms: if is_among_replicas { SETTLED_AMONG_REPLICAS_MS } else { SETTLED_MS },
+            settled_ms: match is_among_replicas {
+                // A fault meets only partitions that are read.
+                _ if context.may_be_hit() => 0,
+                true => SETTLED_AMONG_REPLICAS_MS,
+                false => SETTLED_MS,
+            },
         },
         partitions,
         forgotten,

@@ -9,6 +9,7 @@
 
 use super::{producer_code, typed_api};
 use crate::server::context::RequestContext;
+use crate::server::tap::Met;
 use ottla_base::config::keys;
 use ottla_core::acl::{self, Resource};
 use ottla_core::coordinator::transaction::api::{Answer, Operation};
@@ -30,7 +31,9 @@ async fn handle(context: RequestContext, request: InitProducerIdRequest) -> Init
 async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Result<Producer, KafkaError> {
     match &request.transactional_id {
         Some(id) => context.authorize(acl::Operation::Write, Resource::TransactionalId(id))?,
-        None if context.may(acl::Operation::IdempotentWrite, Resource::Cluster) || context.may_write_some_topic() => {}
+        None if context.may(acl::Operation::IdempotentWrite, Resource::Cluster) || context.may_write_some_topic() => {
+            context.injected(Met::Request)?;
+        }
         None => return Err(KafkaError::ClusterAuthorizationFailed),
     }
     let node = context.node();

@@ -13,6 +13,7 @@
 use super::typed_api;
 use crate::errors;
 use crate::server::context::RequestContext;
+use crate::server::tap::Met;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::TimestampAndOffset;
@@ -53,7 +54,9 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
             .partitions
             .iter()
             .filter_map(|p| {
-                if let Err(error) = allowed {
+                if let Err(error) =
+                    allowed.and_then(|()| context.injected(Met::Partition(&topic.name, p.partition_index)))
+                {
                     return Some(answer(p.partition_index, Err(error)));
                 }
                 if !is_isolation_known {

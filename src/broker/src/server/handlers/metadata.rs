@@ -60,12 +60,11 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
 
     let mut denied = Vec::new();
     if ids.is_empty() {
-        for name in names.extract_if(.., |name| context.authorize(Operation::Describe, Resource::Topic(name)).is_err())
-        {
-            denied.push(
-                error_topic(KafkaError::TopicAuthorizationFailed, Some(&name), ZERO_UUID).with_is_internal(false),
-            );
-        }
+        names.retain(|name| {
+            let allowed = context.authorize(Operation::Describe, Resource::Topic(name));
+            denied.extend(allowed.err().map(|error| error_topic(error, Some(name), ZERO_UUID).with_is_internal(false)));
+            allowed.is_ok()
+        });
     }
     if !all && ids.is_empty() && request.allow_auto_topic_creation && node.config.auto_create_topics_enable {
         let mut missing: Vec<String> =

@@ -23,6 +23,7 @@ use crate::replica::replica::{ProduceToken, Replica};
 use crate::replica::validation::validate;
 use crate::server::context::RequestContext;
 use crate::server::registry::{Api, HandlerFuture, Reply};
+use crate::server::tap::Met;
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
 use bytes::Bytes;
@@ -386,6 +387,9 @@ async fn append(
     if !usize::try_from(index).is_ok_and(|index| index < topic.partition_count()) {
         return refuse(KafkaError::UnknownTopicOrPartition);
     }
+    if let Err(error) = context.injected(Met::Batch(&topic.name, index, &records)) {
+        return refuse(error);
+    }
     if let Err(error) = check_request(&records, version) {
         tracing::debug!(topic = %topic.name, partition = index, "{error}");
         return Outcome::Done(whole_response(index, error.code.code(), None));
@@ -420,7 +424,7 @@ async fn append(
     };
     replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
     let settings = replica.settings();
-    let validated = match validate(&replica, &settings, &records, version, context.received.wall_ms).await {
+    let validated = match validate(&replica, &settings, &records, version, node.skipped.after(context.received)).await {
         Some(Ok(validated)) => validated,
         Some(Err(mut error)) => {
             count_failure(&replica, error.code.code(), records.len());

@@ -48,7 +48,7 @@ fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
         let response = fetch(&context, request).await.unwrap_or_else(|error| Response { error, ..Response::default() });
         let of_partitions = response.topics.values().flat_map(|topic| topic.values()).map(|partition| partition.error);
         let errors = of_partitions.chain([response.error]).map(KafkaError::code);
-        context.node().metrics.count_errors(API.name, || errors.collect());
+        context.count_errors(API.name, errors);
         context.reply_in_parts(|frame, _| response.encode(frame).map_err(|error| error.to_string()))
     })
 }

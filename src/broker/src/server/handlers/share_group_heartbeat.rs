@@ -68,7 +68,8 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
         rack_id: request.rack_id.as_ref().map(|rack| rack.to_string()),
         topic_names: names.map(|names| names.iter().map(|name| name.to_string()).collect()),
     };
-    match share_groups::ask(context.node(), &request.group_id, Operation::Heartbeat(heartbeat)).await? {
+    let answer = share_groups::ask(context.node(), &request.group_id, Operation::Heartbeat(heartbeat)).await;
+    match answer.map_err(|failure| context.for_member(request.member_epoch, failure))? {
         OperationResult::Heartbeat(heartbeat_result) => Ok(heartbeat_result),
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }

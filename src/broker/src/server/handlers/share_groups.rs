@@ -25,7 +25,7 @@ pub(super) fn is_member_id(id: &str) -> bool {
 
 /// Whether `share.version` allows share groups, and the caller has a right on this one.
 pub(super) fn admit(context: &RequestContext, right: Right, group_id: &str) -> Result<(), KafkaError> {
-    if context.node().metadata.latest().feature_level(SHARE_VERSION) < 1 {
+    if context.node().metadata.latest().feature_level(SHARE_VERSION) < 1 || context.predates(SHARE_VERSION) {
         return Err(KafkaError::UnsupportedVersion);
     }
     context.authorize(right, Resource::Group(group_id))

@@ -60,7 +60,7 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
 }
 
 async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<HeartbeatResult>, ApiError> {
-    let (node, group_id) = (context.node(), heartbeat.group_id.clone());
+    let (node, group_id, epoch) = (context.node(), heartbeat.group_id.clone(), heartbeat.member_epoch);
     if !node.groups.has_streams_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
     }
@@ -71,7 +71,7 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
     match node.groups.request(&group_id, request).await.map_err(ApiError::bare)? {
-        GroupResponse::StreamsHeartbeat(answer) => answer,
+        GroupResponse::StreamsHeartbeat(answer) => answer.map_err(|failure| context.for_member(epoch, failure)),
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
 }

@@ -58,6 +58,7 @@ async fn ask(
     asked: api::OffsetCommitRequest,
 ) -> Result<GroupResponse, KafkaError> {
     let (node, group_id) = (context.node(), asked.group_id.clone());
+    node.revive_transactions().await;
     if group_id.is_empty() {
         return Err(KafkaError::InvalidGroupId);
     }

@@ -60,6 +60,9 @@ pub enum GroupRequest {
     DeleteGroups(Vec<String>),
     /// Topics are gone from the metadata image, so their offsets go too. Every shard gets this request.
     TopicsDeleted(Vec<DeletedTopic>),
+    /// A test asks for a rebalance of this group. UNKNOWN_MEMBER_ID if it has no members, and
+    /// INCONSISTENT_GROUP_PROTOCOL if it is neither a classic nor a consumer group.
+    Rebalance(String),
 }
 
 impl GroupRequest {

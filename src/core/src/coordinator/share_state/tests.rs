@@ -132,7 +132,8 @@ impl Fixture {
     }
 
     fn advance(&mut self, ms: u32) -> Vec<ShareStateResponse> {
-        self.now = Now { mono_ms: self.now.mono_ms + u64::from(ms), wall_ms: self.now.wall_ms + i64::from(ms) };
+        self.now =
+            Now { mono_ms: self.now.mono_ms + u64::from(ms), wall_ms: self.now.wall_ms + i64::from(ms), ahead_ms: 0 };
         self.run(Shard::on_timer)
     }
 

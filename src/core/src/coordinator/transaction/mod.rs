@@ -413,6 +413,19 @@ impl StateMachine for TransactionCoordinator {
         }
     }
 
+    fn on_time_skipped(&mut self, cx: &mut TransactionCx<'_>) {
+        for (id, open) in self.transactions().filter(|(_, it)| it.state == TransactionState::Ongoing) {
+            if cx.now.wall_ms.saturating_sub(open.start_ms) >= open.timeout_ms.into() {
+                cx.schedule(TimerKey::Transaction(Arc::clone(id)), 0, ());
+            }
+        }
+        cx.schedule(TimerKey::Expiry, 0, ());
+    }
+
+    fn is_finishing(&self) -> bool {
+        self.transactions().any(|(_, it)| matches!(it.state, TransactionState::Prepare(_)))
+    }
+
     fn on_loaded(&mut self, cx: &mut TransactionCx<'_>) {
         self.schedule_expiry(cx);
     }

@@ -20,7 +20,7 @@ impl Fixture {
     fn new(config: TransactionConfig) -> Fixture {
         let mut machine = TransactionCoordinator::new(config, 0, Arc::new(MetadataImage::empty()));
         machine.unused_producer_ids = (0..10).rev().collect();
-        let (shard, now) = (Shard::new(machine, Rng::from_seed(1), 1_000), Now { mono_ms: 0, wall_ms: 0 });
+        let (shard, now) = (Shard::new(machine, Rng::from_seed(1), 1_000), Now { mono_ms: 0, wall_ms: 0, ahead_ms: 0 });
         let mut fixture = Fixture { shard, now, is_replicated_at_once: true, records_max: usize::MAX, next_token: 0 };
         fixture.run(|shard, now| shard.on_loaded(0, now));
         fixture
@@ -49,7 +49,8 @@ impl Fixture {
     }
 
     fn advance(&mut self, ms: u32) -> Vec<TransactionResponse> {
-        self.now = Now { mono_ms: self.now.mono_ms + u64::from(ms), wall_ms: self.now.wall_ms + i64::from(ms) };
+        self.now =
+            Now { mono_ms: self.now.mono_ms + u64::from(ms), wall_ms: self.now.wall_ms + i64::from(ms), ahead_ms: 0 };
         self.run(Shard::on_timer)
     }
 }

@@ -198,7 +198,7 @@ fn kafkas_own_cleaner_leaves_the_same() {
                 waits_for_time: false,
             };
             let bounds = CleanerConfig { dedupe_buffer_bytes: slots as u64 * BYTES_PER_ENTRY, load_factor: 0.9 };
-            let time = Now { mono_ms: 1, wall_ms: now_ms };
+            let time = Now { mono_ms: 1, wall_ms: now_ms, ahead_ms: 0 };
             let mut cleaning = log.begin_cleaning(candidate, bounds, case, time).unwrap().unwrap();
             loop {
                 cleaning.work(&mut |_| true).unwrap();

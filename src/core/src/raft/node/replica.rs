@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn who_has_what_the_leader_had_at_the_last_answer_had_caught_up_then() {
-        let at = |wall_ms| Now { mono_ms: 0, wall_ms };
+        let at = |wall_ms| Now { mono_ms: 0, wall_ms, ahead_ms: 0 };
         let mut replica = ReplicaState::new(Uuid::nil(), 0, at(0));
         replica.answered(Some(5), 10, at(100));
         assert_eq!((replica.last_fetch_ms, replica.last_caught_up_ms), (100, -1));

@@ -19,7 +19,7 @@ const DIR: &str = "/data";
 const LIMITS: Limits = Limits { answer_ms: 2_000, deposed_ms: 5_000 };
 
 fn at(mono_ms: u64) -> Now {
-    Now { mono_ms, wall_ms: 1_700_000_000_000 + mono_ms as i64 }
+    Now { mono_ms, wall_ms: 1_700_000_000_000 + mono_ms as i64, ahead_ms: 0 }
 }
 
 fn address(id: i32) -> Address {

@@ -21,7 +21,7 @@ pub(super) const SETTINGS: Settings = Settings {
 };
 
 pub(super) fn at(mono_ms: u64) -> Now {
-    Now { mono_ms, wall_ms: mono_ms as i64 }
+    Now { mono_ms, wall_ms: mono_ms as i64, ahead_ms: 0 }
 }
 
 pub(super) fn said(first: i64, last: i64, types: &[i8]) -> Acknowledgement {

@@ -5,6 +5,7 @@ import java.util.HashMap;
 import java.util.concurrent.FutureTask;
 import ottla.junit.Broker;
 import ottla.junit.Cluster;
+import ottla.junit.Options;
 
 /** Holds a broker: see compat/holders.py. */
 public final class Holder {
@@ -14,13 +15,23 @@ public final class Holder {
             settings.put(args[at], args[at + 1]);
         }
         String nodes = System.getenv("NODES");
-        var start = new FutureTask<Object>(() -> nodes == null ? Broker.start(settings) : Cluster.start(Integer.parseInt(nodes), settings));
+        String asVersion = System.getenv("AS_VERSION");
+        var start = new FutureTask<Object>(() -> {
+            if (System.getenv("SCHEMA_REGISTRY") != null) {
+                Options options = new Options().withSchemaRegistry().asVersion(asVersion);
+                return nodes == null ? options.start(settings) : options.startCluster(Integer.parseInt(nodes), settings);
+            }
+            return nodes == null
+                    ? Broker.start(settings, asVersion)
+                    : Cluster.start(Integer.parseInt(nodes), settings, asVersion);
+        });
         new Thread(start).start();
         Object broker = start.get();
         System.out.println(call(broker, "bootstrapServers"));
         var in = new BufferedReader(new InputStreamReader(System.in));
         for (String line; !(line = in.readLine()).equals("end"); ) {
-            Object said = call(broker, line.replace("stop", "close").split(" "));
+            line = line.replace("stop", "close").replace("clear", "clearFaults").replace("registry", "schemaRegistryUrl");
+            Object said = call(broker, line.split(" "));
             System.out.println((said == null ? "" : said) + "\nidle");
         }
     }

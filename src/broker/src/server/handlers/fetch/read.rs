@@ -8,6 +8,7 @@ use super::{Opened, Params, served};
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
 use crate::server::handlers::list_offsets::check_leader;
+use crate::server::tap::Met;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::ids::ZERO_UUID;
 use ottla_core::acl::{Operation, Resource};
@@ -142,6 +143,11 @@ impl<'a> Rights<'a> {
     }
 
     fn check(&mut self, partition: &FetchPartition) -> Result<(), KafkaError> {
+        self.check_topic(partition)?;
+        partition.topic.as_ref().map_or(Ok(()), |name| self.context.injected(Met::Partition(name, partition.partition)))
+    }
+
+    fn check_topic(&mut self, partition: &FetchPartition) -> Result<(), KafkaError> {
         match (self.of_follower, &partition.topic, &self.last) {
             (Some(allowed), _, _) => allowed,
             (None, None, _) => Ok(()),

@@ -62,7 +62,7 @@ fn throttle(
     outcomes: &[(usize, PartitionOutcome)],
 ) -> Option<Reply> {
     let node = context.node();
-    if !node.quotas.fetch.is_enabled() && context.spent.is_none() {
+    if !node.quotas.fetch.is_enabled() && context.spent.is_none() || context.connection.is_own {
         return None;
     }
     let request_ms = context.spent.as_ref().map_or(0, |spent| spent.settle(context));
@@ -132,7 +132,7 @@ fn assemble<'a>(
 /// The response that is sent.
 pub(super) fn encoded(context: &RequestContext, response: Response) -> Reply {
     let of_partitions = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error);
-    context.node().metrics.count_errors(super::API.name, || of_partitions.chain([response.error]).collect());
+    context.count_errors(super::API.name, of_partitions.chain([response.error]));
     in_parts(context, response)
 }
 

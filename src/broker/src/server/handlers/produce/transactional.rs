@@ -20,6 +20,7 @@ fn protocol(context: &RequestContext) -> ClientProtocol {
 /// One for each partition of the request, in its order. `None` when it has batches of several producers.
 pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str) -> Option<Vec<Verdict>> {
     let node = context.node();
+    node.revive_transactions().await;
     let (mut verdicts, mut places, mut batches, mut producer) = (Vec::new(), Vec::new(), Vec::new(), None);
     for topic in &request.topic_data {
         let topic_id = find_topic(&node.metadata.image(), &topic.name, topic.topic_id).map(|topic| topic.id);

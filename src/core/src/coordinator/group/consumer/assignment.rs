@@ -4,9 +4,9 @@
 use super::ConsumerResult;
 use super::assignor::Subscriber;
 use super::current_assignment::CurrentAssignmentBuilder;
-use super::group::{ConsumerGroupMember, MemberMetadata, regex_of};
+use super::group::{ConsumerGroup, ConsumerGroupMember, MemberMetadata, regex_of};
 use super::records::ConsumerChange;
-use crate::coordinator::group::modern::{Change, Joined, Protocol, TopicPartitions, is_among};
+use crate::coordinator::group::modern::{Change, Env, Existing, Joined, Protocol, TopicPartitions, is_among};
 use crate::errors::ApiError;
 use std::sync::Arc;
 
@@ -19,6 +19,22 @@ pub(super) struct SubscriptionUpdate {
     pub has_changed: bool,
     /// The member has a regular expression that no other member has.
     pub has_new_regex: bool,
+}
+
+impl ConsumerGroup {
+    /// Gives every member an empty target, and a new one when all have revoked their partitions. A new epoch alone would
+    /// move nothing, and no listener would be called. A coordinator that takes over in between assigns at once.
+    pub(crate) fn revoke_all(&mut self, env: &mut Env<'_, '_>) {
+        let mut result = ConsumerResult::new(self.clone(), env);
+        result.update_epoch(true);
+        for id in self.members.keys() {
+            result.record(Change::TargetAssignment(Arc::clone(id), Some(Default::default())));
+        }
+        result.record_assignment_epoch(0);
+        result.group.transient.held_epoch = Some(result.group.assignment_epoch);
+        result.bump_epoch(result.group.metadata_hash, ());
+        result.append(Existing::Own(self), env);
+    }
 }
 
 impl ConsumerResult<'_> {

@@ -40,6 +40,8 @@ pub(crate) struct Transient<T> {
     pub assignment_began_ms: i64,
     /// The wall clock at the end of that computation.
     pub assignment_ended_ms: i64,
+    /// The epoch of a target assignment that stays until every member has reached it.
+    pub held_epoch: Option<i32>,
     pub kind: T,
 }
 
@@ -195,7 +197,10 @@ impl<K: GroupKind> ModernGroup<K> {
         let since_ms = if was_long { self.transient.assignment_ended_ms } else { self.assignment_timestamp_ms };
         // The age is negative if the clock was set back, and then nothing waits.
         let age_ms = now.wall_ms.saturating_sub(since_ms);
+        // A static member that is away has a negative epoch, and reaches none.
+        let is_behind = |member: &Arc<Member<K>>| (0..self.assignment_epoch).contains(&member.current.epoch);
         self.assignment_epoch < self.epoch
+            && !(self.transient.held_epoch == Some(self.assignment_epoch) && self.members.values().any(is_behind))
             && !(0..K::membership(config).assignment_interval_ms(&topics.image, &self.id).into()).contains(&age_ms)
     }
 

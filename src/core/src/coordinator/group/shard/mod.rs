@@ -239,6 +239,10 @@ impl StateMachine for GroupCoordinator {
         }
     }
 
+    fn on_time_skipped(&mut self, cx: &mut GroupCx<'_>) {
+        cx.schedule(TimerKey::Expiry, 0, TimerTask::Expiry);
+    }
+
     fn on_loaded(&mut self, cx: &mut GroupCx<'_>) {
         let (groups, mut env) = self.split(cx);
         for group in groups.iter_latest_mut() {

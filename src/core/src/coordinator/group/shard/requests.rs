@@ -88,7 +88,25 @@ impl GroupCoordinator {
                 self.offset_manager().topics_deleted(&topics, &self.topics.image, cx);
                 cx.reply_when_committed(token, GroupResponse::Done(KafkaError::None));
             }
+            GroupRequest::Rebalance(group_id) => {
+                let result = self.rebalance(&group_id, cx);
+                reply(token, result, |result| GroupResponse::Done(result.err().unwrap_or(KafkaError::None)), cx);
+            }
         }
+    }
+
+    fn rebalance(&mut self, group_id: &str, cx: &mut GroupCx<'_>) -> Result<(), KafkaError> {
+        if self.groups.latest(group_id).ok_or(KafkaError::GroupIdNotFound)?.is_empty() {
+            return Err(KafkaError::UnknownMemberId);
+        }
+        match self.modern::<Consumer>(group_id, cx) {
+            (Existing::Own(group), mut env) => group.revoke_all(&mut env),
+            (Existing::Classic(group), mut env) => group.checked(&mut env.classic(), |group, env| {
+                group.maybe_prepare_rebalance_or_complete_join("a test asks for it", env);
+            }),
+            _ => return Err(KafkaError::InconsistentGroupProtocol),
+        }
+        Ok(())
     }
 
     pub(super) fn join_group(&mut self, mut join: Join, cx: &mut GroupCx<'_>) {

@@ -44,6 +44,7 @@ impl GroupCoordinator {
             GroupRequest::OffsetFetchStable(request) => self.steps_of_fetch(request),
             GroupRequest::OffsetDelete(request) => request.topics.iter().map(|(_, partitions)| partitions.len()).sum(),
             GroupRequest::DeleteGroups(group_ids) => self.steps_of_groups(&mut group_ids.iter().map(String::as_str)),
+            GroupRequest::Rebalance(group_id) => self.steps_of_group(group_id),
             GroupRequest::TopicsDeleted(topics) => topics.len() + self.steps_of_all(),
         }
     }

@@ -43,7 +43,7 @@ impl Fixture {
     pub fn with(config: GroupConfig) -> Fixture {
         let mut f = Fixture {
             shard: new_shard(&config, 1),
-            now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 },
+            now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000, ahead_ms: 0 },
             log: Vec::new(),
             high_watermark: 0,
             commits_at_once: true,

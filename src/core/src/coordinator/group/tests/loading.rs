@@ -14,7 +14,7 @@ use ottla_record::batch::BatchBuilder;
 use std::path::Path;
 use std::sync::Arc;
 
-const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
+const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000, ahead_ms: 0 };
 
 fn committed(partition: i32, offset: i64) -> CoordinatorRecord {
     let value = OffsetAndMetadata {

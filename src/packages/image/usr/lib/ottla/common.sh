@@ -27,6 +27,17 @@ begin() {
     if ((EUID == 1000 && GROUPS[0] == 1000)); then echo "uid=1000(appuser) gid=1000(appuser) groups=1000(appuser)"; else id; fi
 }
 
+# Becomes the stand-in for cp-schema-registry, if the variables are that image's. A broker may have them too, from a
+# file of variables that all services share, and stays a broker.
+become_schema_registry_if_meant() {
+    local names="${!SCHEMA_REGISTRY_KAFKASTORE_*}"
+    local of_broker="${KAFKA_PROCESS_ROLES-}${KAFKA_LISTENERS-}${KAFKA_ADVERTISED_LISTENERS-}${!KAFKA_CFG_*}"
+    [[ -n $names ]] || return 0
+    if [[ -z $of_broker && ! -e $MOUNTED_FILE ]]; then exec /usr/lib/ottla/schema-registry; fi
+    warn "This container is configured as a broker, so these variables have no effect: $names." \
+        "OTTLA_SCHEMA_REGISTRY=8081 makes a broker serve a schema registry."
+}
+
 # Whether the variables are those of a broker from the time of ZooKeeper.
 is_zookeeper_mode() {
     [[ -n ${KAFKA_ZOOKEEPER_CONNECT-} && -z ${KAFKA_PROCESS_ROLES-} ]]

@@ -6,6 +6,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 
 /** $OTTLA_BIN, or a copy of the binary in the jar. */
@@ -38,11 +39,12 @@ final class Binary implements AutoCloseable {
     }
 
     /** Not during a copy: a binary cannot be run while another child, just forked, holds it open for writing. */
-    static synchronized Process spawn(List<String> words) throws IOException {
+    static synchronized Process spawn(List<String> words, Map<String, String> variables) throws IOException {
         ProcessBuilder command = new ProcessBuilder(words).redirectErrorStream(true);
         // KAFKA_* of the application under test would configure the broker.
         command.environment().keySet().retainAll(Set.of("OTTLA_LOG", "PATH", "TZ"));
         command.environment().put("TMPDIR", TEMPORARY);
+        command.environment().putAll(variables);
         return command.start();
     }
 

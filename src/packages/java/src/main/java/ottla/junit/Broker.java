@@ -9,12 +9,13 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Collectors;
 
 /** An empty Kafka broker on a free port. It ends with this JVM at the latest. This class needs no JUnit. */
-public final class Broker implements AutoCloseable {
+public final class Broker extends Controls implements AutoCloseable {
     /** Removes a directory at the end of its input, which comes when this JVM ends in whatever way. */
     private static final String JANITOR = "trap '' HUP INT TERM; read line; rm -rf \"$0\"";
 
     private final String id = Run.newId();
     private final Map<String, Object> settings;
+    private final Options options;
     private final List<Run> runs = new CopyOnWriteArrayList<>();
     private Process janitor;
     private boolean isClosed;
@@ -26,18 +27,39 @@ public final class Broker implements AutoCloseable {
      * @throws IllegalStateException with the reason, if it does not start
      */
     public static Broker start(Map<String, ?> settings) {
-        return new Broker(settings);
+        return start(settings, null);
     }
 
-    private Broker(Map<String, ?> settings) {
+    /** As {@link #start(Map)}, and keeps to the API versions of a Kafka release, such as "3.6". */
+    public static Broker start(Map<String, ?> settings, String asVersion) {
+        return new Options().asVersion(asVersion).start(settings);
+    }
+
+    Broker(Map<String, ?> settings, Options options) {
+        this.options = options;
         this.settings = new HashMap<>(settings);
         this.settings.putIfAbsent("listeners", "PLAINTEXT://127.0.0.1:0");
-        serve(List.of());
+        serve(List.of(), "0");
     }
 
     /** The value for {@code bootstrap.servers}. */
     public String bootstrapServers() {
         return runs.get(0).address;
+    }
+
+    /** {@code http://host:port} of the admin listener. */
+    public String adminUrl() {
+        return String.join("", urls());
+    }
+
+    /** The value for {@code schema.registry.url}. It is empty without {@link Options#withSchemaRegistry}. */
+    public String schemaRegistryUrl() {
+        return runs.get(0).registryUrl;
+    }
+
+    @Override
+    List<String> urls() {
+        return runs.get(0).adminUrls;
     }
 
     /** What the broker has logged so far, also before restarts. */
@@ -53,11 +75,12 @@ public final class Broker implements AutoCloseable {
         // A broker that is down cannot remove its data when this JVM ends.
         if (janitor == null) {
             try {
-                janitor = Binary.spawn(List.of("/bin/sh", "-c", JANITOR, Run.directory(id).toString()));
+                janitor = Binary.spawn(List.of("/bin/sh", "-c", JANITOR, Run.directory(id).toString()), Map.of());
             } catch (IOException error) {
                 throw new UncheckedIOException(error);
             }
         }
+        silentNodes.add(1);
         runs.get(runs.size() - 1).kill();
     }
 
@@ -69,12 +92,14 @@ public final class Broker implements AutoCloseable {
     public synchronized void restart() {
         kill();
         String port = bootstrapServers().substring(bootstrapServers().lastIndexOf(':') + 1);
+        String adminPort = urls().isEmpty() ? "0" : adminUrl().substring(adminUrl().lastIndexOf(':') + 1);
         try {
-            serve(settings.get("listeners").toString().contains(":0") ? List.of("--port", port) : List.of());
+            serve(settings.get("listeners").toString().contains(":0") ? List.of("--port", port) : List.of(), adminPort);
         } catch (RuntimeException error) {
             close();
             throw error;
         }
+        silentNodes.clear();
         // Process.destroyForcibly would close the janitor's input too, at which it removes the data.
         janitor.toHandle().destroyForcibly();
         janitor.onExit().join();
@@ -85,6 +110,7 @@ public final class Broker implements AutoCloseable {
     @Override
     public synchronized void close() {
         isClosed = true;
+        silentNodes.add(1);
         runs.get(runs.size() - 1).stop();
         if (janitor != null) {
             try {
@@ -98,9 +124,10 @@ public final class Broker implements AutoCloseable {
     }
 
     /** The copy of the binary goes as soon as it runs, so that a killed JVM does not leave it behind. */
-    private void serve(List<String> arguments) {
+    private void serve(List<String> arguments, String adminPort) {
+        String registryPort = runs.isEmpty() ? "0" : schemaRegistryUrl().replaceFirst(".*:", "");
         try (Binary binary = new Binary(Run.directory(Run.newId()))) {
-            runs.add(new Run(binary, arguments, id, settings));
+            runs.add(new Run(binary, arguments, id, settings, options, adminPort, registryPort));
         } catch (IOException error) {
             throw new UncheckedIOException(error);
         }

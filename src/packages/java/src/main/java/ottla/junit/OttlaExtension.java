@@ -12,6 +12,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 /** For {@code @RegisterExtension}: a {@link Broker} for each test, or in a static field one for the class and those nested in it. */
 public final class OttlaExtension implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
     private final Map<String, ?> settings;
+    private final Options options;
     private Broker broker;
     /** Classes and tests that have begun and not ended. JUnit may call `after` without `before`, so they are marked, not counted. */
     private final Set<String> users = new HashSet<>();
@@ -23,12 +24,28 @@ public final class OttlaExtension implements BeforeAllCallback, BeforeEachCallba
 
     /** With these keys of Kafka's server.properties. */
     public OttlaExtension(Map<String, ?> settings) {
+        this(settings, null);
+    }
+
+    /** With these keys, and the API versions of a Kafka release, such as "3.6". */
+    public OttlaExtension(Map<String, ?> settings, String asVersion) {
+        this(new Options().asVersion(asVersion), settings);
+    }
+
+    /** With these options and these keys. */
+    public OttlaExtension(Options options, Map<String, ?> settings) {
+        this.options = options;
         this.settings = Map.copyOf(settings);
     }
 
     /** The value for {@code bootstrap.servers}. */
     public String bootstrapServers() {
         return broker().bootstrapServers();
+    }
+
+    /** The value for {@code schema.registry.url}. It is empty without {@link Options#withSchemaRegistry}. */
+    public String schemaRegistryUrl() {
+        return broker().schemaRegistryUrl();
     }
 
     /** The running broker. */
@@ -47,7 +64,7 @@ public final class OttlaExtension implements BeforeAllCallback, BeforeEachCallba
     @Override
     public synchronized void beforeEach(ExtensionContext context) {
         if (broker == null) {
-            broker = Broker.start(settings);
+            broker = options.start(settings);
         }
         users.add(context.getUniqueId());
     }

@@ -7,6 +7,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -20,18 +21,35 @@ final class Run {
     private static final int PATIENCE_SECONDS = 60;
 
     final String address;
+    final List<String> adminUrls;
+    final String registryUrl;
     private final ByteArrayOutputStream log = new ByteArrayOutputStream();
     private final CompletableFuture<Void> logEnded = new CompletableFuture<>();
     private final Process process;
 
-    Run(Binary binary, List<String> arguments, String id, Map<String, ?> settings) throws IOException {
+    /** A cluster has null as adminPort: it chooses its own. */
+    Run(Binary binary, List<String> arguments, String id, Map<String, ?> settings, Options options, String adminPort,
+            String registryPort) throws IOException {
         Path readyFile = Path.of(directory(id) + ".ready");
         List<String> words = new ArrayList<>(List.of(binary.path.toString()));
         words.addAll(arguments);
         words.addAll(List.of("--ephemeral", "--ephemeral-id=" + id, "--stop-with-parent", "--ready-file=" + readyFile));
         settings.forEach((key, value) -> words.add("--override=" + key + "=" + value));
+        if (options.asVersion != null) {
+            words.add("--as-version=" + options.asVersion);
+        }
+        Path registryFile = directory(id).resolve("schema-registry");
+        if (options.hasSchemaRegistry) {
+            words.addAll(List.of("--schema-registry=" + registryPort, "--schema-registry-file=" + registryFile));
+        }
+        // Variables, not flags, so that an older binary starts too.
+        Path adminFile = directory(id).resolve("admin");
+        var variables = new HashMap<>(Map.of("OTTLA_TEST_CONTROLS", "1", "OTTLA_ADMIN_FILE", adminFile.toString()));
+        if (adminPort != null) {
+            variables.put("OTTLA_ADMIN_LISTENER", adminPort);
+        }
         CompletableFuture<Process> spawned = new CompletableFuture<>();
-        Thread parent = new Thread(() -> run(words, spawned), "ottla");
+        Thread parent = new Thread(() -> run(words, variables, spawned), "ottla");
         parent.setDaemon(true);
         parent.start();
         try {
@@ -41,6 +59,8 @@ final class Run {
             throw new IllegalStateException(message, error.getCause());
         }
         address = waitFor(readyFile);
+        adminUrls = Files.exists(adminFile) ? List.of(Files.readString(adminFile).strip().split(",")) : List.of();
+        registryUrl = options.hasSchemaRegistry ? Files.readString(registryFile).strip() : "";
     }
 
     /** An --ephemeral-id. It is short, because a cluster has a socket in its directory, whose path has a limit. */
@@ -76,9 +96,9 @@ final class Run {
     }
 
     /** For --stop-with-parent the parent is a thread, so this one lives as long as the broker. */
-    private void run(List<String> words, CompletableFuture<Process> spawned) {
+    private void run(List<String> words, Map<String, String> variables, CompletableFuture<Process> spawned) {
         try {
-            Process child = Binary.spawn(words);
+            Process child = Binary.spawn(words, variables);
             spawned.complete(child);
             try (InputStream output = child.getInputStream()) {
                 output.transferTo(log);

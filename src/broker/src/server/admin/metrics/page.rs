@@ -1,6 +1,6 @@
 //! The page of metrics in Prometheus's text format.
 
-use super::{Admin, series};
+use super::{Sources, series};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 pub use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
@@ -11,14 +11,14 @@ use std::sync::Arc;
 /// The labels and the value of one series.
 pub type Sample = (Vec<(&'static str, String)>, f64);
 
-pub fn render(admin: Arc<Admin>) -> Result<String, fmt::Error> {
+pub fn render(sources: Arc<Sources>) -> Result<String, fmt::Error> {
     let (mut registry, mut text) = (Registry::default(), String::new());
-    registry.register_collector(Box::new(admin));
+    registry.register_collector(Box::new(sources));
     prometheus_text::encode(&mut text, &registry)?;
     Ok(text)
 }
 
-impl Collector for Admin {
+impl Collector for Sources {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let mut page = Page(encoder);
         series::write(&mut page, &self.node)?;

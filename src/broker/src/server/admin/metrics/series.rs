@@ -241,6 +241,6 @@ fn transactions(page: &mut Page<'_>, node: &Node, local: &[Local]) -> fmt::Resul
     let Ok(census) = node.transactions.census() else { return Ok(()) };
     let mut states = census.by_state.iter().map(|(state, count)| (vec![("state", (*state).to_owned())], *count as f64));
     page.family("ottla_transactional_ids", Gauge, &mut states)?;
-    let age_ms = census.oldest_open_ms.map_or(0, |start_ms| node.clock.now().wall_ms.saturating_sub(start_ms).max(0));
+    let age_ms = census.oldest_open_ms.map_or(0, |start_ms| node.data_time().wall_ms.saturating_sub(start_ms).max(0));
     page.gauge("ottla_oldest_open_transaction_seconds", age_ms as f64 / 1e3)
 }

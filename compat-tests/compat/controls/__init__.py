@@ -1,0 +1,80 @@
+"""Stock clients of three languages see each effect of the test controls.
+
+A case is written once, and runs with each library on a broker of its own. It calls the controls by plain HTTP. What a
+control promises for the moment it returns is looked at once, without polling.
+"""
+
+import contextlib
+import re
+import statistics
+import subprocess
+import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+
+from .. import nodes, summary
+from . import clock, cluster, faults, programs, reset, stage
+
+__all__ = ["clock", "cluster", "faults", "main", "reset"]
+
+# Cases side by side, by their number of nodes. They mostly wait for heartbeats and polls.
+SIDE_BY_SIDE = {1: 6, 3: 3}
+RESETS = 9
+
+
+def main(libraries: list[str] | None, only: str) -> int:
+    report = summary.Report("controls")
+    cases = [case for case in stage.CASES if re.search(only, case.name)]
+    with contextlib.ExitStack() as stack:
+        started = [stack.enter_context(programs.running(name)) for name in libraries or programs.COMMANDS]
+        pools = {count: ThreadPoolExecutor(threads) for count, threads in SIDE_BY_SIDE.items()}
+        for pool in pools.values():
+            stack.callback(pool.shutdown, cancel_futures=True)
+        runs = {
+            f"{program.library} {case.name}": pools[case.nodes].submit(run, case, program)
+            for case in cases
+            for program in started
+        }
+        for name, future in runs.items():
+            error = future.exception()
+            report.check(name, not error, "".join(traceback.format_exception(error)) if error else "")
+        if not only:
+            a_command_of_ottla_run_has_the_controls(report)
+            print(f"  a reset of three topics and a group takes {reset_ms(started[-1]):.1f} ms (median of {RESETS})")
+    return report.close()
+
+
+def run(case: stage.Case, program: programs.Program) -> None:
+    with stage.broker(case.nodes, case.settings()) as broker, contextlib.closing(stage.Stage(broker, program)) as own:
+        case.run(own)
+
+
+def a_command_of_ottla_run_has_the_controls(report: summary.Report) -> None:
+    script = """
+        echo book | "$0" kafka-console-producer --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --topic orders
+        "$0" kafka-topics --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --list
+        curl -sSf --noproxy '*' -o /dev/null "$OTTLA_ADMIN_URL/control/reset" -d '{}'
+        echo reset
+        "$0" kafka-topics --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --list
+    """
+    ottla = str(nodes.ottla_binary())
+    for count in ("1", "3"):
+        command = [ottla, "run", "--test-controls", "--nodes", count, "--", "sh", "-ec", script, ottla]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        is_good = done.returncode == 0 and done.stdout.split() == ["orders", "reset"]
+        report.check(f"ottla run --test-controls --nodes {count}", is_good, done)
+
+
+def reset_ms(program: programs.Program) -> float:
+    times = []
+    with stage.broker(settings={"offsets.topic.num.partitions": 50}) as broker:
+        for _ in range(RESETS):
+            with contextlib.closing(stage.Stage(broker, program)) as own:
+                for topic in "abc":
+                    own.create(topic, partitions=3)
+                own.producer().send(*(programs.record(topic, "first") for topic in "abc"))
+                own.commit_to("a", "group", "first")
+            begin = time.monotonic()
+            broker.post("reset")
+            times.append((time.monotonic() - begin) * 1000)
+    return statistics.median(times)

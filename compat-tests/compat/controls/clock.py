@@ -1,0 +1,185 @@
+"""The clock, on one node. Each case first advances it too little, and sees that nothing has happened."""
+
+import time
+
+from .faults import FENCED, PROTOCOLS, a_successor_commits_alone, open_transaction
+from .programs import record
+from .stage import DAY, HOUR, MINUTE, SHARE_LOCK, TIMEOUT, Stage, case, same
+
+
+@case()
+def retention_deletes_what_is_due_and_later_records_get_their_own_time(stage: Stage) -> None:
+    stage.create("short", retention_ms=2 * HOUR)
+    stage.create("long")
+    producer = stage.producer()
+    producer.write("long", "kept")
+    for turn in range(3):
+        same(producer.write("short", f"record {turn}"), [turn])
+        stage.broker.advance(HOUR)
+        same(stage.values("short", f"record {turn}"), [f"record {turn}"])
+        stage.broker.advance(HOUR + MINUTE)
+        same(stage.admin.offset("start", "short"), turn + 1)
+    same(stage.values("long", "kept"), ["kept"])
+    same(stage.broker.advance(7 * DAY)["ahead_ms"], 7 * DAY + 6 * HOUR + 3 * MINUTE)
+    same(stage.admin.offset("start", "long"), 1)
+    # By now the producer's id has expired too.
+    same(producer.write("long", "new"), [1])
+    stage.broker.advance(6 * DAY)
+    same(stage.values("long", "new"), ["new"])
+
+
+@case()
+def timestamps_of_both_times_are_accepted(stage: Stage) -> None:
+    stage.create("strict", message_timestamp_before_max_ms=HOUR, message_timestamp_after_max_ms=HOUR)
+    stage.create("stamped", message_timestamp_type="LogAppendTime")
+    real, moved = int(time.time() * 1000), stage.broker.advance(DAY)["now_ms"]
+    assert real + DAY - MINUTE <= moved < real + DAY + HOUR, (real, moved)
+    producer = stage.producer(idempotent=False)
+    times = (real, moved, real - DAY, moved + DAY)
+    outcomes = [producer.send(record("strict", str(each), timestamp=each))[0] for each in times]
+    same(outcomes, [0, 1, "INVALID_TIMESTAMP", "INVALID_TIMESTAMP"])
+    same([each.timestamp for each in stage.read("strict", str(moved))], [real, moved])
+    producer.write("stamped", "value")
+    assert moved <= stage.read("stamped", "value")[0].timestamp <= stage.broker.call("GET", "clock")["now_ms"]
+
+
+@case()
+def compaction_keeps_the_last_values_and_then_drops_tombstones(stage: Stage) -> None:
+    stage.create(
+        "prices", cleanup_policy="compact", segment_ms=HOUR, min_compaction_lag_ms=3 * HOUR, min_cleanable_dirty_ratio=0
+    )
+    producer = stage.producer()
+    written = [("a", "old"), ("b", "old"), ("a", "new"), ("b", None), ("c", "last")]
+    producer.send(*(record("prices", value, key=key) for key, value in written))
+
+    def kept(last: str) -> list[int]:
+        return [each.offset for each in stage.read("prices", last)]
+
+    stage.broker.advance(2 * HOUR)
+    same(kept("last"), [0, 1, 2, 3, 4])
+    stage.broker.advance(2 * HOUR)
+    same(kept("last"), [2, 3, 4])
+    # As in Kafka, a tombstone goes only with a later compaction, and that needs new records.
+    stage.broker.advance(2 * DAY)
+    same(kept("last"), [2, 3, 4])
+    # Records with the real time wait for the lag like any others.
+    producer.send(*(record("prices", value, key="a") for value in ("newer", "newest")))
+    stage.broker.advance(2 * HOUR)
+    same(kept("newest"), [2, 3, 4, 5, 6])
+    stage.broker.advance(2 * HOUR)
+    same(kept("newest"), [4, 6])
+
+
+def state(stage: Stage, group: str) -> list[str]:
+    """A group's state, and its number of members."""
+    return stage.broker.tool(f"kafka-consumer-groups --describe --state --group {group}").split()[-2:]
+
+
+@case(*PROTOCOLS)
+def the_session_of_a_silent_member_ends(stage: Stage, protocol: str) -> None:
+    stage.create("orders")
+    stage.producer().write("orders", "first")
+    consumer = stage.consumer("orders", "billing", protocol)
+    consumer.read_to("first")
+    # A group without members and offsets is deleted.
+    consumer.ask("commit")
+    stage.broker.fault("*", client_id="consumer", disconnect=True)
+    stage.broker.advance(TIMEOUT // 2)
+    same(state(stage, "billing")[1], "1")
+    stage.broker.advance(TIMEOUT + MINUTE)
+    same(state(stage, "billing"), ["Empty", "0"])
+
+
+@case(*PROTOCOLS)
+def a_running_consumer_loses_its_session_and_joins_again(stage: Stage, protocol: str) -> None:
+    stage.create("orders")
+    producer = stage.producer()
+    producer.write("orders", "before")
+    consumer = stage.consumer("orders", "billing", protocol)
+    consumer.events_to("assigned 0")
+    consumer.read_to("before")
+    consumer.ask("commit")
+    stage.broker.advance(TIMEOUT + MINUTE)
+    same(consumer.events_to("assigned 0"), ["lost 0", "assigned 0"])
+    producer.write("orders", "after")
+    same(consumer.values_to("after"), ["after"])
+
+
+@case(*PROTOCOLS, "share")
+def a_running_consumer_joins_again_although_its_group_has_expired(stage: Stage, protocol: str) -> None:
+    stage.create("orders")
+    producer = stage.producer()
+    producer.write("orders", "before")
+    consumer = stage.member("orders", "billing", protocol)
+    consumer.read_to("before")
+    if protocol == "share":
+        # A record that is not acknowledged goes to a fetch that waits, between the end of its lock and retention.
+        consumer.ask("commit")
+    consumer.events.clear()
+    # No heartbeat comes between the end of the session and that of the group.
+    stage.broker.fault("*", client_id="consumer", disconnect=True)
+    stage.broker.advance(8 * DAY)
+    stage.broker.call("DELETE", "faults")
+    if protocol != "share":
+        # After the disconnects Java's client may rejoin before it hears of its session's end. It then says `revoked`.
+        assert consumer.events_to("assigned 0") in (["lost 0", "assigned 0"], ["revoked 0", "assigned 0"])
+    producer.write("orders", "after")
+    same(consumer.values_to("after"), ["after"])
+
+
+@case()
+def the_offsets_of_an_empty_group_expire(stage: Stage) -> None:
+    stage.create("orders", retention_ms=-1)
+    stage.producer().write("orders", "first")
+    # The second time the clock is ahead already.
+    for _ in range(2):
+        stage.commit_to("orders", "billing", "first")
+        stage.broker.advance(6 * DAY)
+        same(stage.admin.committed("billing", "orders"), 1)
+        stage.broker.advance(2 * DAY)
+        same(stage.admin.committed("billing", "orders"), None)
+
+
+@case(*PROTOCOLS)
+def one_advance_ends_a_session_and_a_week_later_the_offsets(stage: Stage, protocol: str) -> None:
+    stage.create("orders", retention_ms=-1)
+    stage.producer().write("orders", "first")
+    consumer = stage.consumer("orders", "billing", protocol)
+    consumer.read_to("first")
+    consumer.ask("commit")
+    same(stage.admin.committed("billing", "orders"), 1)
+    stage.broker.advance(8 * DAY)
+    same(stage.admin.committed("billing", "orders"), None)
+    same(consumer.values_to("first"), ["first"])
+
+
+@case()
+def a_transaction_times_out(stage: Stage) -> None:
+    stage.create("orders")
+    # A transaction that begins under an advanced clock has all of its time.
+    stage.broker.advance(DAY)
+    producer = open_transaction(stage, "orders")
+    stage.broker.advance(TIMEOUT // 2)
+    same(stage.admin.offset("stable", "orders"), 0)
+    stage.broker.advance(TIMEOUT // 2 + MINUTE)
+    same(stage.admin.offset("stable", "orders"), 2)
+    assert (error := producer.refusal("commit")) in {*FENCED, "INVALID_TXN_STATE"}, error
+    a_successor_commits_alone(stage, "orders")
+
+
+@case()
+def a_record_whose_share_lock_ends_is_delivered_again(stage: Stage) -> None:
+    stage.create("jobs")
+    producer, consumer = stage.producer(), stage.share_consumer("jobs", "workers")
+
+    def deliveries(value: str) -> list[tuple[str | None, int]]:
+        return [(each.value, each.deliveries) for each in consumer.read_to(value)]
+
+    producer.write("jobs", "in time")
+    same(deliveries("in time"), [("in time", 1)])
+    stage.broker.advance(SHARE_LOCK // 4)
+    consumer.ask("commit")
+    producer.write("jobs", "too late")
+    same(deliveries("too late"), [("too late", 1)])
+    stage.broker.advance(SHARE_LOCK + MINUTE)
+    same(deliveries("too late"), [("too late", 2)])

@@ -1,0 +1,266 @@
+"""What a case has: a broker or cluster of its own, its controls by plain HTTP, and the clients of one library."""
+
+import contextlib
+import json
+import os
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
+from concurrent.futures import wait
+from dataclasses import dataclass, field
+from http.client import HTTPConnection
+from pathlib import Path
+from typing import Any, TypeVar
+
+from .. import nodes
+from .programs import PATIENCE_SECONDS, Admin, Client, Consumer, Producer, Program, Record, until
+
+MINUTE = 60_000
+HOUR = 60 * MINUTE
+DAY = 24 * HOUR
+# Of sessions and transactions. No case lasts so long, so only the controls' clock ends them.
+TIMEOUT = 10 * MINUTE
+SHARE_LOCK = 4 * MINUTE
+SETTINGS = {
+    "auto.create.topics.enable": "false",
+    "auto.leader.rebalance.enable": "false",
+    "offsets.topic.num.partitions": 1,
+    "transaction.state.log.num.partitions": 1,
+    "share.coordinator.state.topic.num.partitions": 1,
+    "group.initial.rebalance.delay.ms": 0,
+    "group.share.record.lock.duration.ms": SHARE_LOCK,
+    "group.share.max.record.lock.duration.ms": SHARE_LOCK,
+    **{
+        f"group.{kind}.{key}": value
+        for kind in ("consumer", "share")
+        for key, value in {
+            "assignment.interval.ms": 0,
+            "heartbeat.interval.ms": 100,
+            "min.heartbeat.interval.ms": 100,
+            "session.timeout.ms": TIMEOUT,
+            "max.session.timeout.ms": TIMEOUT,
+        }.items()
+    },
+}
+C = TypeVar("C", bound=Client)
+
+
+class Broker:
+    """`ottla` or `ottla cluster` with the controls on. Nodes are counted from 1."""
+
+    def __init__(self, home: Path) -> None:
+        self.home = home
+        self.bootstrap = (home / "ready").read_text().strip()
+        self.admin_urls = (home / "admin").read_text().strip().split(",")
+        self.headers: dict[str, str] = {}
+
+    def http(self, method: str, path: str, body: object = None, node: int = 1) -> tuple[int, Any]:
+        address = self.admin_urls[node - 1].removeprefix("http://")
+        with contextlib.closing(HTTPConnection(address, timeout=PATIENCE_SECONDS)) as connection:
+            connection.request(method, f"/control/{path}", None if body is None else json.dumps(body), self.headers)
+            response = connection.getresponse()
+            return response.status, json.load(response)
+
+    def call(self, method: str, path: str, body: object = None, node: int = 1) -> Any:
+        status, answer = self.http(method, path, body, node)
+        assert status == 200, f"{method} {path} {body}: {status} {answer}"
+        return answer
+
+    def post(self, path: str, node: int = 1, **body: object) -> Any:
+        return self.call("POST", path, body, node)
+
+    def fault(self, api: str, **fields: object) -> int:
+        return int(self.call("POST", "faults", {"api": api, **fields})["id"])
+
+    def listed(self, fault: int, node: int = 1) -> tuple[int, bool]:
+        """Its hits, and whether it is active."""
+        [found] = (each for each in self.call("GET", "faults", node=node)["faults"] if each["id"] == fault)
+        return found["hits"], found["active"]
+
+    def advance(self, ms: int) -> Any:
+        return self.post("clock", advance_ms=ms)
+
+    def ottla(self, *words: str | Path) -> str:
+        done = subprocess.run(
+            [nodes.ottla_binary(), *words],
+            env=environment(self.home),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=2 * PATIENCE_SECONDS,
+            check=False,
+        )
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def tool(self, line: str) -> str:
+        name, *words = line.split()
+        return self.ottla(name, "--bootstrap-server", self.bootstrap, *words)
+
+    def cluster(self, action: str, node: int) -> None:
+        [directory] = self.home.glob("ottla-cluster-*")
+        self.ottla("cluster", action, str(node), "--dir", directory)
+
+    def log(self) -> str:
+        # A search of all folders would stumble over partitions that are being removed.
+        paths = [self.home / "log", *sorted(self.home.glob("ottla-cluster-*/node-*/log"))]
+        return "".join(path.read_text(errors="replace") for path in paths)
+
+
+def environment(home: Path) -> dict[str, str]:
+    return {"PATH": os.environ["PATH"], "TMPDIR": str(home)}
+
+
+@contextlib.contextmanager
+def broker(count: int = 1, settings: dict[str, object] | None = None) -> Iterator[Broker]:
+    with tempfile.TemporaryDirectory(prefix="ottla-controls-") as scratch:
+        home, own = Path(scratch), settings or {}
+        if count > 1:
+            words = ["cluster", "--nodes", str(count)]
+        else:
+            words = ["--admin-listener", "0"] if "listeners" in own else ["--port", "0"]
+        words += ["--ephemeral", "--test-controls", "--ready-file", f"{home}/ready", "--admin-file", f"{home}/admin"]
+        words += [f"--override={key}={value}" for key, value in (SETTINGS | own).items()]
+        with open(home / "log", "wb") as log:
+            process = subprocess.Popen(
+                [nodes.ottla_binary(), *words], env=environment(home), stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+        try:
+            until(lambda: (home / "ready").exists() or process.poll() is not None, (home / "log").read_text)
+            assert process.poll() is None, (home / "log").read_text()
+            started = Broker(home)
+            try:
+                yield started
+            except Exception as error:
+                error.add_note(f"The end of the log:\n{started.log()[-3000:]}")
+                raise
+            assert process.poll() is None and "panicked" not in started.log(), started.log()[-3000:]
+        finally:
+            code = stop(process)
+        # No fault that is left, and no delayed response, keeps it from that.
+        assert code == 0, f"exit code {code} at SIGTERM: {started.log()[-3000:]}"
+
+
+def stop(process: subprocess.Popen[bytes]) -> int:
+    process.terminate()
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        return process.wait(PATIENCE_SECONDS)
+    process.kill()
+    return process.wait()
+
+
+class Stage:
+    def __init__(self, broker: Broker, program: Program) -> None:
+        self.broker, self.program, self.library = broker, program, program.library
+        self.clients: list[Client] = []
+        self.admin = self.client(Admin, "admin", "admin")
+
+    def client(self, make: type[C], kind: str, client_id: str, **settings: object) -> C:
+        client = make(self.program, kind, bootstrap=self.broker.bootstrap, client_id=client_id, **settings)
+        self.clients.append(client)
+        return client
+
+    def close(self) -> None:
+        wait([client.close(wait_ms=0) for client in self.clients if client.is_open], PATIENCE_SECONDS)
+
+    def create(self, topic: str, partitions: int = 1, **configs: object) -> None:
+        """Names of configuration have `_` for `.`."""
+        dotted = {key.replace("_", "."): str(value) for key, value in configs.items()}
+        self.admin.ask("create", topic=topic, partitions=partitions, configs=dotted)
+
+    def producer(
+        self,
+        client_id: str = "producer",
+        *,
+        idempotent: bool = True,
+        retries: bool = True,
+        transactional_id: str | None = None,
+    ) -> Producer:
+        return self.client(
+            Producer,
+            "producer",
+            client_id,
+            idempotent=idempotent and retries,
+            retries=retries,
+            transactional_id=transactional_id,
+            timeout_ms=TIMEOUT,
+        )
+
+    def consumer(
+        self,
+        topic: str,
+        group: str | None = None,
+        protocol: str = "classic",
+        *,
+        client_id: str = "consumer",
+        partition: int = 0,
+        isolation: str = "read_uncommitted",
+    ) -> Consumer:
+        """Without a group it reads `partition` from its start."""
+        return self.client(
+            Consumer,
+            "consumer",
+            client_id,
+            topic=topic,
+            group=group,
+            protocol=protocol,
+            partition=partition,
+            isolation=isolation,
+            timeout_ms=TIMEOUT,
+        )
+
+    def share_consumer(self, topic: str, group: str) -> Consumer:
+        self.broker.tool(f"kafka-configs --alter --group {group} --add-config share.auto.offset.reset=earliest")
+        return self.client(Consumer, "share_consumer", "consumer", topic=topic, group=group)
+
+    def member(self, topic: str, group: str, protocol: str) -> Consumer:
+        return self.share_consumer(topic, group) if protocol == "share" else self.consumer(topic, group, protocol)
+
+    def read(self, topic: str, last: str, isolation: str = "read_uncommitted", partition: int = 0) -> list[Record]:
+        """What a new consumer reads, up to the value `last`."""
+        consumer = self.consumer(topic, client_id="reader", partition=partition, isolation=isolation)
+        records = consumer.read_to(last)
+        consumer.close(wait_ms=0)
+        return records
+
+    def values(self, topic: str, last: str, isolation: str = "read_uncommitted") -> list[str | None]:
+        return [record.value for record in self.read(topic, last, isolation)]
+
+    def commit_to(self, topic: str, group: str, last: str) -> None:
+        """A member joins, reads up to the value `last`, commits, and leaves."""
+        consumer = self.consumer(topic, group)
+        consumer.read_to(last)
+        consumer.ask("commit")
+        consumer.close().result(PATIENCE_SECONDS)
+
+
+@dataclass(frozen=True)
+class Case:
+    name: str
+    run: Callable[[Stage], None]
+    nodes: int = 1
+    settings: Callable[[], dict[str, object]] = field(default=dict)
+
+
+CASES: list[Case] = []
+F = TypeVar("F", bound=Callable[..., None])
+
+
+def case(*variants: str, nodes: int = 1, settings: Callable[[], dict[str, object]] = dict) -> Callable[[F], F]:
+    """Each library runs the function: once, or once with each variant as its second argument."""
+
+    def register(function: F) -> F:
+        def add(*variant: str) -> None:
+            name = " ".join([function.__name__, *variant])
+            CASES.append(Case(name, lambda stage: function(stage, *variant), nodes, settings))
+
+        each_variant: list[tuple[str, ...]] = [(each,) for each in variants]
+        for variant in each_variant or [()]:
+            add(*variant)
+        return function
+
+    return register
+
+
+def same(found: object, wanted: object) -> None:
+    assert found == wanted, f"{found!r} instead of {wanted!r}"

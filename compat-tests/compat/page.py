@@ -1,0 +1,29 @@
+"""The page of --ui in Chromium. The cases are in compat-tests/page; this fetches what they need and starts them."""
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+from . import cache, nodes
+
+CASES = cache.COMPAT / "page"
+
+
+def main(only: str | None, picture: Path | None) -> int:
+    chromium = shutil.which(os.environ.get("CHROMIUM") or "chromium")
+    if not chromium:
+        sys.exit("there is no Chromium: install Debian's package chromium, or name the program in CHROMIUM")
+    variables = {"NODE_PATH": str(modules()), "CHROMIUM": chromium, "OTTLA_BIN": str(nodes.ottla_binary())}
+    program = [CASES / "picture.js", picture] if picture else [CASES / "main.js", only or ""]
+    # Node.js takes this process's place, so that a signal reaches the one that has the brokers to end.
+    os.execvpe("node", ["node", *map(str, program)], {**os.environ, **variables})
+
+
+def modules() -> Path:
+    def install(folder: Path) -> None:
+        shutil.copy(CASES / "package.json", folder)
+        quietly = ["--silent", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts"]
+        cache.command(["npm", "install", *quietly], tries=3, cwd=folder)
+
+    return Path(cache.ensure("page", [CASES / "package.json"], install)) / "node_modules"

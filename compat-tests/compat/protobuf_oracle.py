@@ -1,0 +1,51 @@
+"""Our Protobuf beside protoc and Python's runtime, on generated pairs of schemas (compat-tests/protobuf)."""
+
+import json
+import subprocess
+from pathlib import Path
+
+from . import cache, clients, summary
+
+FOLDER = cache.COMPAT / "protobuf"
+# What the generator must reach. Lost data shows that the check of values can fail.
+EXPECTED = [
+    "invalid schemas",
+    "of Google's files",
+    "compatible pairs",
+    "refused pairs that lose data",
+    "PACKAGE_CHANGED",
+    "MESSAGE_REMOVED",
+    "FIELD_KIND_CHANGED",
+    "FIELD_SCALAR_KIND_CHANGED",
+    "FIELD_NAMED_TYPE_CHANGED",
+    "FIELD_NUMERIC_LABEL_CHANGED",
+    "REQUIRED_FIELD_ADDED",
+    "REQUIRED_FIELD_REMOVED",
+    "ONEOF_FIELD_REMOVED",
+    "MULTIPLE_FIELDS_MOVED_TO_ONEOF",
+    "FIELD_MOVED_TO_EXISTING_ONEOF",
+]
+
+
+def built() -> Path:
+    command = ["cargo", "build", "--locked", "--quiet", "-p", "ottla-schema", "--example", "protobuf_oracle"]
+    lines = cache.command([*command, "--message-format=json"], cwd=cache.ROOT).splitlines()
+    messages = [json.loads(line) for line in lines if line.startswith("{")]
+    return next(Path(message["executable"]) for message in messages if message.get("executable"))
+
+
+def main(cases: int, seed: int, program: Path | None) -> int:
+    report = summary.Report("protobuf-oracle")
+    python = clients.virtual_environment("protobuf", FOLDER / "requirements.txt")
+    command = [python, "-B", FOLDER / "oracle.py", program or built(), str(cases), str(seed)]
+    # protoc's complaints about the invalid schemas go to stderr.
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if report.check("the comparison runs to its end", done.returncode == 0, done.stderr[-3000:]):
+        result = json.loads(done.stdout)
+        print(f"  seed {seed}: " + "; ".join(f"{count} {kind}" for kind, count in sorted(result["counts"].items())))
+        rare = [kind for kind in EXPECTED if not result["counts"].get(kind)]
+        report.check("every rule comes up", not rare, f"never: {rare}")
+        for name, count in result["checks"].items():
+            print(f"  {count} times: {name}")
+            report.check(name, name not in result["failures"], result["failures"].get(name))
+    return report.close()

@@ -1,0 +1,256 @@
+"""What a case has: processes of Ottla that end with it, and their registry by plain HTTP."""
+
+import contextlib
+import json
+import os
+import ssl
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from http.client import HTTPConnection, HTTPMessage, HTTPSConnection
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Self
+from urllib.parse import quote, urlsplit
+
+from .. import nodes
+
+PATIENCE_SECONDS = 120
+IS_FULL = os.environ.get("OTTLA_TEST_SIZE") == "full"
+MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
+SETTINGS = {"offsets.topic.num.partitions": 1, "group.initial.rebalance.delay.ms": 0}
+Body = dict[str, Any]
+
+
+def until(holds: Callable[[], object], what: object) -> Any:
+    begin = time.monotonic()
+    while not (found := holds()):
+        waited = time.monotonic() - begin
+        assert waited < PATIENCE_SECONDS, f"waited in vain for {what}"
+        # Short at first: the figures measure starts by it.
+        time.sleep(min(0.05, 0.001 + waited / 20))
+    return found
+
+
+def same(found: object, wanted: object) -> None:
+    assert found == wanted, f"{found!r:.1500} instead of {wanted!r:.1500}"
+
+
+def has(found: Body, **wanted: object) -> None:
+    """A field that is wanted as None is absent or null."""
+    same({key: found.get(key) for key in wanted}, wanted)
+
+
+def compact(value: object) -> str:
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
+
+
+def avro(name: str = "Order", /, references: list[Body] | None = None, **fields: object) -> Body:
+    """A request with a record in its stored form. A field is its type, or a tuple of its type and its default."""
+    listed = [
+        {
+            "name": key,
+            **(dict(zip(("type", "default"), kind, strict=True)) if isinstance(kind, tuple) else {"type": kind}),
+        }
+        for key, kind in fields.items()
+    ]
+    schema = compact({"type": "record", "name": name, "fields": listed})
+    return {"schema": schema, **({"references": references} if references else {})}
+
+
+def proto(text: str, *references: Body) -> Body:
+    return {"schemaType": "PROTOBUF", "schema": f'syntax = "proto3"; {text}', "references": references}
+
+
+def json_schema(schema: object, *references: Body) -> Body:
+    return {"schemaType": "JSON", "schema": compact(schema), "references": references}
+
+
+def reference(name: str, subject: str, version: int = 1) -> Body:
+    return {"name": name, "subject": subject, "version": version}
+
+
+@dataclass(frozen=True)
+class Registry:
+    """Each call has a connection of its own."""
+
+    url: str
+    headers: dict[str, str] = field(default_factory=dict)
+    tls: ssl.SSLContext | None = None
+
+    def sending(self, **headers: str) -> Self:
+        return replace(self, headers=self.headers | {key.replace("_", "-"): value for key, value in headers.items()})
+
+    def connection(self) -> HTTPConnection:
+        address = urlsplit(self.url)
+        if address.scheme == "https":
+            return HTTPSConnection(address.netloc, timeout=PATIENCE_SECONDS, context=self.tls)
+        return HTTPConnection(address.netloc, timeout=PATIENCE_SECONDS)
+
+    def http(self, line: str, body: object = None) -> tuple[int, HTTPMessage, bytes]:
+        """`line` is a method and a path."""
+        method, path = line.split()
+        sent = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+        with contextlib.closing(self.connection()) as connection:
+            connection.request(method, path, sent, {"Content-Type": MEDIA_TYPE} | self.headers)
+            response = connection.getresponse()
+            return response.status, response.headers, response.read()
+
+    def call(self, line: str, body: object = None) -> Any:
+        status, _, answer = self.http(line, body)
+        assert status == 200, f"{line} {body!r:.300}: {status} {answer!r:.600}"
+        return json.loads(answer)
+
+    def get(self, path: str) -> Any:
+        return self.call(f"GET {path}")
+
+    def text(self, path: str) -> str:
+        status, _, answer = self.http(f"GET {path}")
+        assert status == 200, f"GET {path}: {status} {answer!r:.600}"
+        return answer.decode()
+
+    def register(self, subject: str, body: Body, query: str = "") -> int:
+        return int(self.call(f"POST /subjects/{quote(subject, safe='')}/versions{query}", body)["id"])
+
+    def level(self, level: str, subject: str = "") -> None:
+        has(self.call(f"PUT /config/{subject}".rstrip("/"), {"compatibility": level}), compatibility=level)
+
+    def refuses(self, code: int, line: str, body: object = None, *words: str) -> str:
+        """The status is the first three digits of the code. The message, which is returned, has these words."""
+        status, _, answer = self.http(line, body)
+        said = f"{line} {body!r:.300}: {status} {answer!r:.600}"
+        assert status == int(str(code)[:3]) and json.loads(answer)["error_code"] == code, f"not {code}: {said}"
+        message: str = json.loads(answer)["message"]
+        assert message and all(word in message for word in words), f"not with {words}: {said}"
+        return message
+
+
+class Process:
+    """`ottla` with these words, in a directory of its own. It has a ready file, and its data outlives a stop."""
+
+    def __init__(self, home: Path, words: list[str], variables: dict[str, str]) -> None:
+        self.home, self.words = home, words
+        self.variables = {"PATH": os.environ["PATH"], "TMPDIR": str(home), **variables}
+        self.running: subprocess.Popen[bytes] | None = None
+
+    def launch(self) -> Self:
+        (self.home / "ready").unlink(missing_ok=True)
+        with open(self.home / "log", "ab") as log:
+            command = [str(nodes.ottla_binary()), *self.words, "--ready-file", str(self.home / "ready")]
+            self.running = subprocess.Popen(
+                command, cwd=self.home, env=self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+        return self
+
+    def start(self) -> Self:
+        return self.launch().ready()
+
+    def ready(self) -> Self:
+        running = self.running
+        assert running
+        until(lambda: (self.home / "ready").exists() or running.poll() is not None, "the ready file")
+        if running.poll() is not None:
+            raise AssertionError(f"it ended with {self.ended()}")
+        return self
+
+    def ended(self) -> int:
+        """The exit code of a process that ends by itself."""
+        assert self.running
+        code, self.running = self.running.wait(PATIENCE_SECONDS), None
+        return code
+
+    def stop(self) -> None:
+        running, self.running = self.running, None
+        if running:
+            running.terminate()
+            try:
+                same(running.wait(PATIENCE_SECONDS), 0)
+            finally:
+                running.kill()
+
+    def kill(self) -> None:
+        assert self.running
+        self.running.kill()
+        self.running.wait()
+        self.running = None
+
+    def file(self, name: str) -> str:
+        return (self.home / name).read_text().strip()
+
+    @property
+    def bootstrap(self) -> str:
+        return self.file("ready")
+
+    @property
+    def registry(self) -> Registry:
+        return Registry(self.file("registry").split(",")[0])
+
+    def control(self, name: str, /, **body: object) -> None:
+        Registry(self.file("admin").split(",")[0]).call(f"POST /control/{name}", body)
+
+    def ottla(self, *words: str | Path) -> str:
+        done = subprocess.run(
+            [nodes.ottla_binary(), *words],
+            env=self.variables,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE_SECONDS,
+            check=False,
+        )
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def tool(self, line: str) -> str:
+        name, *words = line.split()
+        return self.ottla(name, "--bootstrap-server", self.bootstrap, *words)
+
+    def log(self) -> str:
+        # A search of all folders would stumble over partitions that are being removed.
+        paths = sorted(path for name in ("log", "*/node-*/log") for path in self.home.glob(name) if path.is_file())
+        return "".join(path.read_text(errors="replace") for path in paths)
+
+
+class Stage:
+    def __init__(self) -> None:
+        self.stack = contextlib.ExitStack()
+        self.processes: list[Process] = []
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: TracebackType | None) -> None:
+        with self.stack:
+            for process in self.processes:
+                if error:
+                    telling = [line for line in process.log().splitlines() if "] INFO " not in line]
+                    error.add_note("\n".join(["Of the log:", *telling[-8:]]) if telling else "")
+                assert "panicked" not in process.log(), process.log()[-3000:]
+
+    def directory(self) -> Path:
+        return Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="ottla-registry-")))
+
+    def process(self, *words: str, **variables: str) -> Process:
+        """Not started yet."""
+        self.processes.append(process := Process(self.directory(), list(words), variables))
+        self.stack.callback(process.stop)
+        return process
+
+    def plain(self, *words: str, settings: Body | None = None, **variables: str) -> Process:
+        """A node without the option, not started yet."""
+        own = settings or {}
+        port = [] if "listeners" in own else ["--port", str(nodes.free_ports(1)[0])]
+        overrides = [f"--override={key}={value}" for key, value in (SETTINGS | own).items()]
+        return self.process(*port, *overrides, *words, **variables)
+
+    def node(self, *words: str, settings: Body | None = None, **variables: str) -> Process:
+        option = ["--schema-registry", "0", "--schema-registry-file", "registry"]
+        return self.plain(*option, *words, settings=settings, **variables).start()
+
+    def controlled(self) -> Process:
+        return self.node("--test-controls", "--admin-listener", "0", "--admin-file", "admin")
+
+    def registry(self) -> Registry:
+        return self.node("--ephemeral").registry

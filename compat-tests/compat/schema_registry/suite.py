@@ -1,0 +1,51 @@
+"""Runs the functions `test_…` of the modules `test_…` side by side, and then prints the figures."""
+
+import importlib
+import re
+import signal
+import sys
+import traceback
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+from .. import summary
+from . import figures
+from .stage import Stage
+
+# The longest first.
+MODULES = ["cluster", "clients", "security", "topic", "limits", "options", "levels", "changes", "routes"]
+SIDE_BY_SIDE = 4
+
+
+def main(only: str) -> int:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    report, pool = summary.Report("schema-registry"), ThreadPoolExecutor(SIDE_BY_SIDE)
+    try:
+        runs = {name: pool.submit(run, case) for name, case in cases().items() if re.search(only, name)}
+        for name, future in runs.items():
+            error = future.exception()
+            report.check(name, not error, "".join(traceback.format_exception(error)[3:]) if error else "")
+    finally:
+        pool.shutdown(cancel_futures=True)
+    if re.search(only, "figures"):
+        run(figures.show)
+        report.check("figures", True)
+    return report.close()
+
+
+def cases() -> dict[str, Callable[[Stage], None]]:
+    return {
+        f"{module}: {name.removeprefix('test_')}": case
+        for module in MODULES
+        for name, case in vars(importlib.import_module(f"{__package__}.test_{module}")).items()
+        if name.startswith("test_")
+    }
+
+
+def run(case: Callable[[Stage], None]) -> None:
+    with Stage() as stage:
+        case(stage)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1]))

@@ -1,0 +1,103 @@
+// A node with an authorizer wants a login, and shows each user what that user may read.
+'use strict'
+
+const assert = require('assert/strict')
+const { AclOperationTypes: Operation, AclPermissionTypes, AclResourceTypes: Resource, ResourcePatternTypes } = require('kafkajs')
+const { eventually } = require('./broker')
+
+const [ADMIN, ALICE] = [['admin', 'admin-secret'], ['alice', 'pä:ss-ключ']]
+const JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="admin-secret"'
+const SETTINGS = [
+  'listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT',
+  'sasl.enabled.mechanisms=PLAIN',
+  'sasl.mechanism.inter.broker.protocol=PLAIN',
+  `listener.name.plaintext.plain.sasl.jaas.config=${JAAS} user_admin="${ADMIN[1]}" user_alice="${ALICE[1]}";`,
+  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  // The controller's listener has no authentication.
+  'super.users=User:admin;User:ANONYMOUS',
+]
+
+/** Alice may read the topic `open`, and describe the topic `listed` and the group `ours`. Nothing `secret` is hers. */
+async function secured(start) {
+  const broker = await start(['--test-controls'], SETTINGS)
+  broker.sasl = { mechanism: 'plain', username: ADMIN[0], password: ADMIN[1] }
+  const { admin } = await broker.topic('open', [{ value: 'for all' }])
+  await broker.topic('listed', [{ value: 'secret value' }])
+  await broker.topic('secret-topic', [{ value: 'secret value' }])
+  for (const [group, topic] of [['ours', 'open'], ['ours', 'secret-topic'], ['secret-group', 'open']]) await broker.commit(group, topic, 0)
+  await broker.transaction('secret-id', 'listed', [{ value: 'secret value' }])
+  const allowed = [[Resource.TOPIC, 'open', Operation.READ], [Resource.TOPIC, 'listed', Operation.DESCRIBE], [Resource.GROUP, 'ours', Operation.DESCRIBE]]
+  await admin.createAcls({ acl: allowed.map(([resourceType, resourceName, operation]) => ({
+    resourceType, resourceName, operation,
+    resourcePatternType: ResourcePatternTypes.LITERAL, principal: 'User:alice', host: '*', permissionType: AclPermissionTypes.ALLOW,
+  })) })
+  return broker
+}
+
+module.exports = {
+  async 'the page asks for a login, shows what the user may read, and forgets it at the logout'({ start, tab, page }) {
+    const broker = await secured(start)
+    const logIn = async (user, password) => {
+      await tab.field('User').fill(user)
+      await tab.field('Password').fill(password)
+      await page.keyboard.press('Enter')
+    }
+    tab.expected = /40[13]/
+    await tab.visit(broker.url, 'topics/open')
+    await logIn('alice', 'wrong')
+    await page.locator('.login .problem').waitFor()
+    await logIn(...ALICE)
+    await tab.shows('Records', 'Value', ['for all'])
+    await page.reload()
+    await tab.click('link', 'Topics')
+    await tab.shows('Topics', 'Topic', ['listed', 'open'])
+    await tab.click('link', 'listed')
+    await page.locator('.problem').waitFor()
+    assert.equal(await page.getByText(/secret|Produce|Controls/).count(), 0)
+    await tab.click('link', 'Groups')
+    await tab.shows('Groups', 'Group', ['ours'])
+    await tab.click('link', 'ours')
+    await tab.shows('Offsets', 'Topic', ['open'])
+    assert.deepEqual(await page.evaluate(() => [localStorage.length, document.cookie]), [0, ''])
+    await tab.click('button', 'Log out')
+    await tab.field('Password').waitFor()
+    assert.deepEqual(await page.evaluate(() => [sessionStorage.length, document.querySelector('table')]), [0, null])
+    await logIn(...ADMIN)
+    await tab.shows('Offsets', 'Topic', ['open', 'secret-topic'])
+    await tab.click('link', 'Controls')
+    await tab.sees('No fault is set')
+  },
+
+  async 'the data behind the page has the same limits as the page'({ start }) {
+    const broker = await secured(start)
+    const call = async (user, path, body = {}) => {
+      const headers = user ? { authorization: `Basic ${Buffer.from(user.join(':')).toString('base64')}` } : {}
+      const response = await fetch(`${broker.url}/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })
+      return { status: response.status, text: await response.text() }
+    }
+    const lists = [['api/node'], ['api/brokers'], ['api/topics', { internal: true }], ['api/groups'], ['api/group', { group: 'ours' }], ['api/transactions']]
+    const forbidden = [
+      ['api/topic', { topic: 'secret-topic' }], ['api/group', { group: 'secret-group' }], ['api/requests'],
+      ...['listed', 'secret-topic', '__consumer_offsets'].map(topic => ['api/records', { topic, from: 'earliest' }]),
+      ['api/record', { topic: 'listed', partition: 0, offset: 0 }],
+      ['control/produce', { topic: 'open', value: 'x' }], ['control/clock', { advance_ms: 1 }],
+    ]
+    // The lag of `ours` is 1 in each of its two topics. What alice is told must not count the one that she may not see.
+    await eventually(async () => assert.equal(JSON.parse((await call(ADMIN, 'api/group', { group: 'ours' })).text).history.at(-1)[1], 2))
+    await eventually(async () => assert.equal(JSON.parse((await call(ALICE, 'api/topics')).text).total, 2))
+    await eventually(async () => assert.equal((await call(ALICE, 'api/group', { group: 'ours' })).status, 200))
+    const [ours] = JSON.parse((await call(ALICE, 'api/groups')).text).groups
+    assert.ok([1, null].includes(ours.lag), `a lag of ${ours.lag}`)
+    assert.deepEqual(JSON.parse((await call(ALICE, 'api/group', { group: 'ours' })).text).history.filter(([, lag]) => lag > 1), [])
+    for (const request of [...lists, ...forbidden]) {
+      const what = JSON.stringify(request)
+      for (const stranger of [null, ['alice', 'wrong'], ['ANONYMOUS', '']]) assert.equal((await call(stranger, ...request)).status, 401, what)
+      const { status, text } = await call(ALICE, ...request)
+      assert.equal(status, lists.includes(request) ? 200 : 403, what)
+      if (status === 200) assert.doesNotMatch(text, /secret|__consumer_offsets/, what)
+      assert.equal((await call(ADMIN, ...request)).status, 200, what)
+    }
+    // A topic that she may not describe is refused alike whether or not it exists.
+    assert.equal((await call(ALICE, 'api/topic', { topic: 'absent' })).status, 403)
+  },
+}

@@ -1,0 +1,65 @@
+// Calls to the node that served the page, and the credentials that go with them.
+
+const PATIENCE_MS = 15_000;
+// The controls return when their work is done, and that may be the compaction of every log.
+const CONTROL_PATIENCE_MS = 120_000;
+const STORED = "ottla.authorization";
+
+/** Its status is that of HTTP, or 0 if the node did not answer. */
+export class Failure extends Error {
+  /** @param {number} status @param {string} message */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+let authorization = storage()?.getItem(STORED) ?? "";
+
+/** @param {string} user @param {string} password */
+export function logIn(user, password) {
+  // btoa takes one character for each byte.
+  authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
+  storage()?.setItem(STORED, authorization);
+}
+
+export function logOut() {
+  authorization = "";
+  storage()?.removeItem(STORED);
+}
+
+/** A browser that blocks cookies throws here. Credentials then last until the page is loaded again. */
+function storage() {
+  try {
+    return sessionStorage;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * @template {keyof Answers} Name
+ * @param {Name} name @param {object} body @param {AbortSignal} signal @returns {Promise<Answers[Name]>}
+ */
+export function ask(name, body, signal) {
+  return send("POST", `api/${name}`, body, AbortSignal.any([signal, AbortSignal.timeout(PATIENCE_MS)]));
+}
+
+/** @param {string} method @param {string} path @param {object} [body] @param {AbortSignal} [signal] */
+export function control(method, path, body, signal = AbortSignal.timeout(CONTROL_PATIENCE_MS)) {
+  return send(method, `control/${path}`, body, signal);
+}
+
+/** @param {string} method @param {string} path @param {object | undefined} body @param {AbortSignal} signal */
+async function send(method, path, body, signal) {
+  const headers = { "content-type": "application/json", ...(authorization && { authorization }) };
+  let response, answer;
+  try {
+    response = await fetch(path, { method, headers, signal, body: body && JSON.stringify(body), cache: "no-store" });
+    answer = await response.json();
+  } catch {
+    if (!response || response.ok) throw new Failure(0, "The node does not answer.");
+  }
+  if (!response.ok) throw new Failure(response.status, answer?.error ?? `The node answered ${response.status}.`);
+  return answer;
+}

@@ -1,0 +1,84 @@
+// Searching and paging. Both are kept in the address.
+
+import { input, toggle } from "./forms.js";
+import { live } from "./poll.js";
+import { remember, whole } from "./route.js";
+import { digits, line } from "./text.js";
+import { button, empty, footer, heading } from "./widgets.js";
+
+const PAGE_ROWS = 100;
+const TYPING_MS = 150;
+
+/**
+ * A whole view of a list that the node searches and cuts into pages.
+ * @param {Scope} scope @param {string} title
+ * @param {{ none: string, flag?: [key: string, label: string],
+ *   load: (page: object, signal: AbortSignal) => Promise<[total: number, table: Child]> }} list
+ */
+export function listView(scope, title, { none, flag, load }) {
+  const { query } = scope;
+  const { element, refresh } = live(scope.signal, async (signal) => {
+    const [search, skip] = [query.get("search") ?? "", whole(query, "skip") ?? 0];
+    const [total, table] = await load({ search, skip, limit: PAGE_ROWS }, signal);
+    if (!total) return search ? empty("Nothing matches “", line(search), "”.") : empty(none);
+    if (skip >= total) turn(query, "skip", lastPage(total), refresh);
+    return [table, pager(total, skip, (to) => turn(query, "skip", to, refresh))];
+  });
+  const restart = () => turn(query, "skip", 0, refresh);
+  return [heading(title, flag && flagToggle(query, ...flag, restart),
+    searchBox(scope, `Search ${title.toLowerCase()}`, restart)), element];
+}
+
+/**
+ * One page of rows that the node has sent all at once.
+ * @template Row
+ * @param {URLSearchParams} query @param {string} key @param {Row[]} rows @param {() => unknown} refresh
+ * @param {(rows: Row[]) => Child} table
+ */
+export function paged(query, key, rows, refresh, table) {
+  const skip = Math.min(whole(query, key) ?? 0, lastPage(rows.length));
+  return [table(rows.slice(skip, skip + PAGE_ROWS)),
+    rows.length > PAGE_ROWS && pager(rows.length, skip, (to) => turn(query, key, to, refresh))];
+}
+
+/** @param {number} total */
+const lastPage = (total) => Math.max(0, Math.ceil(total / PAGE_ROWS) - 1) * PAGE_ROWS;
+
+/** @param {URLSearchParams} query @param {string} key @param {number} skip @param {() => unknown} refresh */
+function turn(query, key, skip, refresh) {
+  remember(query, { [key]: skip || "" });
+  refresh();
+}
+
+/** @param {number} total @param {number} skip @param {(skip: number) => void} go */
+function pager(total, skip, go) {
+  const end = Math.min(total, skip + PAGE_ROWS);
+  return footer(`${digits(skip + 1)}–${digits(end)} of ${digits(total)}`, total > PAGE_ROWS && [
+    button("Previous", skip > 0 && (() => go(Math.max(0, skip - PAGE_ROWS)))),
+    button("Next", end < total && (() => go(end))),
+  ]);
+}
+
+/** @param {Scope} scope @param {string} label @param {() => unknown} changed */
+export function searchBox({ query, signal }, label, changed) {
+  let timer = 0;
+  const box = input({ type: "search", placeholder: label, "aria-label": label, "aria-keyshortcuts": "/",
+    value: query.get("search") ?? "" });
+  signal.addEventListener("abort", () => clearTimeout(timer));
+  box.oninput = () => {
+    clearTimeout(timer);
+    timer = setTimeout(() => {
+      remember(query, { search: box.value });
+      changed();
+    }, TYPING_MS);
+  };
+  return box;
+}
+
+/** @param {URLSearchParams} query @param {string} key @param {string} label @param {() => unknown} changed */
+export function flagToggle(query, key, label, changed) {
+  return toggle(label, query.has(key), (checked) => {
+    remember(query, { [key]: checked ? 1 : "" });
+    changed();
+  }).element;
+}

@@ -1,0 +1,38 @@
+// The transactional ids, with the state of each one's last transaction.
+
+import { ask, control } from "./api.js";
+import { act } from "./forms.js";
+import { listView } from "./list.js";
+import { duration, line, time } from "./text.js";
+import { assigned, button, state, table } from "./widgets.js";
+
+/** @type {Column<Transaction>[]} */
+const COLUMNS = [
+  { title: "Transactional id", cell: (it) => line(it.id) },
+  { title: "State", kind: "tight", cell: (it) => state(it.state) },
+  { title: "Partitions", cell: (it) => assigned(it.partitions) },
+  { title: "Started", kind: "tight", cell: (it) => time(it.started_ms) },
+  { title: "Timeout", kind: "number", cell: (it) => duration(it.timeout_ms) },
+  { title: "Producer id", kind: "number", cell: (it) => it.producer_id },
+  { title: "Epoch", kind: "number", cell: (it) => it.producer_epoch },
+];
+/** @type {Column<Transaction>} */
+const FENCE = { title: "", kind: "number", cell: (it) => button("Fence", () => act(() => fence(it.id))) };
+
+/** @param {Scope} scope */
+export function transactionsView(scope) {
+  return listView(scope, "Transactions", {
+    none: "There are no transactions to show yet. A producer with a transactional.id appears here.",
+    async load(page, signal) {
+      const { total, transactions } = await ask("transactions", page, signal);
+      const columns = scope.node.controls ? [...COLUMNS, FENCE] : COLUMNS;
+      return [total, table("Transactions", transactions, (it) => it.id, columns)];
+    },
+  });
+}
+
+/** @param {string} id */
+async function fence(id) {
+  await control("POST", "fence", { transactional_id: id });
+  return ["The producer of ", line(id), " is fenced."];
+}

@@ -1,0 +1,80 @@
+// What the node answers under /api/ and /control/, and what the modules hand each other. Only tsc reads this file.
+
+type Child = Node | string | number | null | undefined | false | Child[];
+
+/** What a view gets. Its signal ends when the user leaves the view. */
+interface Scope { node: NodeInfo; query: URLSearchParams; signal: AbortSignal }
+
+interface Column<Row> {
+  title: string;
+  cell: (row: Row) => Child;
+  /** `number` is set flush right, `wide` takes the width that is left, `tight` no more than it needs. */
+  kind?: "number" | "wide" | "tight";
+}
+
+interface NodeInfo {
+  node_id: number; cluster_id: string; version: string; kafka_version: string; user: string | null; controls: boolean;
+  schemas: boolean; now_ms: number; ahead_ms: number; apis: string[]; errors: string[];
+}
+interface Broker { id: number; endpoints: string[]; rack: string | null; fenced: boolean; leaders: number;
+  replicas: number }
+interface TopicRow {
+  name: string; internal: boolean; partitions: number; replication_factor: number; under_replicated: number;
+  records: number | null;
+}
+interface Partition { partition: number; leader: number; replicas: number[]; isr: number[]; start: number | null;
+  end: number | null }
+interface Topic { name: string; id: string; configs: { name: string; value: string | null }[]; partitions: Partition[] }
+/**
+ * `size` is that of the whole field, of which `base64` may be the beginning. One that begins with the id of a known
+ * schema has `schema_id`, and may have `decoded`, which is JSON or the beginning of it.
+ */
+interface Bytes { size: number; base64: string; schema_id?: number; decoded?: string; decode_error?: string }
+interface KafkaRecord {
+  partition: number; offset: number; timestamp: number; key: Bytes | null; value: Bytes | null;
+  headers: { name: string; value: Bytes | null }[]; header_count: number; producer_id: number;
+  transaction: null | "committed" | "aborted" | "pending"; marker: null | "commit" | "abort";
+}
+type Cursor = Record<string, number>;
+type From = "earliest" | "latest" | { offset: number } | { time: number } | { cursor: Cursor };
+interface Assigned { topic: string; partitions: number[] }
+interface GroupRow { name: string; type: string; state: string; lag: number | null }
+interface Group {
+  name: string; type: string; state: string;
+  members: { id: string; client_id: string; host: string; assignment: Assigned[] }[];
+  offsets: { topic: string; partition: number; committed: number; end: number | null; lag: number | null }[];
+  history: [time: number, lag: number][];
+}
+interface SubjectRow { name: string; type: string; versions: number[]; id: number; compatibility: string }
+interface Schema {
+  subject: string; version: number; id: number; type: string; schema: string; versions: number[]; compatibility: string;
+  references: { name: string; subject: string; version: number }[];
+}
+interface Transaction {
+  id: string; state: string; producer_id: number; producer_epoch: number; timeout_ms: number; started_ms: number | null;
+  partitions: Assigned[];
+}
+interface KafkaRequest {
+  seq: number; time: number; duration_ms: number; api: string; version: number; client_id: string | null;
+  address: string; user: string | null; errors: string[]; fault: number | null;
+}
+interface Fault {
+  id: number; hits: number; active: boolean; api: string;
+  topic?: string; partition?: number; group?: string; transactional_id?: string; client_id?: string;
+  error?: string; delay_ms?: number; disconnect?: boolean; lose_reply?: boolean; times?: number; for_ms?: number;
+}
+
+interface Answers {
+  node: NodeInfo;
+  brokers: { controller: number; brokers: Broker[] };
+  topics: { total: number; topics: TopicRow[] };
+  topic: Topic;
+  records: { records: KafkaRecord[]; cursor: Cursor; more: boolean; scanned: number; unavailable: number[] };
+  record: KafkaRecord;
+  groups: { total: number; groups: GroupRow[] };
+  group: Group;
+  subjects: { total: number; subjects: SubjectRow[] };
+  schema: Schema;
+  transactions: { total: number; transactions: Transaction[] };
+  requests: { requests: KafkaRequest[] };
+}

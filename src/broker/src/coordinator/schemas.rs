@@ -1,0 +1,89 @@
+//! The schema registry's coordinator on this node: one shard, while the node leads `_schemas`.
+//!
+//! It differs from the others in two ways. It is loaded only once somebody has a use for it, and clients may write to its
+//! topic: a backup that is put back, or another registry.
+
+use super::shards::{Host, Kind, LogUse, Shards};
+use crate::replica::Replica;
+use ottla_base::rng::Rng;
+use ottla_core::errors::KafkaError;
+use ottla_core::metadata::MetadataImage;
+use ottla_record::compression::Compression;
+use ottla_registry::call::Reply;
+use ottla_registry::machine::{Registry, RegistryConfig};
+use ottla_registry::request::Request;
+use parking_lot::Mutex;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+const WRITE_TIMEOUT_MS: u64 = 5000;
+const LOAD_BUFFER_BYTES: u32 = 1 << 20;
+
+pub type Schemas = Shards<SchemaKind>;
+
+#[derive(Debug)]
+pub struct SchemaKind {
+    config: RegistryConfig,
+    /// This node has the registry's port, or another one has passed a call on.
+    is_wanted: AtomicBool,
+    /// Held while the shard is compared with its log, so that two calls do not both load it.
+    following: Mutex<()>,
+}
+
+impl Kind for SchemaKind {
+    type Machine = Registry;
+    const NAME: &'static str = "schema";
+    const TOPIC: &'static str = ottla_registry::TOPIC;
+    const HAS_OTHER_WRITERS: bool = true;
+
+    fn is_wanted(&self, index: i32) -> bool {
+        index == 0 && self.is_wanted.load(Ordering::Relaxed)
+    }
+
+    fn machine(&self, _: i32, _: &Arc<MetadataImage>) -> Registry {
+        Registry::new(self.config.clone())
+    }
+
+    fn call(&self, _: i32, call: Infallible) {
+        match call {}
+    }
+}
+
+impl Schemas {
+    pub fn for_schemas(config: RegistryConfig, is_wanted: bool, host: Host, rng: Rng) -> Arc<Schemas> {
+        let log = LogUse {
+            compression: Compression::None,
+            write_timeout_ms: WRITE_TIMEOUT_MS,
+            load_buffer_bytes: LOAD_BUFFER_BYTES,
+        };
+        Shards::of(SchemaKind { config, is_wanted: is_wanted.into(), following: Mutex::default() }, host, log, rng)
+    }
+
+    pub fn is_in_use(&self) -> bool {
+        self.kind.is_wanted(0) || self.host.metadata.image().topic(SchemaKind::TOPIC).is_some()
+    }
+
+    /// The registry while there is no topic.
+    pub fn empty(&self) -> Registry {
+        Registry::new(self.kind.config.clone())
+    }
+
+    /// At the leader. The outer error says that the request was not begun, the inner one what became of its records.
+    pub async fn decide(
+        self: &Arc<Self>,
+        replica: &Arc<Replica>,
+        request: Request,
+    ) -> Result<Result<Reply, KafkaError>, KafkaError> {
+        self.kind.is_wanted.store(true, Ordering::Relaxed);
+        // Twice: a load that was under way has begun before what was written since.
+        for _ in 0..2 {
+            {
+                let _alone = self.kind.following.lock();
+                self.follow(replica);
+            }
+            self.loaded(replica.index).await?;
+        }
+        self.submit(Some(replica.index), request).await.answer().await
+    }
+}

@@ -1,0 +1,146 @@
+//! What a node with `--test-controls` keeps on the way of requests: the faults that are set, and whether clients wait.
+//! `server/admin/control/` changes it, and `server/tap.rs` acts on it.
+//!
+//! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
+
+use crate::time::{self, Instant};
+use arc_swap::ArcSwap;
+use ottla_core::errors::KafkaError;
+use ottla_core::metadata::MetadataImage;
+use ottla_record::batch::BatchHeader;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Controls {
+    /// The oldest first.
+    pub faults: ArcSwap<Vec<Arc<Fault>>>,
+    pub last_fault_id: AtomicU64,
+    /// A reset or a move of the clock may have removed the groups and transactional ids of clients that are alive.
+    pub has_forgotten_clients: AtomicBool,
+    /// By topic, partition and producer: the epoch and the sequence of a batch that a fault has refused, until it comes again.
+    refused: Mutex<BTreeMap<(String, i32, i64), (i16, i32)>>,
+    /// When the node began to serve.
+    pub first_image: OnceLock<Arc<MetadataImage>>,
+    /// Until when requests of clients wait.
+    held_until: watch::Sender<Option<Instant>>,
+}
+
+/// Of producers that never came back.
+const REFUSED_MAX: usize = 10_000;
+
+impl Controls {
+    /// Whether an idempotent producer's batch overtakes one that a fault has refused. A log takes any sequence from a producer
+    /// that it does not know yet, and would then never take the first batch; a real fault would have hit both.
+    pub fn overtakes(&self, topic: &str, index: i32, batch: &BatchHeader, is_refused: bool) -> bool {
+        let mut refused = self.refused.lock();
+        if refused.is_empty() && !is_refused || !batch.has_producer_id() {
+            return false;
+        }
+        let (key, own) = ((topic.to_owned(), index, batch.producer_id), (batch.producer_epoch, batch.base_sequence));
+        let overtakes = refused.get(&key).is_some_and(|first| first.0 == own.0 && first.1 < own.1);
+        if refused.len() >= REFUSED_MAX {
+            refused.clear();
+        }
+        match (overtakes, is_refused) {
+            (true, _) => {}
+            (false, true) => _ = refused.insert(key, own),
+            (false, false) => _ = refused.remove(&key),
+        }
+        overtakes
+    }
+
+    /// Lets clients wait. The limit is for a node that is never told to go on.
+    pub fn hold(&self, limit: Duration) {
+        self.held_until.send_replace(Some(Instant::now() + limit));
+    }
+
+    pub fn release(&self) {
+        self.held_until.send_replace(None);
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.held_until.borrow().is_some_and(|until| Instant::now() < until)
+    }
+
+    pub async fn released(&self) {
+        let mut changes = self.held_until.subscribe();
+        loop {
+            let Some(until) = *changes.borrow_and_update() else { return };
+            if time::timeout_at(until, changes.changed()).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// What a fault does to a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Error(KafkaError),
+    Delay(Duration),
+    Disconnect,
+    LoseReply,
+}
+
+/// What a request is about, as far as its handler has come; or what a fault selects.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Subject {
+    pub transactional_id: Option<String>,
+    pub group: Option<String>,
+    pub topic: Option<String>,
+    pub partition: Option<i32>,
+}
+
+impl Subject {
+    /// Whether `met` has all that this one names.
+    pub fn selects(&self, met: &Subject) -> bool {
+        fn fits<T: PartialEq>(selected: &Option<T>, met: &Option<T>) -> bool {
+            selected.is_none() || selected == met
+        }
+        fits(&self.transactional_id, &met.transactional_id)
+            && fits(&self.group, &met.group)
+            && fits(&self.topic, &met.topic)
+            && fits(&self.partition, &met.partition)
+    }
+}
+
+#[derive(Debug)]
+pub struct Fault {
+    pub id: u64,
+    /// `None` is every API.
+    pub api_key: Option<i16>,
+    pub client_id: Option<String>,
+    pub subject: Subject,
+    pub effect: Effect,
+    pub times: Option<u64>,
+    pub until: Option<Instant>,
+    pub hits: AtomicU64,
+    /// As it was asked for, to be listed.
+    pub asked: serde_json::Value,
+}
+
+impl Fault {
+    pub fn is_active(&self) -> bool {
+        self.times.is_none_or(|times| self.hits.load(Ordering::Relaxed) < times) && self.is_in_time()
+    }
+
+    fn is_in_time(&self) -> bool {
+        self.until.is_none_or(|until| Instant::now() < until)
+    }
+
+    pub fn is_for(&self, api_key: i16, client_id: &str) -> bool {
+        self.api_key.is_none_or(|key| key == api_key) && self.client_id.as_ref().is_none_or(|id| id == client_id)
+    }
+
+    /// Counts a hit, if one is left.
+    pub fn hit(&self) -> bool {
+        let next = |hits| self.times.is_none_or(|times| hits < times).then_some(hits + 1);
+        self.is_in_time() && self.hits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+    }
+}

@@ -1,0 +1,40 @@
+//! Why `/ready` and `/in-sync` say no.
+
+use crate::node::Node;
+use ottla_core::broker_lifecycle::Phase;
+use std::sync::atomic::Ordering;
+
+pub fn why_not_ready(node: &Node) -> Option<String> {
+    let with_cause = |state: &str| match node.controller.why_out_of_reach() {
+        Some(cause) => format!("{state}: {cause}"),
+        None => state.to_owned(),
+    };
+    if node.lifecycle.with(|lifecycle| lifecycle.phase()) > Phase::Running {
+        Some("the node stops".to_owned())
+    } else if !node.serves.load(Ordering::Acquire) {
+        Some(with_cause("the node starts"))
+    } else if !node.config.roles.broker {
+        node.controller.why_out_of_reach().filter(|_| node.controller.leader().id < 0)
+    } else {
+        // One that only misses its controllers serves on. If all of them were taken out of service, nobody could connect.
+        let is_fenced = node.metadata.image().broker(node.id).is_none_or(|broker| broker.fenced);
+        is_fenced.then(|| with_cause("the broker is fenced"))
+    }
+}
+
+/// What a rolling restart waits for before it stops the next node. Not counted are replicas that a reassignment adds, and
+/// those that have no leader to catch up with.
+pub fn why_not_in_sync(node: &Node) -> Option<String> {
+    let image = node.metadata.image();
+    let mut behind = image.topics().flat_map(|topic| {
+        let behind = topic.partitions.iter().filter(|(_, it)| {
+            it.leader >= 0
+                && it.replicas.contains(&node.id)
+                && !it.isr.contains(&node.id)
+                && !it.adding_replicas.contains(&node.id)
+        });
+        behind.map(|(index, _)| (&topic.name, index))
+    });
+    let (topic, index) = behind.next()?;
+    Some(format!("replicas that are not in sync: {}, such as {topic}-{index}", 1 + behind.count()))
+}

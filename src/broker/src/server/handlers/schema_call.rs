@@ -1,0 +1,50 @@
+//! A call of the schema registry that is passed on (the API of our own, on a broker's listener; never advertised).
+//!
+//! Behaviour
+//! - It needs CLUSTER_ACTION, or READ and WRITE on `_schemas`, with which any client could do the same. Whoever passes a
+//!   call on has asked for the rights of its user.
+//! - A broker's call goes no further. That of `ottla schema-registry` goes on to the leader.
+
+use super::rights;
+use crate::server::context::RequestContext;
+use crate::server::registry::{Api, HandlerFuture, Reply};
+use crate::server::schema_registry::calls;
+use bytes::Bytes;
+use ottla_core::acl::{Operation, Resource};
+use ottla_protocol::api::PEER;
+use ottla_registry::TOPIC;
+use ottla_registry::call::Call;
+use ottla_registry::errors::Code;
+
+/// Not in the registry of APIs: what is there is advertised.
+pub static API: Api = Api {
+    key: PEER,
+    name: "SchemaCall",
+    min: 0,
+    max: 0,
+    advertised_min: 0,
+    rights: rights!(ClusterAction Cluster, Read Topic, Write Topic),
+    handle,
+};
+
+fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
+    Box::pin(async move {
+        let Some((sender, call)) = Call::decode(&body) else {
+            return Reply::Close("it is no call of the schema registry");
+        };
+        let may = |operation| context.authorize(operation, Resource::Topic(TOPIC)).is_ok();
+        let reply = if context.may(Operation::ClusterAction, Resource::Cluster)
+            || may(Operation::Read) && may(Operation::Write)
+        {
+            calls::answer(context.node(), &call, Some(sender)).await
+        } else {
+            Code::Forbidden
+                .says(format!("To pass calls on, a Kafka user needs READ and WRITE on the topic {TOPIC}"))
+                .into()
+        };
+        context.reply_with(|out, _| {
+            reply.encode(out);
+            Ok(())
+        })
+    })
+}

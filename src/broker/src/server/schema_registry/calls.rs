@@ -1,0 +1,190 @@
+//! A call on its way to the leader of `_schemas`, which decides it.
+//!
+//! Invariants
+//! - Reads go to the leader too, so what one node has answered is known at every other.
+//! - A deletion is sent again only if it is certain that it was not carried out.
+//! - Nothing is written while another registry serves the topic: both would give the same next id.
+
+use crate::node::Node;
+use crate::server::admin::offsets;
+use crate::time::{self, Instant};
+use ottla_core::errors::KafkaError;
+use ottla_protocol::api::PEER;
+use ottla_registry::TOPIC;
+use ottla_registry::call::{Call, REPLY_BYTES_MAX, Reply, Sender};
+use ottla_registry::errors::{Code, Error};
+use ottla_registry::request::{Request, Route};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Longer than the controller takes to replace a frozen leader.
+pub const TIME_MAX: Duration = Duration::from_secs(15);
+/// Between attempts: at first, and at most.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+/// The protocol type of the group in which Confluent's registries, and Karapace's, elect their writer.
+const OTHER_REGISTRIES: &str = "sr";
+
+/// How an attempt has ended.
+enum Attempt {
+    Answered(Reply),
+    /// This is the answer if the time is over.
+    Again(Error),
+}
+
+/// `sender` is `None` for a call that has come to this node's own port.
+pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
+    let request = match Request::of(call) {
+        Ok(request) if matches!(request.route, Route::Fixed(_) | Route::ClusterId | Route::ServerVersion) => {
+            return node.schemas.empty().decide(&request).reply;
+        }
+        Ok(request) => request,
+        Err(error) => return error.into(),
+    };
+    let (deadline, mut pause) = (Instant::now() + TIME_MAX, PAUSE.0);
+    loop {
+        if let Some(controls) = &node.controls {
+            controls.released().await;
+        }
+        match Box::pin(attempt(node, call, request.clone(), sender)).await {
+            Attempt::Answered(reply) => return reply,
+            // That broker knows better where the leader is by now.
+            Attempt::Again(error) if sender == Some(Sender::Broker) => {
+                return Code::NoLeader.says(error.message).into();
+            }
+            Attempt::Again(error) if Instant::now() >= deadline => return error.into(),
+            Attempt::Again(_) => time::sleep(pause).await,
+        }
+        pause = PAUSE.1.min(2 * pause);
+    }
+}
+
+fn no_leader(why: impl std::fmt::Display) -> Attempt {
+    Attempt::Again(Code::NoLeader.says(format!("The leader of {TOPIC} does not serve: {why}")))
+}
+
+/// Nobody knows whether it was carried out.
+fn in_doubt(call: &Call, error: Error) -> Attempt {
+    if call.is_repeatable() { Attempt::Again(error) } else { Attempt::Answered(error.into()) }
+}
+
+async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Option<Sender>) -> Attempt {
+    let image = node.metadata.image_full();
+    let Some(topic) = image.topic(TOPIC) else { return without_topic(node, request).await };
+    let leader = topic.partition(0).map_or(-1, |partition| partition.leader);
+    if leader < 0 {
+        return no_leader("it has none");
+    } else if leader != node.id {
+        return if sender == Some(Sender::Broker) {
+            no_leader("it has moved")
+        } else {
+            pass_on(node, leader, call).await
+        };
+    }
+    let replica = match node.find_replica(TOPIC, 0) {
+        Ok(replica) if replica.is_leader() && !node.is_cut_off() => replica,
+        other => return no_leader(other.err().unwrap_or(KafkaError::NotLeaderOrFollower).name()),
+    };
+    let mut is_unsure = false;
+    if request.right().is_some() {
+        let settings = replica.settings();
+        request.write_refusal = if topic.partition_count() != 1 {
+            Some(format!("{TOPIC} has {} partitions, and needs exactly one", topic.partition_count()))
+        } else if !settings.compact || settings.delete {
+            Some(format!(
+                "{TOPIC} needs cleanup.policy=compact, or retention deletes schemas: set it with kafka-configs"
+            ))
+        } else {
+            other_registry(node).await.inspect_err(|_| is_unsure = true).unwrap_or_else(Some)
+        };
+    }
+    let Ok(decided) = time::timeout(TIME_MAX, node.schemas.decide(&replica, request)).await else {
+        return Attempt::Answered(Code::TimedOut.says("The registry is busy; a change may count later").into());
+    };
+    match decided {
+        Ok(Ok(reply)) if is_unsure && reply.status == Code::Store.status() => {
+            no_leader("not every broker has listed its groups")
+        }
+        Ok(Ok(reply)) => Attempt::Answered(reply),
+        Err(error) | Ok(Err(error @ KafkaError::NotLeaderOrFollower)) => no_leader(error.name()),
+        Ok(Err(KafkaError::NotCoordinator)) => {
+            in_doubt(call, Code::Store.says(format!("The leader of {TOPIC} has changed during the call")))
+        }
+        Ok(Err(error)) => Attempt::Answered(not_written(error).into()),
+    }
+}
+
+fn not_written(error: KafkaError) -> Error {
+    match error {
+        KafkaError::RequestTimedOut => {
+            Code::TimedOut.says(format!("The followers of {TOPIC} do not copy what was written; it may count later"))
+        }
+        KafkaError::RecordListTooLarge | KafkaError::MessageTooLarge => {
+            Code::TooLarge.says(format!("The schema is too large for max.message.bytes of {TOPIC}"))
+        }
+        error => Code::Store.says(format!("{TOPIC} cannot be written: {}", error.name())),
+    }
+}
+
+/// The topic is made for the first change, so a registry that nobody writes to leaves nothing behind.
+async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
+    // Another node may have made it a moment ago.
+    let applying = async {
+        node.metadata.wait_applied(node.controller.last_decided(TIME_MAX / 3).await.ok()?).await.then_some(())
+    };
+    if time::timeout(TIME_MAX / 3, applying).await != Ok(Some(())) || node.metadata.image().topic(TOPIC).is_some() {
+        return no_leader("this node lacks the newest metadata");
+    }
+    if request.right().is_some() {
+        match other_registry(node).await {
+            Ok(refusal) => request.write_refusal = refusal,
+            Err(why) => return no_leader(why),
+        }
+    }
+    let empty = node.schemas.empty();
+    let Ok(decision) = tokio::task::spawn_blocking(move || empty.decide(&request)).await else {
+        return no_leader("the node stops");
+    };
+    if decision.records.is_empty() {
+        return Attempt::Answered(decision.reply);
+    }
+    match node.ensure_internal_topic(TOPIC).await {
+        Ok(()) => no_leader("the topic has just been made"),
+        Err(_) => Attempt::Again(Code::Store.says(format!("{TOPIC} cannot be made; the broker's log has the reason"))),
+    }
+}
+
+/// Why nothing may be written. An error if a broker does not tell of its groups.
+async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, String> {
+    let brokers = node.metadata.image().alive_brokers().map(|broker| broker.id).collect();
+    let (groups, is_complete) = offsets::groups(node, brokers).await;
+    match groups.iter().find(|it| it.protocol == OTHER_REGISTRIES && !["Empty", "Dead"].contains(&it.state.as_str())) {
+        Some(group) => Ok(Some(format!(
+            "Another schema registry runs on this cluster, as the group {:?}. Nothing is changed here until it has stopped",
+            group.name
+        ))),
+        None => is_complete.map(|()| None).map_err(|error| format!("groups cannot be listed: {}", error.name())),
+    }
+}
+
+async fn pass_on(node: &Node, leader: i32, call: &Call) -> Attempt {
+    let failed = || {
+        Code::Forwarding.says(format!(
+            "Broker {leader}, the leader of {TOPIC}, does not answer. It has to be a release with a schema registry"
+        ))
+    };
+    match node
+        .admin_brokers
+        .call(leader, PEER, &call.encode(Sender::Broker), 2 * REPLY_BYTES_MAX)
+        .await
+        .map(Reply::decode)
+    {
+        Ok(Some(reply))
+            if reply.status == Code::NoLeader.status() && reply.json()["error_code"] == Code::NoLeader as u32 =>
+        {
+            Attempt::Again(Code::NoLeader.says(reply.json()["message"].as_str().unwrap_or_default()))
+        }
+        Ok(Some(reply)) => Attempt::Answered(reply),
+        Err(KafkaError::BrokerNotAvailable) => Attempt::Again(failed()),
+        _ => in_doubt(call, failed()),
+    }
+}

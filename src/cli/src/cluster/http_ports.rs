@@ -1,0 +1,122 @@
+//! The admin listeners and schema registries of a development cluster. With the test controls each node is told of the others.
+
+use super::ports::free_ports;
+use super::{ClusterArguments, NODES_MAX, say};
+use crate::for_tests::Chosen;
+use ottla_broker::boot::write_ready_file;
+use std::io;
+use std::net::TcpListener;
+use std::path::PathBuf;
+
+/// That of the first node, as the command line has it.
+#[derive(Clone, Debug)]
+pub struct FirstPort {
+    host: String,
+    port: u16,
+}
+
+impl FirstPort {
+    pub fn parse(text: &str) -> Result<FirstPort, String> {
+        let (host, port) = text.rsplit_once(':').unwrap_or(("127.0.0.1", text));
+        let port_max = u16::MAX - NODES_MAX;
+        let port = port.parse().ok().filter(|port| *port <= port_max && !host.is_empty());
+        let port = port.ok_or_else(|| format!("allowed are PORT and HOST:PORT, with a port from 0 to {port_max}"))?;
+        Ok(FirstPort { host: host.to_owned(), port })
+    }
+}
+
+/// One port for each node, in their order; or none.
+#[derive(Debug, Default)]
+struct Row {
+    host: String,
+    ports: Vec<u16>,
+    /// Keep the free ports from being chosen for another listener.
+    held: Vec<TcpListener>,
+}
+
+impl Row {
+    fn from(first: Option<FirstPort>, nodes: u16) -> io::Result<Row> {
+        let Some(FirstPort { host, port }) = first else { return Ok(Row::default()) };
+        let held = free_ports(host.trim_matches(['[', ']']), if port == 0 { nodes } else { 0 })?;
+        let ports = match port {
+            0 => held.iter().map(|it| Ok(it.local_addr()?.port())).collect::<io::Result<_>>()?,
+            first => (first..first + nodes).collect(),
+        };
+        Ok(Row { host, ports, held })
+    }
+
+    fn argument(&self, option: &str, id: u16) -> Option<String> {
+        self.ports.get(usize::from(id) - 1).map(|port| format!("{option}={}:{port}", self.host))
+    }
+
+    /// `HOST:PORT` of each, by which this machine reaches it.
+    fn addresses(&self) -> impl Iterator<Item = String> {
+        let host = match self.host.as_str() {
+            "0.0.0.0" => "127.0.0.1",
+            "::" | "[::]" | "::1" => "[::1]",
+            host => host,
+        };
+        self.ports.iter().map(move |port| format!("{host}:{port}"))
+    }
+
+    fn urls(&self, between: &str) -> String {
+        Vec::from_iter(self.addresses().map(|address| format!("http://{address}"))).join(between)
+    }
+
+    fn write(&self, path: Option<&PathBuf>) -> io::Result<()> {
+        let path = path.filter(|_| !self.ports.is_empty());
+        path.map_or(Ok(()), |path| write_ready_file(path, &self.urls(",")).map_err(io::Error::other))
+    }
+}
+
+#[derive(Debug)]
+pub struct HttpPorts {
+    chosen: Chosen,
+    admin: Row,
+    registry: Row,
+}
+
+impl HttpPorts {
+    pub fn choose(arguments: &ClusterArguments) -> io::Result<HttpPorts> {
+        let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
+        let is_needed = chosen.needs_admin_listener() || arguments.admin_file.is_some();
+        let admin = arguments.admin_listener.clone().or_else(|| FirstPort::parse("0").ok().filter(|_| is_needed));
+        let parse = |text: String| {
+            FirstPort::parse(&text).map_err(|why| io::Error::other(format!("--schema-registry is {text:?}: {why}")))
+        };
+        let registry = arguments.registry.address().map(parse).transpose()?;
+        Ok(HttpPorts {
+            chosen,
+            admin: Row::from(admin, arguments.nodes)?,
+            registry: Row::from(registry, arguments.nodes)?,
+        })
+    }
+
+    pub fn release(&mut self) {
+        self.admin.held.clear();
+        self.registry.held.clear();
+    }
+
+    /// For the command line of a node.
+    pub fn arguments(&self, id: u16) -> Vec<String> {
+        let own = [self.admin.argument("--admin-listener", id), self.registry.argument("--schema-registry", id)];
+        let peers = (1..).zip(self.admin.addresses()).filter(|_| self.chosen.test_controls);
+        own.into_iter().flatten().chain(peers.map(|(id, address)| format!("--admin-peer={id}@{address}"))).collect()
+    }
+
+    /// All nodes serve.
+    pub fn announce(&self, arguments: &ClusterArguments) -> io::Result<()> {
+        let all = self.admin.urls(", ");
+        if self.chosen.test_controls {
+            say(&format!("the test controls are on, under /control/ of {all}; never use them in production"));
+        }
+        if self.chosen.ui {
+            say(&format!("the page is at {all}"));
+        }
+        if !self.registry.ports.is_empty() {
+            say(&format!("schema.registry.url={}", self.registry.urls(",")));
+        }
+        self.admin.write(arguments.admin_file.as_ref())?;
+        self.registry.write(arguments.schema_registry_file.as_ref())
+    }
+}

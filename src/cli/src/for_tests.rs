@@ -1,0 +1,70 @@
+//! The options for tests, which a node, `ottla cluster` and `ottla run` share.
+
+use clap::Args;
+use ottla_broker::node::as_version::{self, Release};
+
+const CONTROLS_VARIABLE: &str = "OTTLA_TEST_CONTROLS";
+const UI_VARIABLE: &str = "OTTLA_UI";
+const AS_VERSION_VARIABLE: &str = "OTTLA_AS_VERSION";
+
+#[derive(Clone, Debug, Default, Args)]
+pub struct ForTests {
+    /// Takes faults, moves of the clock and resets under /control/ of the admin listener. Never in production. Also $OTTLA_TEST_CONTROLS.
+    #[arg(long)]
+    test_controls: bool,
+
+    /// Serves a web page with topics, records and groups on the admin listener. Also $OTTLA_UI.
+    #[arg(long)]
+    ui: bool,
+
+    /// Offers clients only the APIs and versions of this release of Kafka, from 2.8 on. Also $OTTLA_AS_VERSION.
+    #[arg(long, value_name = "RELEASE")]
+    as_version: Option<String>,
+}
+
+/// What the options and the variables say together.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Chosen {
+    pub test_controls: bool,
+    pub ui: bool,
+    pub as_version: Option<&'static Release>,
+}
+
+impl ForTests {
+    /// The error is a sentence.
+    pub fn chosen(&self) -> Result<Chosen, String> {
+        let named = self.as_version.clone().or_else(|| variable(AS_VERSION_VARIABLE));
+        let as_version = named.map_or(Ok(None), |text| {
+            as_version::parse(&text)
+                .map_err(|allowed| format!("--as-version ({AS_VERSION_VARIABLE}) is {text:?}: {allowed}"))
+        });
+        let (test_controls, ui) = (self.test_controls || is_on(CONTROLS_VARIABLE)?, self.ui || is_on(UI_VARIABLE)?);
+        Ok(Chosen { test_controls, ui, as_version: as_version? })
+    }
+
+    /// For a process that this one starts. It has the variables too.
+    pub fn arguments(&self) -> Vec<String> {
+        let flags = [(self.test_controls, "--test-controls"), (self.ui, "--ui")];
+        let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned());
+        flags.chain(self.as_version.iter().map(|release| format!("--as-version={release}"))).collect()
+    }
+}
+
+impl Chosen {
+    pub fn needs_admin_listener(&self) -> bool {
+        self.test_controls || self.ui
+    }
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+fn is_on(name: &str) -> Result<bool, String> {
+    let Some(value) = variable(name) else { return Ok(false) };
+    match &*value.to_lowercase() {
+        "1" | "true" | "yes" | "on" => Ok(true),
+        "0" | "false" | "no" | "off" => Ok(false),
+        _ => Err(format!("{name} is {value:?}: allowed are true, false, 1 and 0")),
+    }
+}

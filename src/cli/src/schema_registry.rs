@@ -1,0 +1,85 @@
+//! The options of the schema registry, and `ottla schema-registry`.
+
+use clap::Args;
+use ottla_base::config::properties;
+use ottla_broker::boot::{Signals, write_ready_file};
+use ottla_broker::server::http;
+use ottla_broker::server::schema_registry::{VARIABLE, front};
+use ottla_broker::telemetry::lines::LINES;
+use std::io;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+pub const FILE_VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY_FILE";
+
+#[derive(Clone, Debug, Default, Args)]
+pub struct WithRegistry {
+    /// Serves a schema registry with Confluent's API; on loopback if no host is named. Also $OTTLA_SCHEMA_REGISTRY.
+    #[arg(long, value_name = "[HOST:]PORT")]
+    schema_registry: Option<String>,
+}
+
+impl WithRegistry {
+    pub fn address(&self) -> Option<String> {
+        self.schema_registry.clone().or_else(|| std::env::var(VARIABLE).ok().filter(|address| !address.is_empty()))
+    }
+}
+
+#[derive(Debug, Args)]
+pub struct FrontArguments {
+    /// Brokers of Ottla, which keep the schemas. They need no option for it.
+    #[arg(long, value_name = "HOST:PORT,…")]
+    bootstrap_server: String,
+
+    /// Where it serves, in plain HTTP and without logins; on loopback if no host is named.
+    #[arg(long, value_name = "[HOST:]PORT", default_value = "8081")]
+    listen: String,
+
+    /// A client's properties, for TLS and SASL towards the brokers.
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+
+    /// Written, with the URL, once a broker has answered.
+    #[arg(long, value_name = "PATH")]
+    ready_file: Option<PathBuf>,
+}
+
+pub fn run(arguments: &FrontArguments) -> ExitCode {
+    let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(std::fs::remove_file(path)));
+    forget_ready();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let logged =
+        crate::logging::init().map_err(|error| io::Error::other(format!("the log cannot be written: {error}")));
+    let served = logged.and(runtime).and_then(|runtime| {
+        runtime.block_on(async {
+            let mut signals = Signals::new()?;
+            tokio::select! {
+                _ = signals.next() => Ok(()),
+                failed = serve(arguments) => failed,
+            }
+        })
+    });
+    forget_ready();
+    LINES.finish();
+    served.inspect_err(|error| eprintln!("ottla: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// Returns only with an error.
+async fn serve(arguments: &FrontArguments) -> io::Result<()> {
+    let mut given = ottla_client::Properties::from([("client.id".to_owned(), "schema-registry".to_owned())]);
+    if let Some(path) = &arguments.command_config {
+        let read = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| properties::parse(&bytes));
+        let read =
+            read.map_err(|why| io::Error::other(format!("--command-config {} cannot be read: {why}", path.display())))?;
+        given.extend(read.into_iter().map(|it| (it.key, it.value)));
+    }
+    given.insert("bootstrap.servers".to_owned(), arguments.bootstrap_server.clone());
+    let config = ottla_client::Config::admin(&given).map_err(|error| io::Error::other(error.to_string()))?;
+    let bound = http::bind(&arguments.listen, "the schema registry", "--listen").map_err(io::Error::other)?;
+    let url = bound.url.clone();
+    front::open(bound, config).await?;
+    // Harnesses of Confluent's image wait for these words.
+    tracing::info!("Schema registry at {url}. Server started, listening for requests...");
+    arguments.ready_file.iter().try_for_each(|path| write_ready_file(path, &url)).map_err(io::Error::other)?;
+    std::future::pending().await
+}

@@ -1,0 +1,283 @@
+package ottla.junit;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.net.HttpURLConnection;
+import java.net.Proxy;
+import java.net.URI;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Base64;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.IntStream;
+
+/**
+ * The test controls that {@link Broker} and {@link Cluster} have in common. A control that is refused throws an
+ * {@link IllegalStateException} with the broker's message.
+ */
+public abstract class Controls {
+    private static final int PATIENCE_MS = 120_000;
+    private static final String STRING = "\"((?:[^\"\\\\]++|\\\\.)*+)\"";
+    /** The start of a JSON object, or a name with its value if that is a string or a number. */
+    private static final Pattern TOKEN = Pattern.compile("\\{|" + STRING + "\\s*:\\s*(?:" + STRING + "|(-?\\d+))?");
+    private static final Pattern ESCAPE = Pattern.compile("\\\\(?:u(\\p{XDigit}{4})|(.))");
+
+    /** Nodes that are down are not tried: another test's broker may have their port by now. */
+    final Set<Integer> silentNodes = ConcurrentHashMap.newKeySet();
+    /** A restarted broker may give out an id again, which then belongs to the newer handle. */
+    private final Map<String, Fault> faults = new ConcurrentHashMap<>();
+    private volatile String authorization;
+
+    Controls() {}
+
+    /** The admin listeners of the nodes 1, 2, and so on. An older binary has none. */
+    abstract List<String> urls();
+
+    /** Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication. */
+    public void login(String user, String password) {
+        authorization = "Basic " + Base64.getEncoder().encodeToString((user + ":" + password).getBytes(UTF_8));
+    }
+
+    /** Begins a fault for the requests of an API, such as "Produce". The call that names its effect sets it. */
+    public FaultBuilder fault(String api) {
+        return new FaultBuilder(Map.of("api", api));
+    }
+
+    /** Removes all faults. */
+    public void clearFaults() {
+        call("DELETE", "faults", null);
+    }
+
+    /** Makes a consumer group rebalance. Returns when that has begun. */
+    public void rebalance(String group) {
+        post("rebalance", Map.of("group", group));
+    }
+
+    /** Fences a producer as a second one with its id would, and aborts its open transaction. */
+    public void fence(String transactionalId) {
+        post("fence", Map.of("transactional_id", transactionalId));
+    }
+
+    /** Moves the broker's clock forward. What became due, such as retention, has happened when this returns. */
+    public void advance(Duration by) {
+        post("clock", Map.of("advance_ms", by.toMillis()));
+    }
+
+    /** Deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay. */
+    public void reset() {
+        post("reset", Map.of());
+    }
+
+    /** Keeps topics, records and committed offsets in memory for {@link #restore}. A restart forgets them. */
+    public void snapshot(String name) {
+        post("snapshots", Map.of("name", name));
+    }
+
+    /** Resets, and then brings back what a snapshot has. */
+    public void restore(String name) {
+        post("reset", Map.of("snapshot", name));
+    }
+
+    /** A fault that is not set yet. A request must match all that is selected. Each call returns a new builder. */
+    public final class FaultBuilder {
+        private final Map<String, Object> fields;
+
+        private FaultBuilder(Map<String, Object> fields) {
+            this.fields = fields;
+        }
+
+        /** Selects a topic. */
+        public FaultBuilder topic(String topic) {
+            return with("topic", topic);
+        }
+
+        /** Selects a partition of the topic. */
+        public FaultBuilder partition(int partition) {
+            return with("partition", partition);
+        }
+
+        /** Selects a group. */
+        public FaultBuilder group(String group) {
+            return with("group", group);
+        }
+
+        /** Selects a transactional id. */
+        public FaultBuilder transactionalId(String transactionalId) {
+            return with("transactional_id", transactionalId);
+        }
+
+        /** Selects a client id. */
+        public FaultBuilder clientId(String clientId) {
+            return with("client_id", clientId);
+        }
+
+        /** Ends the fault after this many requests. */
+        public FaultBuilder times(int times) {
+            return with("times", times);
+        }
+
+        /** Ends the fault after this much real time. */
+        public FaultBuilder duration(Duration duration) {
+            return with("for_ms", duration.toMillis());
+        }
+
+        /** Sets the fault: the work is not done, and gets an error such as "NOT_ENOUGH_REPLICAS". */
+        public Fault error(String name) {
+            return with("error", name).set();
+        }
+
+        /** Sets the fault: the work is done at once, and the response comes later. */
+        public Fault delay(Duration delay) {
+            return with("delay_ms", delay.toMillis()).set();
+        }
+
+        /** Sets the fault: the work is not done, and the connection closes. */
+        public Fault disconnect() {
+            return with("disconnect", true).set();
+        }
+
+        /** Sets the fault: the work is done, and the connection closes. */
+        public Fault loseReply() {
+            return with("lose_reply", true).set();
+        }
+
+        private FaultBuilder with(String name, Object value) {
+            Map<String, Object> more = new HashMap<>(fields);
+            more.putAll(Map.of(name, value));
+            return new FaultBuilder(more);
+        }
+
+        private Fault set() {
+            Fault fault = new Fault(post("faults", fields).get("id"));
+            faults.put(fault.id, fault);
+            return fault;
+        }
+    }
+
+    /** A fault that is set. */
+    public final class Fault implements AutoCloseable {
+        private final String id;
+        private Long finalHits;
+
+        private Fault(String id) {
+            this.id = id;
+        }
+
+        /** How many requests it has hit. {@link #close} keeps the count; clearFaults, reset and a restart lose it. */
+        public synchronized long hits() {
+            return Optional.ofNullable(finalHits).or(this::askHits).orElseThrow(() -> new IllegalStateException(
+                    "the fault and its hits are gone: the broker was cleared, reset, killed or stopped"));
+        }
+
+        /** Ends the fault. It does nothing if the fault is gone already. */
+        @Override
+        public synchronized void close() {
+            if (finalHits == null && askHits().isPresent()) {
+                finalHits = Long.valueOf(call("DELETE", "faults/" + id, null).get(0).get("hits"));
+            }
+        }
+
+        private Optional<Long> askHits() {
+            if (faults.get(id) != this || runningUrl().isEmpty()) {
+                return Optional.empty();
+            }
+            return call("GET", "faults", null).stream()
+                    .filter(fault -> id.equals(fault.get("id")))
+                    .map(fault -> Long.valueOf(fault.get("hits")))
+                    .findFirst();
+        }
+    }
+
+    Map<String, String> post(String path, Map<String, ?> fields) {
+        String body = fields.entrySet().stream()
+                .map(field -> toJson(field.getKey()) + ":" + toJson(field.getValue()))
+                .collect(Collectors.joining(",", "{", "}"));
+        return call("POST", path, body).get(0);
+    }
+
+    private Optional<String> runningUrl() {
+        return IntStream.range(0, urls().size())
+                .filter(at -> !silentNodes.contains(at + 1))
+                .mapToObj(urls()::get)
+                .findFirst();
+    }
+
+    private List<Map<String, String>> call(String method, String path, String body) {
+        if (urls().isEmpty()) {
+            throw new IllegalStateException("this ottla has no test controls: OTTLA_BIN names an older binary");
+        }
+        String url = runningUrl()
+                .orElseThrow(() -> new IllegalStateException("no broker runs that could take a test control"));
+        try {
+            // Not java.net.http: in Java 11 it drops a 401 that has no WWW-Authenticate, and so the broker's message.
+            var http = (HttpURLConnection) URI.create(url + "/control/" + path).toURL().openConnection(Proxy.NO_PROXY);
+            http.setRequestMethod(method);
+            http.setConnectTimeout(PATIENCE_MS);
+            http.setReadTimeout(PATIENCE_MS);
+            http.setRequestProperty("Connection", "close");
+            if (authorization != null) {
+                http.setRequestProperty("Authorization", authorization);
+            }
+            if (body != null) {
+                http.setDoOutput(true);
+                http.getOutputStream().write(body.getBytes(UTF_8));
+            }
+            boolean isDone = http.getResponseCode() == HttpURLConnection.HTTP_OK;
+            try (InputStream input = isDone ? http.getInputStream() : http.getErrorStream()) {
+                var objects = objectsOf(input == null ? "" : new String(input.readAllBytes(), UTF_8));
+                if (objects.isEmpty()) {
+                    throw new IOException("status " + http.getResponseCode() + " without JSON");
+                }
+                if (!isDone) {
+                    throw new IllegalStateException(objects.get(0).get("error"));
+                }
+                return objects;
+            }
+        } catch (IOException error) {
+            throw new IllegalStateException(url + " did not answer a test control: " + error.getMessage(), error);
+        }
+    }
+
+    private static String toJson(Object value) {
+        if (!(value instanceof String)) {
+            return value.toString();
+        }
+        return value.toString().chars()
+                .mapToObj(c -> c < ' ' || c > '~' || c == '"' || c == '\\' ? String.format("\\u%04x", c) : "" + (char) c)
+                .collect(Collectors.joining("", "\"", "\""));
+    }
+
+    /** The strings and numbers of each object in an answer. The JDK reads no JSON, and these objects are flat. */
+    private static List<Map<String, String>> objectsOf(String json) {
+        List<Map<String, String>> objects = new ArrayList<>();
+        for (Matcher token = TOKEN.matcher(json); token.find(); ) {
+            if (token.group(1) == null) {
+                objects.add(new HashMap<>());
+            } else if (!objects.isEmpty()) {
+                String value = token.group(2) == null ? token.group(3) : unescape(token.group(2));
+                objects.get(objects.size() - 1).put(token.group(1), value);
+            }
+        }
+        return objects;
+    }
+
+    private static String unescape(String text) {
+        return ESCAPE.matcher(text).replaceAll(escape -> {
+            if (escape.group(1) != null) {
+                return Matcher.quoteReplacement(Character.toString(Integer.parseInt(escape.group(1), 16)));
+            }
+            int at = "bfnrt".indexOf(escape.group(2));
+            return Matcher.quoteReplacement(at < 0 ? escape.group(2) : "\b\f\n\r\t".substring(at, at + 1));
+        });
+    }
+}

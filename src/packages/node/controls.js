@@ -1,0 +1,103 @@
+// The test controls of a broker or cluster: a client of /control/ on the admin listener.
+"use strict";
+
+const { once } = require("node:events");
+const { Agent, request } = require("node:http");
+const { json } = require("node:stream/consumers");
+
+const PATIENCE_MS = 120_000;
+
+/**
+ * @param {string[]} urls The admin listeners of the nodes 1, 2, …
+ * @param {(node: number) => boolean} runs Nodes that are down are not tried: another test's broker may have their port.
+ */
+function connect(urls, runs) {
+  /** @type {string | undefined} */
+  let auth;
+  /**
+   * A restarted broker may give out an id again, which then belongs to the newer handle.
+   * @type {Map<number, import("./index").Fault>}
+   */
+  const faults = new Map();
+  const runningUrl = () => urls.find((_, at) => runs(at + 1));
+
+  /** @type {(method: string, path: string, fields?: object) => Promise<any>} */
+  async function call(method, path, fields) {
+    if (urls.length === 0) throw new Error("this ottla has no test controls: OTTLA_BIN names an older binary");
+    const url = runningUrl();
+    if (!url) throw new Error("no broker runs that could take a test control");
+    const body = fields && JSON.stringify(inSnakeCase(fields));
+    const { status, answer } = await exchange(`${url}/control/${path}`, { method, auth }, body).catch((cause) => {
+      throw new Error(`${url} did not answer a test control: ${cause.message}`, { cause });
+    });
+    if (status !== 200) throw new Error(answer.error);
+    return answer;
+  }
+
+  /** @type {import("./index").Controls["fault"]} */
+  async function fault(api, options) {
+    const { id } = await call("POST", "faults", { ...options, api });
+    /** @type {number | undefined} */
+    let finalHits;
+    async function askHits() {
+      if (faults.get(id) !== handle || !runningUrl()) return undefined;
+      /** @type {{faults: {id: number, hits: number}[]}} */
+      const answer = await call("GET", "faults");
+      return answer.faults.find((each) => each.id === id)?.hits;
+    }
+    async function hits() {
+      const count = finalHits ?? (await askHits());
+      if (count !== undefined) return count;
+      throw new Error("the fault and its hits are gone: the broker was cleared, reset, killed or stopped");
+    }
+    async function remove() {
+      if (finalHits !== undefined || (await askHits()) === undefined) return;
+      finalHits = (await call("DELETE", `faults/${id}`)).hits;
+    }
+    const handle = { hits, remove, [Symbol.asyncDispose]: remove };
+    faults.set(id, handle);
+    return handle;
+  }
+
+  /** @type {import("./index").Controls} */
+  const controls = {
+    login: (user, password) => void (auth = `${user}:${password}`),
+    fault,
+    clearFaults: async () => void (await call("DELETE", "faults")),
+    rebalance: async (group) => void (await call("POST", "rebalance", { group })),
+    fence: async (transactionalId) => void (await call("POST", "fence", { transactionalId })),
+    advance: async (advanceMs) => void (await call("POST", "clock", { advanceMs })),
+    reset: async () => void (await call("POST", "reset", {})),
+    snapshot: async (name) => void (await call("POST", "snapshots", { name })),
+    // A missing name must be refused, and not be a plain reset.
+    restore: async (name) => void (await call("POST", "reset", { snapshot: name ?? "" })),
+  };
+  /** @type {Pick<import("./index").Cluster, "moveLeader" | "moveCoordinator">} */
+  const moves = {
+    moveLeader: async (topic, partition, to) => (await call("POST", "leader", { topic, partition, to })).to,
+    moveCoordinator: async (of, to) => (await call("POST", "coordinator", { ...of, to })).to,
+  };
+  return { controls, moves };
+}
+
+/** @type {(url: string, options: object, body?: string) => Promise<{status: number, answer: any}>} */
+async function exchange(url, options, body) {
+  // The global agent may go through a proxy, and would keep a connection to a broker that is killed.
+  const sent = request(url, { ...options, agent: new Agent(), timeout: PATIENCE_MS });
+  sent.on("timeout", () => sent.destroy(new Error(`${PATIENCE_MS / 1000} s have passed`)));
+  // An error in the middle of the response also ends the reading of it, which reports it.
+  sent.on("error", () => {});
+  const [response] = await once(sent.end(body), "response");
+  return { status: response.statusCode, answer: await json(response) };
+}
+
+/**
+ * Unknown fields are passed on, so that the broker says what is allowed. An effect that is false is not asked for.
+ * @param {object} fields
+ */
+function inSnakeCase(fields) {
+  const given = Object.entries(fields).filter(([, value]) => value !== false);
+  return Object.fromEntries(given.map(([key, value]) => [key.replace(/[A-Z]/g, "_$&").toLowerCase(), value]));
+}
+
+module.exports = { connect };

@@ -1,0 +1,160 @@
+"""The test controls of a broker or cluster: a client of /control/ on the admin listener."""
+
+from __future__ import annotations
+
+import base64
+import json
+from contextlib import AbstractContextManager, closing
+from datetime import timedelta
+from typing import Any
+
+_PATIENCE_SECONDS = 120
+
+
+class ControlError(RuntimeError):
+    """A test control was refused, or got no answer. The message has the reason."""
+
+
+class Controls:
+    """What `Broker` and `Cluster` have in common. Each call raises `ControlError` if it cannot be done."""
+
+    def __init__(self, urls: list[str]) -> None:
+        self._urls = urls
+        # Nodes that are down are not tried: another test's broker may have their port by now.
+        self._silent_nodes: set[int] = set()
+        self._headers = {"Content-Type": "application/json"}
+        # A restarted broker may give out an id again, which then belongs to the newer handle.
+        self._faults: dict[int, Fault] = {}
+
+    def login(self, user: str, password: str) -> None:
+        """Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication."""
+        self._headers["Authorization"] = "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+    def fault(
+        self,
+        api: str,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+        transactional_id: str | None = None,
+        client_id: str | None = None,
+        error: str | None = None,
+        delay: timedelta | None = None,
+        disconnect: bool = False,
+        lose_reply: bool = False,
+        times: int | None = None,
+        duration: timedelta | None = None,
+    ) -> Fault:
+        """Makes requests of an API, such as "Produce", fail if they match all of `topic` to `client_id`.
+
+        Give one effect: an `error` by Kafka's name, a `delay` of the response, `disconnect` before the work is done,
+        or `lose_reply` after it. The fault ends after `times` requests, after `duration`, or when it is removed.
+        """
+        answer = self._post(
+            "faults",
+            api=api,
+            topic=topic,
+            partition=partition,
+            group=group,
+            transactional_id=transactional_id,
+            client_id=client_id,
+            error=error,
+            delay_ms=None if delay is None else _milliseconds("delay", delay),
+            disconnect=disconnect or None,
+            lose_reply=lose_reply or None,
+            times=times,
+            for_ms=None if duration is None else _milliseconds("duration", duration),
+        )
+        fault = self._faults[answer["id"]] = Fault(self, answer["id"])
+        return fault
+
+    def clear_faults(self) -> None:
+        """Removes all faults."""
+        self._call("DELETE", "faults")
+
+    def rebalance(self, group: str) -> None:
+        """Makes a consumer group rebalance. Returns when that has begun."""
+        self._post("rebalance", group=group)
+
+    def fence(self, transactional_id: str) -> None:
+        """Fences a producer as a second one with its id would, and aborts its open transaction."""
+        self._post("fence", transactional_id=transactional_id)
+
+    def advance(self, by: timedelta) -> None:
+        """Moves the broker's clock forward. What became due, such as retention, has happened when this returns."""
+        self._post("clock", advance_ms=_milliseconds("by", by))
+
+    def reset(self) -> None:
+        """Deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay."""
+        self._post("reset")
+
+    def snapshot(self, name: str) -> None:
+        """Keeps topics, records and committed offsets in memory for `restore`. A restart forgets them."""
+        self._post("snapshots", name=name)
+
+    def restore(self, name: str) -> None:
+        """Resets, and then brings back what a snapshot has."""
+        self._post("reset", snapshot=name or "")  # None must be refused, and not be a plain reset
+
+    def _running_url(self) -> str | None:
+        return next((url for node, url in enumerate(self._urls, 1) if node not in self._silent_nodes), None)
+
+    def _post(self, path: str, **fields: object) -> Any:
+        return self._call("POST", path, {key: value for key, value in fields.items() if value is not None})
+
+    def _call(self, method: str, path: str, body: object = None) -> Any:
+        # Imported late, because the command `ottla` would wait for it. Unlike urllib, it knows no proxies.
+        from http.client import HTTPConnection, HTTPException
+
+        if not self._urls:
+            raise ControlError("this ottla has no test controls: OTTLA_BIN names an older binary")
+        if not (url := self._running_url()):
+            raise ControlError("no broker runs that could take a test control")
+        try:
+            with closing(HTTPConnection(url.removeprefix("http://"), timeout=_PATIENCE_SECONDS)) as connection:
+                content = None if body is None else json.dumps(body).encode()
+                connection.request(method, f"/control/{path}", content, self._headers)
+                response = connection.getresponse()
+                answer = json.load(response)
+        except (OSError, HTTPException, ValueError) as error:
+            raise ControlError(f"{url} did not answer a test control: {error}") from error
+        if response.status != 200:
+            raise ControlError(answer["error"])
+        return answer
+
+
+class Fault(AbstractContextManager["Fault"]):
+    """A fault that is set. The end of `with` removes it."""
+
+    def __init__(self, controls: Controls, identity: int) -> None:
+        self._controls, self._id = controls, identity
+        self._final_hits: int | None = None
+
+    @property
+    def hits(self) -> int:
+        """How many requests the fault has hit. `remove` keeps the count; clear_faults, reset and restart lose it."""
+        hits = self._ask_hits() if self._final_hits is None else self._final_hits
+        if hits is None:
+            raise ControlError("the fault and its hits are gone: the broker was cleared, reset, killed or stopped")
+        return hits
+
+    def remove(self) -> None:
+        """Ends the fault. It does nothing if the fault is gone already."""
+        if self._final_hits is None and self._ask_hits() is not None:
+            self._final_hits = self._controls._call("DELETE", f"faults/{self._id}")["hits"]
+
+    def __exit__(self, *_: object) -> None:
+        self.remove()
+
+    def _ask_hits(self) -> int | None:
+        if self._controls._faults[self._id] is not self or not self._controls._running_url():
+            return None
+        faults = self._controls._call("GET", "faults")["faults"]
+        return next((fault["hits"] for fault in faults if fault["id"] == self._id), None)
+
+
+def _milliseconds(name: str, duration: timedelta) -> int:
+    if not isinstance(duration, timedelta):
+        raise TypeError(f"{name} is {duration!r}: allowed is a datetime.timedelta")
+    return duration // timedelta(milliseconds=1)

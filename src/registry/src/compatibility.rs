@@ -1,0 +1,83 @@
+//! Which versions a new schema is compared with, in which direction, and what is said when it does not fit.
+
+use crate::errors::{Code, Result};
+use crate::parsed::Parsed;
+use crate::records::Stored;
+use crate::register::Brought;
+use crate::request::{Request, Version};
+use crate::settings::Level;
+use crate::state::State;
+use ottla_schema::Difference;
+use serde_json::{Value, json};
+
+/// What stands against `brought`, from the newest version that it does not fit. `only` is in place of the level's choice.
+fn objections(
+    state: &State,
+    subject: &str,
+    brought: &mut Brought,
+    level: Level,
+    only: Option<(i32, &Stored)>,
+) -> Result<Vec<String>> {
+    if !level.is_backward() && !level.is_forward() {
+        return Ok(Vec::new());
+    }
+    let text = |name| state.setting(subject, name).and_then(Value::as_str).filter(|text| !text.is_empty());
+    let is_lenient = text("compatibilityPolicy").is_some_and(|policy| policy.eq_ignore_ascii_case("LENIENT"));
+    let group = text("compatibilityGroup").map(|name| (name, brought.content.property(name)));
+    let is_in_group =
+        |it: &Stored| group.as_ref().is_none_or(|(name, own)| own.is_none() || it.content.property(name) == *own);
+    let by_level = state.versions(subject, false).rev().filter(|(_, it)| only.is_none() && is_in_group(it));
+    for (version, stored) in only.into_iter().chain(by_level.take(if level.is_transitive() { usize::MAX } else { 1 })) {
+        let unread = |why: crate::errors::Error| {
+            why.code
+                .says(format!("Version {version} of the subject {subject} cannot be compared with. {}", why.message))
+        };
+        let (old, new) = (Parsed::of(&stored.content, state, &mut brought.work).map_err(unread)?, &brought.parsed);
+        let directions = [
+            (level.is_backward(), new, &old, format!("the new schema as reader of version {version}")),
+            (level.is_forward(), &old, new, format!("version {version} as reader of the new schema")),
+        ];
+        let mut found = Vec::new();
+        for (_, reader, writer, who) in directions.iter().filter(|(is_asked, ..)| *is_asked) {
+            let said = |Difference { rule, path, text }| format!("{rule} at {path}, with {who}: {text}");
+            found.extend(reader.differences(writer, is_lenient, &mut brought.work)?.into_iter().map(said));
+        }
+        if !found.is_empty() {
+            return Ok(found);
+        }
+    }
+    Ok(Vec::new())
+}
+
+pub fn require(state: &State, subject: &str, brought: &mut Brought, default_level: Level) -> Result<()> {
+    let level = state.level(subject, default_level);
+    match objections(state, subject, brought, level, None)?.join("; ") {
+        none if none.is_empty() => Ok(()),
+        details => Err(Code::Incompatible.says(format!(
+            "Schema being registered is incompatible with an earlier schema for subject \"{subject}\" ({}): {details}",
+            level.name()
+        ))),
+    }
+}
+
+/// `POST /compatibility/…`.
+pub fn check(
+    state: &State,
+    request: &Request,
+    subject: &str,
+    version: Option<Version>,
+    default_level: Level,
+) -> Result<Value> {
+    let only = match version {
+        None => None,
+        Some(Version::Latest) => state.versions(subject, false).next_back(),
+        Some(version) => Some(state.find(subject, version, false)?),
+    };
+    let mut brought = Brought::of(state, request, subject, false)?;
+    let messages = objections(state, subject, &mut brought, state.level(subject, default_level), only)?;
+    let mut answer = json!({ "is_compatible": messages.is_empty() });
+    if request.flag("verbose") {
+        answer["messages"] = messages.into();
+    }
+    Ok(answer)
+}

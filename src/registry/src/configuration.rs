@@ -1,0 +1,122 @@
+//! `/config` and `/mode`, of one subject or of all.
+
+use crate::deletion::tombstones;
+use crate::errors::{Code, Error, Result};
+use crate::machine::Decision;
+use crate::records::Record;
+use crate::request::{self, Request};
+use crate::settings::{IMPORT, LEVEL, Level, MODES};
+use crate::state::State;
+use serde_json::{Map, Value, json};
+
+const SETTINGS: &str = "compatibility, normalize, alias, compatibilityGroup and compatibilityPolicy";
+const GROUP_BYTES_MAX: usize = 1000;
+
+fn no_level(subject: &str) -> Error {
+    Code::NoLevel.says(format!("Subject '{subject}' does not have subject-level compatibility configured"))
+}
+
+fn no_mode(subject: &str) -> Error {
+    Code::NoMode.says(format!("Subject '{subject}' does not have subject-level mode configured"))
+}
+
+pub fn config(
+    state: &State,
+    subject: &Option<String>,
+    defaults_to_global: bool,
+    default_level: Level,
+) -> Result<Value> {
+    let own = state.configs.get(subject).cloned();
+    if let Some(name) = subject.as_ref().filter(|_| !defaults_to_global) {
+        return own.map(Value::Object).ok_or_else(|| no_level(name));
+    }
+    let mut settings = Map::from_iter([(LEVEL.to_owned(), default_level.name().into())]);
+    settings.extend(state.configs.get(&None).cloned().into_iter().chain(own).flatten());
+    Ok(settings.into())
+}
+
+/// Settings that the request does not name stay.
+pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
+    let (mut asked, mut settings) = (request.body()?, state.configs.get(&subject).cloned().unwrap_or_default());
+    for (name, value) in &mut asked {
+        let shown = value.to_string();
+        let invalid = |allowed: &str| Code::InvalidLevel.says(format!("{name} is {shown}: {allowed}"));
+        match (name.as_str(), &*value) {
+            ("compatibility" | LEVEL, level) => {
+                *value = Level::parse(level.as_str().unwrap_or_default())
+                    .map_err(|allowed| invalid(&allowed))?
+                    .name()
+                    .into();
+                settings.insert(LEVEL.to_owned(), value.clone());
+                continue;
+            }
+            ("alias", Value::String(alias)) if subject.is_some() => *value = request::subject(alias)?.into(),
+            ("normalize", Value::Bool(_)) => {}
+            ("compatibilityGroup", Value::String(group)) if group.len() <= GROUP_BYTES_MAX => {}
+            ("compatibilityPolicy", Value::String(policy))
+                if ["STRICT", "LENIENT"].contains(&&*policy.to_uppercase()) => {}
+            ("alias", _) => {
+                return Err(invalid("allowed is a subject's name, in the configuration of another subject"));
+            }
+            ("normalize", _) => return Err(invalid("allowed are true and false")),
+            ("compatibilityGroup", _) => return Err(invalid("allowed is the name of a property of the metadata")),
+            ("compatibilityPolicy", _) => return Err(invalid("allowed are STRICT and LENIENT")),
+            // Clients send the settings that they know, switched off.
+            (_, Value::Bool(false)) => continue,
+            _ => return Err(invalid(&format!("that setting is not supported; allowed are {SETTINGS}"))),
+        }
+        settings.insert(name.clone(), value.clone());
+    }
+    if settings.is_empty() {
+        return Err(Code::InvalidLevel.says(format!("The body has no setting; allowed are {SETTINGS}")));
+    }
+    state.check_writable(subject.as_deref())?;
+    let is_new = state.configs.get(&subject) != Some(&settings);
+    let records = is_new.then_some(Record::Config { subject, settings: Some(settings) });
+    Ok(Decision { records: records.into_iter().collect(), reply: Value::Object(asked).into() })
+}
+
+/// Answers with what has held until now.
+pub fn delete_config(state: &State, subject: Option<String>, default_level: Level) -> Result<Decision> {
+    let before = config(state, &subject, false, default_level).map_err(|it| Code::SubjectNotFound.says(it.message))?;
+    state.check_writable(subject.as_deref())?;
+    let records = state.configs.contains_key(&subject).then_some(Record::Config { subject, settings: None });
+    Ok(Decision { records: records.into_iter().collect(), reply: before.into() })
+}
+
+pub fn mode(state: &State, subject: &Option<String>, defaults_to_global: bool) -> Result<Value> {
+    match subject.as_ref().filter(|_| !defaults_to_global) {
+        Some(name) => Ok(json!({ "mode": state.modes.get(subject).ok_or_else(|| no_mode(name))? })),
+        None => Ok(json!({ "mode": state.mode(subject.as_deref()) })),
+    }
+}
+
+pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
+    let asked = request.body()?.get("mode").cloned().unwrap_or_default();
+    let mode = MODES.into_iter().find(|mode| asked.as_str().is_some_and(|name| name.eq_ignore_ascii_case(mode)));
+    let mode =
+        mode.ok_or_else(|| Code::InvalidMode.says(format!("mode is {asked}: allowed are {}", MODES.join(", "))))?;
+    let mut records = Vec::new();
+    if mode == IMPORT && state.mode(subject.as_deref()) != IMPORT && !request.flag("force") {
+        let all = || state.in_scope(subject.as_deref());
+        if let Some(((name, _), _)) = all().find(|(_, stored)| !stored.is_deleted) {
+            return Err(Code::NotPermitted
+                .says(format!("Cannot import while there are schemas, as in the subject {name}, unless force=true")));
+        }
+        // What is soft-deleted would stand in the way of the ids and versions that are to come.
+        let is_free = |place: &_| {
+            state.referrers(Clone::clone(place)).all(|((name, _), _)| subject.as_deref().is_none_or(|it| it == &**name))
+        };
+        records = tombstones(state, &Vec::from_iter(all().map(|(place, _)| place).filter(is_free)));
+    }
+    if state.modes.get(&subject).is_none_or(|before| before != mode) {
+        records.push(Record::Mode { subject, mode: Some(mode.to_owned()) });
+    }
+    Ok(Decision { records, reply: json!({ "mode": mode }).into() })
+}
+
+pub fn delete_mode(state: &State, subject: Option<String>) -> Result<Decision> {
+    let before = mode(state, &subject, false).map_err(|it| Code::SubjectNotFound.says(it.message))?;
+    let records = state.modes.contains_key(&subject).then_some(Record::Mode { subject, mode: None });
+    Ok(Decision { records: records.into_iter().collect(), reply: before.into() })
+}

@@ -1,0 +1,111 @@
+//! A schema as it is stored: what has one id, in whichever subjects it stands.
+
+use md5::{Digest, Md5};
+use ottla_base::ids::Uuid;
+use serde_json::{Map, Value, json};
+use std::sync::OnceLock;
+
+pub const AVRO: &str = "AVRO";
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reference {
+    pub name: String,
+    pub subject: String,
+    pub version: i32,
+}
+
+impl Reference {
+    pub fn of(value: &Value) -> Option<Reference> {
+        let text = |field: &str| value[field].as_str().map(str::to_owned);
+        Some(Reference { name: text("name")?, subject: text("subject")?, version: whole(&value["version"])? })
+    }
+}
+
+/// An id or a version. Java's reader takes one in quotes too.
+pub fn whole(value: &Value) -> Option<i32> {
+    value.as_i64().and_then(|number| number.try_into().ok()).or_else(|| value.as_str()?.parse().ok())
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Content {
+    /// `schemaType`. A topic may have types that are not known here.
+    pub kind: String,
+    pub text: String,
+    pub references: Vec<Reference>,
+    /// As compact JSON. The registry only keeps it, as it does the rules: clients act on both.
+    pub metadata: Option<String>,
+    pub rules: Option<String>,
+    /// A hash of `Language::identity`, once that was needed. `None` in it for a text that cannot be read.
+    pub identity: OnceLock<Option<[u8; 16]>>,
+}
+
+impl PartialEq for Content {
+    fn eq(&self, other: &Content) -> bool {
+        (&self.kind, &self.text, &self.references) == (&other.kind, &other.text, &other.references)
+            && (&self.metadata, &self.rules) == (&other.metadata, &other.rules)
+    }
+}
+
+impl Content {
+    /// The fields that a request and a record share. `None` if one has the wrong type.
+    pub fn of(fields: &Map<String, Value>) -> Option<Content> {
+        let field = |name: &str| fields.get(name).filter(|value| !value.is_null());
+        let references = field("references").map_or(Some(&[][..]), |all| all.as_array().map(Vec::as_slice))?;
+        let object =
+            |name: &str| field(name).map_or(Some(None), |value| value.is_object().then(|| Some(value.to_string())));
+        Some(Content {
+            kind: field("schemaType")
+                .map_or(Some(AVRO), Value::as_str)
+                .map(|kind| if kind.is_empty() { AVRO } else { kind })?
+                .to_owned(),
+            text: field("schema").map_or(Some(""), Value::as_str)?.to_owned(),
+            references: references.iter().map(Reference::of).collect::<Option<_>>()?,
+            metadata: object("metadata")?,
+            rules: object("ruleSet")?,
+            identity: OnceLock::new(),
+        })
+    }
+
+    /// Adds those fields, with `text` for the schema. What is empty is left out.
+    pub fn write(&self, text: &str, to: &mut Value) {
+        to["schemaType"] = self.kind.as_str().into();
+        if !self.references.is_empty() {
+            let each = |it: &Reference| json!({ "name": it.name, "subject": it.subject, "version": it.version });
+            to["references"] = self.references.iter().map(each).collect();
+        }
+        for (name, json) in [("metadata", &self.metadata), ("ruleSet", &self.rules)] {
+            if let Some(value) = json.as_ref().and_then(|json| serde_json::from_str(json).ok()) {
+                to[name] = value;
+            }
+        }
+        to["schema"] = text.into();
+    }
+
+    /// Confluent's, where the text is stored as it does and there is neither metadata nor a rule.
+    pub fn guid(&self) -> Uuid {
+        let mut hash = Md5::new_with_prefix(&self.text);
+        for Reference { name, subject, version } in &self.references {
+            [name.as_bytes(), subject.as_bytes(), &version.to_be_bytes()].iter().for_each(|part| hash.update(part));
+        }
+        for json in [&self.metadata, &self.rules].into_iter().flatten() {
+            hash.update([1]);
+            hash.update(json);
+        }
+        Uuid::from_bytes(hash.finalize().into())
+    }
+
+    /// One of the `properties` in its metadata.
+    pub fn property(&self, name: &str) -> Option<Value> {
+        serde_json::from_str::<Value>(self.metadata.as_ref()?).ok()?.get("properties")?.get(name).cloned()
+    }
+
+    pub fn bytes(&self) -> usize {
+        let references = self.references.iter().map(|it| 200 + it.name.len() + 2 * it.subject.len());
+        references.chain([&self.metadata, &self.rules].into_iter().flatten().map(String::len)).sum::<usize>()
+            + self.text.len()
+    }
+}
+
+pub fn hash(text: &str) -> [u8; 16] {
+    Md5::digest(text).into()
+}

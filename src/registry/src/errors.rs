@@ -1,0 +1,71 @@
+//! Refusals, with the codes that Confluent's clients know.
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Of a message, which may repeat what a client has sent.
+const MESSAGE_BYTES_MAX: usize = 32 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Code {
+    BadRequest = 400,
+    NoRoute = 404,
+    Method = 405,
+    BodyTooLarge = 413,
+    Unavailable = 503,
+    Unauthenticated = 40101,
+    Forbidden = 40301,
+    SubjectNotFound = 40401,
+    VersionNotFound = 40402,
+    SchemaNotFound = 40403,
+    SubjectSoftDeleted = 40404,
+    SubjectNotSoftDeleted = 40405,
+    VersionSoftDeleted = 40406,
+    VersionNotSoftDeleted = 40407,
+    NoLevel = 40408,
+    NoMode = 40409,
+    Incompatible = 40901,
+    InvalidSchema = 42201,
+    InvalidVersion = 42202,
+    InvalidLevel = 42203,
+    InvalidMode = 42204,
+    NotPermitted = 42205,
+    Referenced = 42206,
+    IdDoesNotMatch = 42207,
+    InvalidSubject = 42208,
+    TooLarge = 42209,
+    Store = 50001,
+    TimedOut = 50002,
+    Forwarding = 50003,
+    NoLeader = 50004,
+}
+
+impl Code {
+    /// The first three digits.
+    pub fn status(self) -> u16 {
+        let code = self as u16;
+        if code < 1000 { code } else { code / 100 }
+    }
+
+    pub fn says(self, message: impl Into<String>) -> Error {
+        let mut message = message.into();
+        if message.len() > MESSAGE_BYTES_MAX {
+            message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
+            message.push('…');
+        }
+        Error { code: self, message }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Error {
+    pub code: Code,
+    pub message: String,
+}
+
+pub(crate) fn no_subject(subject: &str) -> Error {
+    Code::SubjectNotFound.says(format!("Subject '{subject}' not found."))
+}
+
+pub(crate) fn no_version(version: impl std::fmt::Display) -> Error {
+    Code::VersionNotFound.says(format!("Version {version} not found."))
+}

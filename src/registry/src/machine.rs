@@ -1,0 +1,203 @@
+//! The registry as a coordinator: a request is decided, its records are written, and its answer waits for them.
+
+use crate::call::Reply;
+use crate::errors::{Code, Result};
+use crate::records::{Record, Stored};
+use crate::request::{Aspect, Request, Route};
+use crate::settings::Level;
+use crate::state::State;
+use crate::{TOPIC, compatibility, configuration, deletion, reads, register};
+use ottla_core::coordinator::entries::Entries;
+use ottla_core::coordinator::runtime::{Cx, Replay, ReplayEnv, RequestToken, STEPS_LARGE, StateMachine, WriteFailure};
+use ottla_core::errors::KafkaError;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+/// Of schemas and settings. Beyond it only deletions are taken.
+const BYTES_MAX: usize = 1 << 30;
+
+#[derive(Clone, Debug, Default)]
+pub struct RegistryConfig {
+    pub cluster_id: String,
+    /// While none is stored.
+    pub default_level: Level,
+    pub commit: &'static str,
+}
+
+#[derive(Debug)]
+pub struct Registry {
+    config: RegistryConfig,
+    state: State,
+    /// How many records could not be read, and the offset of the first.
+    unreadable: Option<(u64, i64)>,
+    high_watermark: i64,
+    /// With the offset of the record that has given each.
+    uncommitted_ids: BTreeMap<i32, i64>,
+}
+
+/// What is to be written, and answered once that is committed.
+#[derive(Debug)]
+pub struct Decision {
+    pub records: Vec<Record>,
+    pub reply: Reply,
+}
+
+impl Decision {
+    pub(crate) fn answer(reply: impl Into<Reply>) -> Decision {
+        Decision { records: Vec::new(), reply: reply.into() }
+    }
+}
+
+impl Registry {
+    pub fn new(config: RegistryConfig) -> Registry {
+        Registry {
+            config,
+            state: State::default(),
+            unreadable: None,
+            high_watermark: 0,
+            uncommitted_ids: BTreeMap::new(),
+        }
+    }
+
+    /// Whether it asks for a schema whose id is committed. Consumers need those while nothing can be committed.
+    fn is_settled(&self, request: &Request) -> bool {
+        let Route::Schema(key, Aspect::Whole | Aspect::Text) = &request.route else { return false };
+        !request.flag("fetchMaxId")
+            && reads::by_key(&self.state, key).is_some_and(|it| !self.uncommitted_ids.contains_key(&it.id))
+    }
+
+    pub fn decide(&self, request: &Request) -> Decision {
+        let decided = self.route(request).and_then(|decision| {
+            let adds = |record: &Record| {
+                matches!(
+                    record,
+                    Record::Config { settings: Some(_), .. } | Record::Mode { subject: Some(_), mode: Some(_) }
+                ) || matches!(record, Record::Schema { stored: Some(stored), .. } if !stored.is_deleted)
+            };
+            match request.write_refusal.as_ref().filter(|_| !decision.records.is_empty()) {
+                Some(why) => Err(Code::Store.says(why)),
+                None if self.state.bytes > BYTES_MAX && decision.records.iter().any(adds) => Err(Code::TooLarge
+                    .says(format!("The registry has more than {BYTES_MAX} bytes: delete subjects permanently"))),
+                None => Ok(decision),
+            }
+        });
+        decided.unwrap_or_else(Decision::answer)
+    }
+
+    fn route(&self, request: &Request) -> Result<Decision> {
+        let (state, level) = (&self.state, self.config.default_level);
+        let real = |subject: &str| state.unaliased(subject);
+        let answer = |value: Result<Value>| value.map(Decision::answer);
+        match request.route.clone() {
+            Route::Fixed(text) => Ok(Decision::answer(Reply { status: 200, body: text.into() })),
+            Route::ClusterId => {
+                let clusters =
+                    json!({ "kafka-cluster": self.config.cluster_id, "schema-registry-cluster": "schema-registry" });
+                answer(Ok(json!({ "scope": { "path": [], "clusters": clusters }, "id": "" })))
+            }
+            Route::ServerVersion => {
+                answer(Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": self.config.commit })))
+            }
+            Route::Subjects => reads::subjects(state, request).map(Decision::answer),
+            Route::Schemas => reads::schemas(state, request).map(Decision::answer),
+            Route::Schema(key, aspect) => reads::schema(state, request, &key, aspect).map(Decision::answer),
+            Route::Versions(subject) => reads::versions(state, request, &real(&subject)).map(Decision::answer),
+            Route::Version(subject, version, aspect) => {
+                reads::version(state, request, &real(&subject), version, aspect).map(Decision::answer)
+            }
+            Route::LookUp(subject) => answer(register::look_up(state, request, &real(&subject))),
+            Route::Register(subject) => register::register(state, request, &real(&subject), level),
+            Route::Check(subject, version) => {
+                answer(compatibility::check(state, request, &real(&subject), version, level))
+            }
+            Route::Delete(subject, None) => deletion::delete_subject(state, &real(&subject), request.flag("permanent")),
+            Route::Delete(subject, Some(version)) => {
+                deletion::delete_version(state, &real(&subject), version, request.flag("permanent"))
+            }
+            Route::Config(subject) => {
+                answer(configuration::config(state, &subject, request.flag("defaultToGlobal"), level))
+            }
+            Route::SetConfig(subject) => configuration::set_config(state, request, subject),
+            Route::DeleteConfig(subject) => configuration::delete_config(state, subject, level),
+            Route::Mode(subject) => answer(configuration::mode(state, &subject, request.flag("defaultToGlobal"))),
+            Route::SetMode(subject) => configuration::set_mode(state, request, subject),
+            Route::DeleteMode(subject) => configuration::delete_mode(state, subject),
+        }
+    }
+}
+
+impl StateMachine for Registry {
+    type Record = Record;
+    type Request = Request;
+    /// The error is that of the log.
+    type Response = Result<Reply, KafkaError>;
+    type TimerKey = Infallible;
+    type TimerTask = ();
+    type Followup = Infallible;
+    type Call = Infallible;
+
+    /// Small is what neither reads a schema nor walks over many.
+    fn steps(&self, request: &Request, _: ottla_base::clock::Now) -> usize {
+        match request.route {
+            Route::Schema(_, Aspect::Whole) | Route::Version(_, _, Aspect::Whole)
+                if request.text("format").is_none() =>
+            {
+                1
+            }
+            Route::Fixed(_) | Route::Config(_) | Route::Mode(_) => 1,
+            _ => STEPS_LARGE,
+        }
+    }
+
+    fn handle(&mut self, token: RequestToken, request: Request, cx: &mut Cx<'_, Self>) {
+        let Decision { records, reply } = self.decide(&request);
+        if self.is_settled(&request) {
+            return cx.reply(token, Ok(reply));
+        }
+        // Each record makes sense without those behind it.
+        let cuts = (1..records.len()).collect();
+        cx.write_entries(Entries::Divisible(records, cuts), Replay::Yes, None);
+        cx.reply_when_committed(token, Ok(reply));
+    }
+
+    fn replay(&mut self, offset: i64, _: i64, record: Record, _: &mut ReplayEnv<'_, Self>) {
+        match &record {
+            Record::Unreadable(_) => self.unreadable.get_or_insert((0, offset)).0 += 1,
+            Record::Schema { stored: Some(Stored { id, .. }), .. }
+                if offset >= self.high_watermark && self.state.of_id(*id).next().is_none() =>
+            {
+                self.uncommitted_ids.insert(*id, offset);
+            }
+            _ => {}
+        }
+        self.state.replay(record);
+    }
+
+    fn on_loaded(&mut self, _: &mut Cx<'_, Self>) {
+        if let Some((count, offset)) = self.unreadable {
+            tracing::warn!(
+                "{count} records of {TOPIC} are not in the format of a schema registry, and are passed over. The first is at offset {offset}"
+            );
+        }
+    }
+
+    fn on_decided(&mut self, followup: Infallible, _: Result<(), WriteFailure>, _: &mut Cx<'_, Self>) {
+        match followup {}
+    }
+
+    fn on_high_watermark(&mut self, high_watermark: i64, _: &mut ReplayEnv<'_, Self>) {
+        self.high_watermark = high_watermark;
+        self.uncommitted_ids.retain(|_, offset| *offset >= high_watermark);
+    }
+
+    fn on_timer(&mut self, key: Infallible, (): (), _: &mut Cx<'_, Self>) {
+        match key {}
+    }
+
+    fn on_unloaded(&mut self, _: &mut Cx<'_, Self>) {}
+
+    fn error_response(_: Self::Response, error: KafkaError) -> Self::Response {
+        Err(error)
+    }
+}

@@ -1,0 +1,134 @@
+//! A schema in whichever of the three languages, read with all that it refers to.
+
+use crate::content::{AVRO, Content, Reference};
+use crate::errors::{Code, Error, Result};
+use crate::state::State;
+use ottla_schema::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// Of all that a schema refers to, directly or not.
+const REFERENCES_MAX: usize = 1000;
+const REFERENCED_BYTES_MAX: usize = 16 * TEXT_BYTES_MAX;
+/// Reading so many bytes of a stored schema counts as one step of a comparison.
+const BYTES_PER_STEP: usize = 8;
+
+#[derive(Debug)]
+pub enum Parsed {
+    Avro(avro::Schema),
+    Protobuf(Box<protobuf::Schema>),
+    Json(json::Schema),
+}
+
+macro_rules! each {
+    ($parsed:expr, $schema:ident => $then:expr) => {
+        match $parsed {
+            Parsed::Avro($schema) => $then,
+            Parsed::Protobuf($schema) => $then,
+            Parsed::Json($schema) => $then,
+        }
+    };
+}
+
+impl Parsed {
+    fn new(kind: &str, text: &str, references: &[Referenced<'_>]) -> Result<Parsed, Invalid> {
+        match kind {
+            AVRO => avro::Schema::parse(text, references).map(Parsed::Avro),
+            "PROTOBUF" => protobuf::Schema::parse(text, references).map(Box::new).map(Parsed::Protobuf),
+            "JSON" => json::Schema::parse(text, references).map(Parsed::Json),
+            _ => Err(Invalid(format!("schemaType is {kind:?}: allowed are AVRO, PROTOBUF and JSON"))),
+        }
+    }
+
+    pub(crate) fn of(content: &Content, state: &State, work: &mut Work) -> Result<Parsed> {
+        let references = referenced(content, state)?;
+        let bytes = content.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
+        work.spend(bytes / BYTES_PER_STEP).map_err(too_much)?;
+        let parsed = Parsed::new(&content.kind, &content.text, &references);
+        parsed.map_err(|why| Code::InvalidSchema.says(format!("Invalid schema: {why}")))
+    }
+
+    /// From the answer for a schema with `withReferenced=true`.
+    pub fn of_answer(answer: &Value) -> Result<Parsed, Invalid> {
+        fn text<'a>(value: &'a Value, field: &str) -> &'a str {
+            value[field].as_str().unwrap_or_default()
+        }
+        let references = answer["referenced"].as_array().into_iter().flatten();
+        let references: Vec<_> =
+            references.map(|it| Referenced { name: text(it, "name"), text: text(it, "schema") }).collect();
+        Parsed::new(text(answer, "schemaType"), text(answer, "schema"), &references)
+    }
+
+    pub(crate) fn stored(&self, normalizes: bool) -> String {
+        each!(self, schema => schema.stored(normalizes))
+    }
+
+    pub(crate) fn identity(&self) -> String {
+        each!(self, schema => schema.identity())
+    }
+
+    pub(crate) fn formatted(&self, format: &str) -> Option<String> {
+        each!(self, schema => schema.formatted(format))
+    }
+
+    pub fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
+        each!(self, schema => schema.decode(payload))
+    }
+
+    /// Why this reader cannot read what `writer` writes.
+    pub(crate) fn differences(&self, writer: &Parsed, is_lenient: bool, work: &mut Work) -> Result<Vec<Difference>> {
+        let found = match (self, writer) {
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.differences(writer, work),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.differences(writer, work),
+            (Parsed::Json(reader), Parsed::Json(writer)) if is_lenient => reader.lenient_differences(writer, work),
+            (Parsed::Json(reader), Parsed::Json(writer)) => reader.differences(writer, work),
+            _ => {
+                let text = "the reader and the writer have different schema types".to_owned();
+                Ok(vec![Difference { rule: "SCHEMA_TYPE_CHANGED", path: "/".to_owned(), text }])
+            }
+        };
+        found.map_err(too_much)
+    }
+}
+
+fn too_much(why: Invalid) -> Error {
+    Code::TooLarge
+        .says(format!("The schema is too large to be checked: {why}. Delete old versions, or choose another level"))
+}
+
+/// Each name once, and each schema behind those that it refers to. Of two versions under one name the nearer one counts.
+pub(crate) fn referenced<'a>(content: &'a Content, state: &'a State) -> Result<Vec<Referenced<'a>>> {
+    let (mut by_name, mut waiting, mut bytes) = (BTreeMap::new(), VecDeque::from_iter(&content.references), 0);
+    while let Some(Reference { name, subject, version }) = waiting.pop_front() {
+        if by_name.contains_key(name.as_str()) {
+            continue;
+        }
+        let missing = || {
+            Code::InvalidSchema.says(format!("Invalid schema: the reference {name:?} is to version {version} of the subject {subject:?}, which does not exist"))
+        };
+        let found = &*state.at(subject, *version).ok_or_else(missing)?.content;
+        by_name.insert(name.as_str(), found);
+        waiting.extend(&found.references);
+        bytes += found.bytes();
+        if by_name.len() > REFERENCES_MAX || bytes > REFERENCED_BYTES_MAX {
+            return Err(Code::TooLarge.says(format!(
+                "A schema may refer to {REFERENCES_MAX} others, with {REFERENCED_BYTES_MAX} bytes in all"
+            )));
+        }
+    }
+    let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut path = vec![(None, content.references.iter())];
+    while let Some((own, references)) = path.last_mut() {
+        match references.next().and_then(|next| by_name.get_key_value(next.name.as_str())) {
+            Some((name, found)) if seen.insert(*name) => {
+                path.push((Some(Referenced { name, text: &found.text }), found.references.iter()))
+            }
+            Some(_) => {}
+            None => {
+                ordered.extend(*own);
+                path.pop();
+            }
+        }
+    }
+    Ok(ordered)
+}

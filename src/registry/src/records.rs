@@ -1,0 +1,153 @@
+//! The records of `_schemas`, in Confluent's format. Keys have their fields in its order, because compaction compares bytes.
+
+use crate::content::{AVRO, Content, whole};
+use crate::request::has_context;
+use bytes::Bytes;
+use ottla_base::wire::WireError;
+use ottla_record::codec::CoordinatorRecordError;
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+
+/// Its configuration has the highest id that was given. After a permanent deletion and compaction no other record would.
+/// Other registries take it for the configuration of a subject without schemas.
+const HIGHEST_ID_SUBJECT: &str = "__ottla_highest_id";
+
+/// One version of a subject.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Stored {
+    pub(crate) id: i32,
+    pub(crate) content: Arc<Content>,
+    pub(crate) is_deleted: bool,
+}
+
+/// A subject of `None` is all of them, and a value of `None` a tombstone.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Record {
+    Schema {
+        subject: String,
+        version: i32,
+        stored: Option<Stored>,
+    },
+    Config {
+        subject: Option<String>,
+        settings: Option<Map<String, Value>>,
+    },
+    Mode {
+        subject: Option<String>,
+        mode: Option<String>,
+    },
+    /// Its versions up to this one are soft-deleted.
+    DeleteSubject {
+        subject: String,
+        version: i32,
+    },
+    /// Its soft-deleted versions are forgotten. It is read, and never written: compaction can bring them back.
+    ClearSubject {
+        subject: Option<String>,
+    },
+    HighestId(i32),
+    /// Of another kind or another context. It stays in the topic.
+    Foreign,
+    /// If it names an id, that counts as given.
+    Unreadable(Option<i32>),
+}
+
+impl Record {
+    fn read(key: &[u8], value: Option<&[u8]>) -> Option<Record> {
+        let key: Value = serde_json::from_slice(key).ok()?;
+        let subject = key["subject"].as_str().map(str::to_owned);
+        let kind = key["keytype"].as_str()?;
+        if !["SCHEMA", "CONFIG", "MODE", "DELETE_SUBJECT", "CLEAR_SUBJECT"].contains(&kind)
+            || subject.as_deref().is_some_and(has_context)
+        {
+            return Some(Record::Foreign);
+        }
+        let value = value.filter(|bytes| !bytes.is_empty()).map(serde_json::from_slice::<Option<Map<String, Value>>>);
+        Some(match (kind, value.transpose().ok()?.flatten()) {
+            ("SCHEMA", value) => {
+                let read = |value: Map<String, Value>| {
+                    let (id, is_deleted) = (whole(value.get("id")?)?, value.get("deleted") == Some(&Value::Bool(true)));
+                    Some(Stored { id, content: Arc::new(Content::of(&value)?), is_deleted })
+                };
+                let stored = value.map_or(Some(None), |value| read(value).map(Some))?;
+                Record::Schema { subject: subject?, version: whole(&key["version"])?, stored }
+            }
+            ("CONFIG", Some(value)) if subject.as_deref() == Some(HIGHEST_ID_SUBJECT) => {
+                Record::HighestId(whole(value.get("highestId")?)?)
+            }
+            ("CONFIG", mut settings) => {
+                let is_setting = |name: &str| !["subject", "offset", "ts"].contains(&name);
+                settings.iter_mut().for_each(|all| all.retain(|name, value| is_setting(name) && !value.is_null()));
+                Record::Config { subject, settings }
+            }
+            ("MODE", value) => {
+                Record::Mode { subject, mode: value.and_then(|it| Some(it.get("mode")?.as_str()?.to_owned())) }
+            }
+            ("DELETE_SUBJECT", Some(value)) => {
+                Record::DeleteSubject { subject: subject?, version: whole(value.get("version")?)? }
+            }
+            ("CLEAR_SUBJECT", Some(_)) => Record::ClearSubject { subject },
+            _ => Record::Foreign,
+        })
+    }
+
+    /// `None` for those that are only read.
+    fn written(&self) -> Option<(Value, Option<Value>)> {
+        let key = |kind: &str, subject: Option<&str>| json!({ "keytype": kind, "subject": subject, "magic": 0 });
+        let of_subject = |subject: &Option<String>, fields: Map<String, Value>| {
+            Value::Object(
+                subject.iter().map(|name| ("subject".to_owned(), name.as_str().into())).chain(fields).collect(),
+            )
+        };
+        Some(match self {
+            Record::Schema { subject, version, stored } => {
+                let value = stored.as_ref().map(|Stored { id, content, is_deleted }| {
+                    let mut value = json!({ "subject": subject, "version": version, "id": id });
+                    content.write(&content.text, &mut value);
+                    if let Some(fields) = value.as_object_mut().filter(|_| content.kind == AVRO) {
+                        fields.shift_remove("schemaType");
+                    }
+                    value["deleted"] = (*is_deleted).into();
+                    value
+                });
+                (json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 }), value)
+            }
+            Record::Config { subject, settings } => {
+                (key("CONFIG", subject.as_deref()), settings.clone().map(|all| of_subject(subject, all)))
+            }
+            Record::Mode { subject, mode } => {
+                let value =
+                    mode.as_deref().map(|mode| of_subject(subject, Map::from_iter([("mode".to_owned(), mode.into())])));
+                (key("MODE", subject.as_deref()), value)
+            }
+            Record::DeleteSubject { subject, version } => {
+                (key("DELETE_SUBJECT", Some(subject)), Some(json!({ "subject": subject, "version": version })))
+            }
+            Record::HighestId(id) => {
+                let value = json!({ "subject": HIGHEST_ID_SUBJECT, "compatibilityLevel": "NONE", "highestId": id });
+                (key("CONFIG", Some(HIGHEST_ID_SUBJECT)), Some(value))
+            }
+            Record::ClearSubject { .. } | Record::Foreign | Record::Unreadable(_) => return None,
+        })
+    }
+}
+
+impl ottla_core::coordinator::entries::Record for Record {
+    fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
+        let (key, value) = self.written().unwrap_or_else(|| (json!({ "keytype": "NOOP", "magic": 0 }), None));
+        Ok((key.to_string().into(), value.map(|value| value.to_string().into())))
+    }
+
+    /// Anybody may write to the topic, so a record that makes no sense does not take the registry away.
+    fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, CoordinatorRecordError> {
+        let id = || whole(&serde_json::from_slice::<Value>(value?).ok()?["id"]);
+        Ok(Record::read(key, value).unwrap_or_else(|| Record::Unreadable(id())))
+    }
+
+    fn owner(&self) -> String {
+        match self {
+            Record::Schema { subject, .. } | Record::DeleteSubject { subject, .. } => format!("subject {subject:?}"),
+            _ => "the schema registry".to_owned(),
+        }
+    }
+}

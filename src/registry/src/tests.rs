@@ -1,0 +1,242 @@
+//! The registry under a simulated `_schemas`: leaders die with records that no follower has, batches are divided or
+//! refused, and the log is compacted. What the routes answer is checked with real clients, in the suite `schema-registry`.
+
+use crate::call::{Call, Reply};
+use crate::machine::{Registry, RegistryConfig};
+use crate::records::Record;
+use crate::request::Request;
+use crate::settings::Level;
+use bytes::Bytes;
+use ottla_base::clock::Now;
+use ottla_base::rng::Rng;
+use ottla_core::coordinator::entries::Record as _;
+use ottla_core::coordinator::loading::replay_encoded;
+use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
+use ottla_core::errors::KafkaError;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const SEEDS: u64 = 200;
+const STEPS: u64 = 300;
+const WRITE_TIMEOUT_MS: u64 = 20;
+
+/// Planted, to show that the checks find them.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Bug {
+    AnswerBeforeCommit,
+    HighestIdForgotten,
+    NewestRecordCompacted,
+}
+
+/// Keys and values by offset.
+type Log = BTreeMap<i64, (Bytes, Option<Bytes>)>;
+
+/// The error is the promise that was broken.
+type Run = Result<(), String>;
+
+struct World {
+    rng: Rng,
+    bug: Option<Bug>,
+    now: Now,
+    /// The leader's.
+    log: Log,
+    end: i64,
+    committed: i64,
+    leader: Shard<Registry>,
+    /// Registrations without an answer: subject, schema, and the deletions in that subject until then.
+    asked: BTreeMap<u64, (u64, u64, u64)>,
+    /// How many were asked for, by subject.
+    deletions: BTreeMap<u64, u64>,
+    /// The schema of each id that was answered.
+    given: BTreeMap<i64, u64>,
+    /// The id of each subject's schemas that were answered, and that nobody has asked to delete since.
+    promised: BTreeMap<(u64, u64), i64>,
+}
+
+fn request(method: &str, target: String, schema: Option<u64>) -> Request {
+    let text = schema.map(|size| json!({ "type": "fixed", "name": "F", "size": size }).to_string());
+    let body = json!({ "schema": text }).to_string().into();
+    Request::of(&Call { method: method.to_owned(), target, body }).unwrap()
+}
+
+fn load(log: &Log, end: i64) -> Shard<Registry> {
+    let config = RegistryConfig { default_level: Level::parse("NONE").unwrap(), ..RegistryConfig::default() };
+    let mut shard = Shard::new(Registry::new(config), Rng::from_seed(0), WRITE_TIMEOUT_MS);
+    for (offset, (key, value)) in log {
+        replay_encoded(&mut shard, *offset, -1, (key, value.as_deref()), Now::default()).unwrap();
+    }
+    shard.skip(end - 1);
+    shard
+}
+
+/// All versions, and those that are not deleted.
+fn listing(shard: &Shard<Registry>) -> [Value; 2] {
+    ["/schemas?deleted=true", "/schemas"].map(|it| shard.state().decide(&request("GET", it.into(), None)).reply.json())
+}
+
+impl World {
+    fn step(&mut self, number: u64) -> Run {
+        self.now.mono_ms += 1;
+        let (subject, token) = (self.rng.below(3), RequestToken(number));
+        let outcome = match self.rng.below(21) {
+            0..7 => {
+                // Mostly new ones, and some that other subjects have, or had.
+                let schema = if self.rng.one_in(3) { self.rng.below(4) } else { number };
+                self.asked.insert(number, (subject, schema, *self.deletions.entry(subject).or_default()));
+                let register = request("POST", format!("/subjects/{subject}/versions"), Some(schema));
+                self.leader.handle(token, register, self.now)
+            }
+            7..13 => {
+                *self.deletions.entry(subject).or_default() += 1;
+                self.promised.retain(|(own, _), _| *own != subject);
+                let what = ["", "", "/versions/latest", "/versions/1", "/versions/2"][self.rng.below(5) as usize];
+                let target = format!("/subjects/{subject}{what}?permanent={}", self.rng.one_in(2));
+                self.leader.handle(token, request("DELETE", target, None), self.now)
+            }
+            13..17 => {
+                self.committed = self.uncommitted_offset();
+                self.leader.on_high_watermark(self.committed, self.now)
+            }
+            17 => return self.compact(),
+            18 => return self.read(token),
+            _ => self.fail_over()?,
+        };
+        self.settle(outcome)
+    }
+
+    /// A consumer asks for an id. If that was answered and is not deleted, it does not wait for other writes.
+    fn read(&mut self, token: RequestToken) -> Run {
+        let id = self.given.last_key_value().map_or(0, |(id, _)| *id) + 2 - self.rng.below(4) as i64;
+        let mut outcome =
+            self.leader.handle(token, request("GET", format!("/schemas/ids/{id}/schema"), None), self.now);
+        match outcome.replies.pop() {
+            Some((_, Ok(reply))) if reply.status == 200 => {
+                self.give(id, reply.json()["size"].as_u64().ok_or("no schema is read")?)?
+            }
+            _ if self.promised.values().any(|it| *it == id) => return Err(format!("the id {id} has to wait")),
+            _ => {}
+        }
+        self.settle(outcome)
+    }
+
+    fn uncommitted_offset(&mut self) -> i64 {
+        self.committed + self.rng.below((self.end - self.committed + 1) as u64) as i64
+    }
+
+    fn settle(&mut self, outcome: Outcome<Registry>) -> Run {
+        let replies = self.leader.settle(outcome, self.now, |entries| {
+            if self.rng.one_in(20) {
+                return Err(KafkaError::NotEnoughReplicas);
+            } else if entries.records().len() > 1 && self.rng.one_in(2) {
+                return Err(KafkaError::RecordListTooLarge);
+            }
+            let base_offset = self.end;
+            for record in entries.records() {
+                if !(self.bug == Some(Bug::HighestIdForgotten) && matches!(record, Record::HighestId(_))) {
+                    self.log.insert(self.end, record.encode().unwrap());
+                }
+                self.end += 1;
+            }
+            let is_rash = self.bug == Some(Bug::AnswerBeforeCommit);
+            Ok(Appended { base_offset, high_watermark: if is_rash { self.end } else { self.committed } })
+        });
+        replies.into_iter().try_for_each(|(token, reply)| self.answered(token, reply))
+    }
+
+    fn answered(&mut self, token: RequestToken, reply: Result<Reply, KafkaError>) -> Run {
+        let (Some((subject, schema, deletions)), Ok(reply)) = (self.asked.remove(&token.0), reply) else {
+            return Ok(());
+        };
+        let id = reply.json()["id"].as_i64().ok_or_else(|| format!("a registration is refused: {}", reply.json()))?;
+        if self.deletions[&subject] == deletions {
+            self.promised.insert((subject, schema), id);
+        }
+        self.give(id, schema)
+    }
+
+    fn give(&mut self, id: i64, schema: u64) -> Run {
+        match self.given.insert(id, schema) {
+            Some(other) if other != schema => Err(format!("the id {id} is given twice")),
+            _ => Ok(()),
+        }
+    }
+
+    /// The new leader has what was committed, and some of the rest. The old one is killed, or gives up.
+    fn fail_over(&mut self) -> Result<Outcome<Registry>, String> {
+        if self.rng.one_in(2) {
+            self.leader.unload(self.now).into_iter().try_for_each(|(token, reply)| self.answered(token, reply))?;
+        }
+        self.end = self.uncommitted_offset();
+        self.log.split_off(&self.end);
+        self.leader = load(&self.log, self.end);
+        for ((subject, schema), id) in &self.promised {
+            let found = self.leader.state().decide(&request("POST", format!("/subjects/{subject}"), Some(*schema)));
+            if found.reply.json()["id"] != *id {
+                return Err(format!("the schema with the id {id} is lost"));
+            }
+        }
+        Ok(self.leader.on_loaded(self.committed, self.now))
+    }
+
+    /// Of what is committed, the newest record of each key stays; a tombstone only sometimes.
+    fn compact(&mut self) -> Run {
+        let mut records = Vec::from_iter(self.log.range(..self.committed).map(|(offset, it)| (*offset, it.clone())));
+        if self.bug == Some(Bug::NewestRecordCompacted) {
+            records.reverse();
+        }
+        let kept = BTreeMap::from_iter(records.into_iter().map(|(offset, (key, _))| (key, offset)));
+        self.log.retain(|offset, (key, value)| {
+            *offset >= self.committed || kept[key] == *offset && (value.is_some() || self.rng.one_in(2))
+        });
+        if listing(&load(&self.log, self.end)) == listing(&self.leader) {
+            Ok(())
+        } else {
+            Err("compaction has changed the schemas".to_owned())
+        }
+    }
+}
+
+/// How many ids were given.
+fn run(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
+    let mut world = World {
+        rng: Rng::from_seed(seed),
+        bug,
+        now: Now::default(),
+        log: Log::new(),
+        end: 0,
+        committed: 0,
+        leader: load(&Log::new(), 0),
+        asked: BTreeMap::new(),
+        deletions: BTreeMap::new(),
+        given: BTreeMap::new(),
+        promised: BTreeMap::new(),
+    };
+    (0..STEPS).try_for_each(|number| world.step(number)).map(|()| world.given.len())
+}
+
+#[test]
+fn no_id_is_given_twice_and_no_schema_is_lost_through_failovers_deletions_and_compaction() {
+    let given: usize = (0..SEEDS).map(|seed| run(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}"))).sum();
+    assert!(given as u64 > 10 * SEEDS, "only {given} ids were given");
+}
+
+#[test]
+fn planted_bugs_are_found() {
+    let expected = [
+        (Bug::AnswerBeforeCommit, "is given twice"),
+        (Bug::AnswerBeforeCommit, "is lost"),
+        (Bug::HighestIdForgotten, "is given twice"),
+        (Bug::NewestRecordCompacted, "compaction"),
+    ];
+    for (bug, words) in expected {
+        assert!((0..SEEDS).any(|seed| run(seed, Some(bug)).is_err_and(|why| why.contains(words))), "{bug:?}: {words}");
+    }
+}
+
+#[test]
+fn the_id_of_an_unreadable_record_is_not_given_again() {
+    let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": 1, "magic": 1 }).to_string();
+    let log = Log::from([(0, (key.into(), Some(json!({ "id": 8, "references": 1 }).to_string().into())))]);
+    let registered = load(&log, 1).state().decide(&request("POST", "/subjects/b/versions".into(), Some(1)));
+    assert_eq!(registered.reply.json()["id"], 9);
+}

@@ -1,0 +1,175 @@
+//! A record in Avro's binary encoding, as JSON for a person to read.
+//!
+//! It is not Avro's JSON encoding: a union is its value alone, and dates, times, decimals and UUIDs are strings. Other
+//! bytes are a string with one character for each, as in Avro. Every value adds to the text, so the limit of the text
+//! also bounds the time for values that take no bytes.
+
+use super::json::{self, Json, shown};
+use super::types::{Id, Kind, Primitive, Type, Types};
+use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid};
+
+pub fn record(types: &Types, root: Id, payload: &[u8]) -> Result<String, Invalid> {
+    let mut decoder = Decoder { types, rest: payload, field: None, out: String::new() };
+    let decoded = match types[root].kind {
+        // Confluent's serializers write the bytes of this schema without their length.
+        Kind::Primitive(Primitive::Bytes) => decoder.bytes(&types[root], payload.len()),
+        _ => decoder.value(root, 0),
+    };
+    let field = decoder.field.map(|name| format!(", in the field {}", shown(name))).unwrap_or_default();
+    let at = payload.len() - decoder.rest.len();
+    match decoded.and_then(|()| decoder.check_size(0)) {
+        Err(why) => Err(Invalid(format!("{why} (at byte {at}{field})"))),
+        Ok(()) if at < payload.len() => Err(Invalid(format!("the record ends after {at} of {} bytes", payload.len()))),
+        Ok(()) => Ok(decoder.out),
+    }
+}
+
+struct Decoder<'a> {
+    types: &'a Types,
+    rest: &'a [u8],
+    /// The innermost one that is being read.
+    field: Option<&'a str>,
+    out: String,
+}
+
+impl<'a> Decoder<'a> {
+    fn value(&mut self, id: Id, depth: usize) -> Result<(), String> {
+        if depth > DEPTH_MAX {
+            return Err(format!("values are nested more than {DEPTH_MAX} levels deep"));
+        }
+        self.check_size(0)?;
+        let mut this = &self.types[id];
+        if let Kind::Union(branches) = &this.kind {
+            this = &self.types[branches[self.index(branches.len(), "branches of the union")?]];
+        }
+        match &this.kind {
+            Kind::Primitive(primitive) => self.primitive(this, *primitive)?,
+            Kind::Fixed(size) => self.bytes(this, *size)?,
+            Kind::Enum { symbols, .. } => {
+                let index = self.index(symbols.len(), "symbols of the enum")?;
+                json::quote(&symbols[index], &mut self.out);
+            }
+            Kind::Array(inner) | Kind::Map(inner) => self.blocks(&this.kind, *inner, depth)?,
+            Kind::Record { fields, .. } => {
+                let outer = self.field;
+                self.out.push('{');
+                for (name, field) in fields {
+                    self.field = Some(name);
+                    json::key(name, &mut self.out);
+                    self.value(field.type_id, depth + 1)?;
+                }
+                self.out.push('}');
+                self.field = outer;
+            }
+            Kind::Union(_) | Kind::Pending(_) => return Err(format!("a {} has no value here", this.kind.word())),
+        }
+        Ok(())
+    }
+
+    fn blocks(&mut self, kind: &Kind, inner: Id, depth: usize) -> Result<(), String> {
+        let is_map = matches!(kind, Kind::Map(_));
+        self.out.push(if is_map { '{' } else { '[' });
+        loop {
+            let count = self.long()?;
+            if count == 0 {
+                break;
+            }
+            // A negative count announces the block's size in bytes, which is for readers that skip it.
+            if count < 0 {
+                self.long()?;
+            }
+            for _ in 0..count.unsigned_abs() {
+                json::separate(&mut self.out);
+                if is_map {
+                    self.string()?;
+                    self.out.push(':');
+                }
+                self.value(inner, depth + 1)?;
+            }
+        }
+        self.out.push(if is_map { '}' } else { ']' });
+        Ok(())
+    }
+
+    fn primitive(&mut self, this: &Type, primitive: Primitive) -> Result<(), String> {
+        match primitive {
+            Primitive::Null => self.out.push_str("null"),
+            Primitive::Boolean => match self.array()? {
+                [0] => self.out.push_str("false"),
+                [1] => self.out.push_str("true"),
+                [other] => return Err(format!("a boolean is {other}; it must be 0 or 1")),
+            },
+            Primitive::Int | Primitive::Long => {
+                let value = self.long()?;
+                if primitive == Primitive::Int && i32::try_from(value).is_err() {
+                    return Err(format!("an int is {value}, which takes more than 32 bits"));
+                }
+                match this.logical.and_then(|logical| logical.number_text(value)) {
+                    Some(text) => json::quote(&text, &mut self.out),
+                    None => self.out.push_str(&value.to_string()),
+                }
+            }
+            Primitive::Float => Json::float(f32::from_le_bytes(self.array()?)).write(&mut self.out),
+            Primitive::Double => Json::double(f64::from_le_bytes(self.array()?)).write(&mut self.out),
+            Primitive::Bytes => self.length().and_then(|length| self.bytes(this, length))?,
+            Primitive::String => self.string()?,
+        }
+        Ok(())
+    }
+
+    fn string(&mut self) -> Result<(), String> {
+        let length = self.length()?;
+        json::quote(&String::from_utf8_lossy(self.take(length)?), &mut self.out);
+        Ok(())
+    }
+
+    fn bytes(&mut self, this: &Type, length: usize) -> Result<(), String> {
+        let bytes = self.take(length)?;
+        let text = this.logical.and_then(|logical| logical.bytes_text(bytes));
+        json::quote(&text.unwrap_or_else(|| bytes.iter().copied().map(char::from).collect()), &mut self.out);
+        Ok(())
+    }
+
+    fn index(&mut self, count: usize, of: &str) -> Result<usize, String> {
+        let index = self.long()?;
+        let known = usize::try_from(index).ok().filter(|&index| index < count);
+        known.ok_or_else(|| format!("the index {index} is none of the {count} {of}"))
+    }
+
+    fn length(&mut self) -> Result<usize, String> {
+        let length = self.long()?;
+        usize::try_from(length).map_err(|_| format!("a length is {length}; it must not be negative"))
+    }
+
+    fn long(&mut self) -> Result<i64, String> {
+        let mut zigzag = 0u64;
+        for shift in (0..64).step_by(7) {
+            let [byte] = self.array()?;
+            zigzag |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
+            }
+        }
+        Err("a number has more than 10 bytes".to_owned())
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
+        let bytes = self.take(N)?;
+        Ok(std::array::from_fn(|index| bytes[index]))
+    }
+
+    fn take(&mut self, length: usize) -> Result<&'a [u8], String> {
+        let too_short = || format!("the record is too short: it has {} of the next {length} bytes", self.rest.len());
+        let (bytes, rest) = self.rest.split_at_checked(length).ok_or_else(too_short)?;
+        self.check_size(length)?;
+        self.rest = rest;
+        Ok(bytes)
+    }
+
+    fn check_size(&self, coming: usize) -> Result<(), String> {
+        if self.out.len() + coming > DECODED_BYTES_MAX {
+            return Err(format!("as JSON the record has more than {DECODED_BYTES_MAX} bytes"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+//! Avro schemas, as Avro's Java library 1.12 reads, prints and compares them. `scripts/compat avro-oracle` checks that.
+//!
+//! Two things are not checked, because topics that Confluent's registry wrote have such schemas: whether a field's
+//! default fits its type (there `avro.validate.defaults` is off unless it is set), and the characters of a namespace
+//! (Avro checks them only since 1.12).
+
+mod compare;
+mod decode;
+mod json;
+mod logical;
+mod parse;
+mod print;
+#[cfg(test)]
+mod tests;
+mod types;
+
+use std::collections::HashSet;
+
+use self::parse::Parser;
+use self::print::Form;
+use self::types::{Id, Types};
+use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
+
+#[derive(Debug)]
+pub struct Schema {
+    types: Types,
+    root: Id,
+    stored: String,
+    /// Only where it differs from `stored`.
+    normalized: Option<String>,
+    /// With the referenced types written out. Only where it differs from `stored`.
+    resolved: Option<String>,
+}
+
+impl Language for Schema {
+    fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Schema, Invalid> {
+        let bytes = text.len() + references.iter().map(|reference| reference.text.len()).sum::<usize>();
+        if bytes > 16 * TEXT_BYTES_MAX {
+            let allowed = 16 * TEXT_BYTES_MAX;
+            return Err(Invalid(format!("the schema and its references have {bytes} bytes; {allowed} are allowed")));
+        }
+        // Java's printer loses a little, such as the empty namespace of an alias. A schema must mean the same before
+        // and after it is stored, so it is what its stored form says.
+        let (mut types, mut root, mut by_name) = read(text, references)?;
+        let mut stored = print::text(&types, root, by_name.clone(), Form::AsWritten)?;
+        if stored != text {
+            let again = read(&stored, references);
+            (types, root, by_name) = again.map_err(|why| Invalid(format!("in the form that is stored, {why}")))?;
+            stored = print::text(&types, root, by_name.clone(), Form::AsWritten)?;
+        }
+        let if_other = |text: String| (text != stored).then_some(text);
+        let resolved = match references {
+            [] => None,
+            _ => if_other(print::text(&types, root, HashSet::new(), Form::AsWritten)?),
+        };
+        let normalized = print::text(&types, root, by_name, Form::Normalized)?;
+        check_size(&normalized).map_err(|why| Invalid(format!("in the normalized form, {why}")))?;
+        Ok(Schema { normalized: if_other(normalized), resolved, types, root, stored })
+    }
+
+    fn stored(&self, normalizes: bool) -> String {
+        self.normalized.as_ref().filter(|_| normalizes).unwrap_or(&self.stored).clone()
+    }
+
+    fn identity(&self) -> String {
+        self.resolved.as_ref().unwrap_or(&self.stored).clone()
+    }
+
+    fn formatted(&self, format: &str) -> Option<String> {
+        format.eq_ignore_ascii_case("resolved").then(|| self.identity())
+    }
+
+    fn differences(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+        compare::differences(self, writer, work)
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
+        decode::record(&self.types, self.root, payload)
+    }
+}
+
+/// All types, the outermost one of `text`, and the full names of the outermost types of the references.
+fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, HashSet<String>), Invalid> {
+    check_size(text)?;
+    let mut parser = Parser::default();
+    let mut roots = Vec::new();
+    for reference in references {
+        let root = parser.add(reference.text);
+        roots.push(root.map_err(|why| Invalid(format!("in the reference {}: {why}", json::shown(reference.name))))?);
+    }
+    let root = parser.add(text)?;
+    let types = parser.finish();
+    let names = roots.iter().filter_map(|&root| types[root].named.as_ref()).map(|named| named.name.full().to_owned());
+    let names = names.collect();
+    Ok((types, root, names))
+}
+
+fn check_size(text: &str) -> Result<(), Invalid> {
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(Invalid(format!("the schema has {} bytes; {TEXT_BYTES_MAX} are allowed", text.len())));
+    }
+    Ok(())
+}

@@ -1,0 +1,377 @@
+//! From texts to types, by the rules of Java's `Schema.Parser`: a name may be used before its definition in the same
+//! text, and may be defined again if both definitions are equal.
+
+use std::collections::{HashMap, HashSet};
+use std::fmt::Display;
+
+use indexmap::{IndexMap, IndexSet};
+
+use super::json::{Json, Object, shown};
+use super::logical::Logical;
+use super::types::{Field, Id, Kind, Name, Named, Primitive, Type, Types};
+use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
+
+/// Of all full names, each time that one is used. A long namespace is written once and counts for every name in it.
+const NAME_BYTES_MAX: usize = 32 * TEXT_BYTES_MAX;
+/// The largest array of a JVM.
+const FIXED_BYTES_MAX: i32 = i32::MAX - 8;
+const RESERVED: [&str; 10] =
+    ["type", "name", "namespace", "doc", "aliases", "fields", "symbols", "items", "values", "size"];
+
+#[derive(Default)]
+pub struct Parser {
+    types: Types,
+    /// The first definition of each full name. A record is here only once its definition has ended.
+    defined: HashMap<String, Id>,
+    name_bytes: usize,
+}
+
+/// Where a type stands.
+#[derive(Clone, Copy, Default)]
+struct Place<'a> {
+    owner: Option<&'a Name>,
+    field: Option<&'a str>,
+    depth: usize,
+}
+
+impl Parser {
+    /// The outermost type of `text`, which may use the names of the texts before it.
+    pub fn add(&mut self, text: &str) -> Result<Id, Invalid> {
+        let first = self.types.len();
+        let root = self.any(Json::read(text)?, Place::default())?;
+        for id in first..self.types.len() {
+            self.link(id)?;
+        }
+        let root = self.target(root, Place::default())?;
+        Ok(self.types[root].named.as_ref().map_or(root, |named| self.defined[named.name.full()]))
+    }
+
+    pub fn finish(mut self) -> Types {
+        self.types.shrink_to_fit();
+        self.types
+    }
+
+    fn any(&mut self, json: Json, place: Place<'_>) -> Result<Id, Invalid> {
+        if place.depth > DEPTH_MAX {
+            return Err(place.invalid(format_args!("types are nested more than {DEPTH_MAX} levels deep")));
+        }
+        let place = Place { depth: place.depth + 1, ..place };
+        match json {
+            Json::String(name) => self.by_name(&name, place),
+            Json::Array(branches) => self.union(branches, place),
+            Json::Object(object) => self.object(object, place),
+            Json::Literal(_) | Json::NotFinite(_) => {
+                Err(place.wrong("a type", Some(&json), "a name, an object or an array"))
+            }
+        }
+    }
+
+    fn by_name(&mut self, name: &str, place: Place<'_>) -> Result<Id, Invalid> {
+        if let Some(primitive) = Primitive::named(name) {
+            return Ok(self.push(Kind::Primitive(primitive)));
+        }
+        let full = if name.contains('.') { name.to_owned() } else { self.name(name, place)?.full().to_owned() };
+        let known = self.defined.get(&full).or_else(|| self.defined.get(name)).copied();
+        Ok(known.unwrap_or_else(|| self.push(Kind::Pending(full))))
+    }
+
+    fn union(&mut self, branches: Vec<Json>, place: Place<'_>) -> Result<Id, Invalid> {
+        let mut ids = Vec::with_capacity(branches.len());
+        for branch in branches {
+            if matches!(branch, Json::Array(_)) {
+                return Err(place.invalid("a union may not be a branch of a union"));
+            }
+            ids.push(self.any(branch, place)?);
+        }
+        Ok(self.push(Kind::Union(ids)))
+    }
+
+    fn object(&mut self, mut object: Box<Object>, place: Place<'_>) -> Result<Id, Invalid> {
+        let word = place.required_text(&mut object, "type")?;
+        let id = match (word.as_str(), Primitive::named(&word)) {
+            (_, Some(primitive)) => self.push(Kind::Primitive(primitive)),
+            ("array" | "map", _) => self.collection(&word, &mut object, place)?,
+            ("record" | "error" | "enum" | "fixed", _) => self.named(&word, &mut object, place)?,
+            _ => return self.by_name(&word, place),
+        };
+        self.complete(id, &mut object, place)
+    }
+
+    fn collection(&mut self, word: &str, object: &mut Object, place: Place<'_>) -> Result<Id, Invalid> {
+        let (key, kind): (_, fn(Id) -> Kind) =
+            if word == "map" { ("values", Kind::Map) } else { ("items", Kind::Array) };
+        let inner = object.shift_remove(key).ok_or_else(|| place.wrong(&shown(key), None, "a type"))?;
+        let inner = self.any(inner, place)?;
+        Ok(self.push(kind(inner)))
+    }
+
+    fn named(&mut self, word: &str, object: &mut Object, outer: Place<'_>) -> Result<Id, Invalid> {
+        let named = self.naming(object, outer)?;
+        let place = Place { owner: Some(&named.name), field: None, ..outer };
+        let id = match word {
+            "enum" => self.enumeration(object, place),
+            "fixed" => self.fixed(object, place),
+            _ => self.record(word, object, place),
+        }?;
+        self.types[id].named = Some(named);
+        Ok(id)
+    }
+
+    fn naming(&mut self, object: &mut Object, outer: Place<'_>) -> Result<Box<Named>, Invalid> {
+        let written = outer.required_text(object, "name")?;
+        let name = match take_text(object, "namespace") {
+            Some(namespace) => Name::new(&written, &namespace),
+            None => self.name(&written, outer)?,
+        };
+        outer.check_name("name", name.simple())?;
+        if Primitive::named(name.full()).is_some() {
+            return Err(outer.invalid(format_args!("the name {} is that of a primitive type", shown(name.full()))));
+        }
+        let place = Place { owner: Some(&name), field: None, ..outer };
+        let mut aliases = IndexSet::new();
+        for alias in place.aliases(object)? {
+            let alias = self.name(&alias, place)?;
+            place.check_name("alias", alias.simple())?;
+            aliases.insert(alias);
+        }
+        Ok(Box::new(Named { name, doc: take_text(object, "doc"), aliases }))
+    }
+
+    fn record(&mut self, word: &str, object: &mut Object, record: Place<'_>) -> Result<Id, Invalid> {
+        let mut fields = IndexMap::new();
+        for field in record.required_array(object, "fields")? {
+            let (name, type_json, mut object) = record.field_parts(field)?;
+            let place = Place { field: Some(&name), ..record };
+            let type_id = self.any(type_json, place)?;
+            self.add_field(&mut fields, &name, type_id, &mut object, place)?;
+        }
+        fields.shrink_to_fit();
+        Ok(self.push(Kind::Record { fields, is_error: word == "error" }))
+    }
+
+    fn add_field(
+        &self,
+        fields: &mut IndexMap<String, Field>,
+        name: &str,
+        type_id: Id,
+        object: &mut Object,
+        place: Place<'_>,
+    ) -> Result<(), Invalid> {
+        let order = object.shift_remove("order");
+        let order = match order.as_ref().map(|order| order.as_str().map(str::to_ascii_lowercase)) {
+            None => None,
+            Some(word) => match word.as_deref() {
+                Some("ascending") => None,
+                Some("descending") => Some("descending"),
+                Some("ignore") => Some("ignore"),
+                _ => return Err(place.wrong("'order'", order.as_ref(), "ascending, descending or ignore")),
+            },
+        };
+        let default = match (object.shift_remove("default"), &self.types[type_id].kind) {
+            (Some(ref json @ Json::String(ref text)), Kind::Primitive(Primitive::Float | Primitive::Double)) => {
+                Some(Json::double(java_double(text).ok_or_else(|| place.wrong("'default'", Some(json), "a number"))?))
+            }
+            (default, _) => default,
+        };
+        let (doc, aliases) = (take_text(object, "doc"), place.aliases(object)?);
+        let field = Field { type_id, doc, default, order, aliases, properties: object.drain(..).collect() };
+        match fields.insert(name.to_owned(), field) {
+            Some(_) => Err(place.invalid("the record has two fields of this name")),
+            None => Ok(()),
+        }
+    }
+
+    fn enumeration(&mut self, object: &mut Object, place: Place<'_>) -> Result<Id, Invalid> {
+        let mut symbols = IndexSet::new();
+        for json in place.required_array(object, "symbols")? {
+            let symbol = json.as_str().ok_or_else(|| place.wrong("a symbol", Some(&json), "a string"))?;
+            place.check_name("symbol", symbol)?;
+            if !symbols.insert(symbol.to_owned()) {
+                return Err(place.invalid(format_args!("the symbol {} is there twice", shown(symbol))));
+            }
+        }
+        let default = take_text(object, "default");
+        if let Some(default) = default.as_ref().filter(|&default| !symbols.contains(default)) {
+            return Err(place.invalid(format_args!("the default {} is not one of the symbols", shown(default))));
+        }
+        Ok(self.push(Kind::Enum { symbols, default }))
+    }
+
+    fn fixed(&mut self, object: &Object, place: Place<'_>) -> Result<Id, Invalid> {
+        let size = object.get("size");
+        match size.and_then(Json::as_int) {
+            Some(size @ 0..=FIXED_BYTES_MAX) => Ok(self.push(Kind::Fixed(size as usize))),
+            _ => Err(place.wrong("'size'", size, &format!("an integer from 0 to {FIXED_BYTES_MAX}"))),
+        }
+    }
+
+    /// Gives the type what is left of its object, and makes its name known.
+    fn complete(&mut self, id: Id, object: &mut Object, place: Place<'_>) -> Result<Id, Invalid> {
+        let new = &mut self.types[id];
+        new.properties = object.drain(..).filter(|(key, _)| !RESERVED.contains(&key.as_str())).collect();
+        new.logical = Logical::of(&new.kind, &new.properties);
+        if let Some(named) = &self.types[id].named {
+            let first = *self.defined.entry(named.name.full().to_owned()).or_insert(id);
+            if first != id && !self.are_defined_alike(id, first) {
+                let name = shown(named.name.full());
+                return Err(place.invalid(format_args!("the type {name} is already defined in another way")));
+            }
+        }
+        Ok(id)
+    }
+
+    /// Java's `Schema.equals`, which does not look at docs, aliases and the default of an enum.
+    fn are_defined_alike(&self, one: Id, other: Id) -> bool {
+        let (one, other) = (&self.types[one], &self.types[other]);
+        let are_fields_alike = |(one, other): (&Field, &Field)| {
+            (&one.default, one.order, &one.properties) == (&other.default, other.order, &other.properties)
+                && self.are_alike(one.type_id, other.type_id)
+        };
+        one.properties == other.properties
+            && match (&one.kind, &other.kind) {
+                (Kind::Primitive(one), Kind::Primitive(other)) => one == other,
+                (Kind::Fixed(one), Kind::Fixed(other)) => one == other,
+                (Kind::Array(one), Kind::Array(other)) | (Kind::Map(one), Kind::Map(other)) => {
+                    self.are_alike(*one, *other)
+                }
+                (Kind::Union(one), Kind::Union(other)) => {
+                    one.len() == other.len() && one.iter().zip(other).all(|(&one, &other)| self.are_alike(one, other))
+                }
+                (Kind::Enum { symbols: one, .. }, Kind::Enum { symbols: other, .. }) => one.iter().eq(other),
+                (Kind::Record { fields: one, .. }, Kind::Record { fields: other, .. }) => {
+                    one.keys().eq(other.keys()) && one.values().zip(other.values()).all(are_fields_alike)
+                }
+                _ => false,
+            }
+    }
+
+    /// Two definitions of one name inside others were compared when the second ended, so names are not followed.
+    fn are_alike(&self, one: Id, other: Id) -> bool {
+        match (&self.types[one].named, &self.types[other].named) {
+            (Some(one), Some(other)) => one.name == other.name,
+            _ => self.are_defined_alike(one, other),
+        }
+    }
+
+    /// Replaces the pending names in a type by their definitions.
+    fn link(&mut self, id: Id) -> Result<(), Invalid> {
+        let mut kind = std::mem::replace(&mut self.types[id].kind, Kind::Fixed(0));
+        let place = Place { owner: self.types[id].named.as_ref().map(|named| &named.name), ..Place::default() };
+        match &mut kind {
+            Kind::Array(inner) | Kind::Map(inner) => *inner = self.target(*inner, place)?,
+            Kind::Record { fields, .. } => {
+                for (name, field) in fields {
+                    field.type_id = self.target(field.type_id, Place { field: Some(name), ..place })?;
+                }
+            }
+            Kind::Union(branches) => {
+                let mut names = HashSet::new();
+                for branch in branches {
+                    *branch = self.target(*branch, place)?;
+                    let name = self.types[*branch].full_name();
+                    if !names.insert(name) {
+                        return Err(place.invalid(format_args!("a union has two branches of the type {}", shown(name))));
+                    }
+                }
+            }
+            Kind::Primitive(_) | Kind::Enum { .. } | Kind::Fixed(_) | Kind::Pending(_) => {}
+        }
+        self.types[id].kind = kind;
+        Ok(())
+    }
+
+    fn target(&self, id: Id, place: Place<'_>) -> Result<Id, Invalid> {
+        let Kind::Pending(name) = &self.types[id].kind else { return Ok(id) };
+        let undefined = || format!("the type {} is defined neither in the schema nor in a reference", shown(name));
+        self.defined.get(name).copied().ok_or_else(|| place.invalid(undefined()))
+    }
+
+    fn name(&mut self, written: &str, place: Place<'_>) -> Result<Name, Invalid> {
+        let name = Name::new(written, place.owner.map_or("", Name::namespace));
+        self.name_bytes += name.full().len();
+        if self.name_bytes > NAME_BYTES_MAX {
+            return Err(Invalid(format!("with their namespaces, the names have more than {NAME_BYTES_MAX} bytes")));
+        }
+        Ok(name)
+    }
+
+    fn push(&mut self, kind: Kind) -> Id {
+        self.types.push(Type::of(kind));
+        self.types.len() - 1
+    }
+}
+
+impl Place<'_> {
+    /// A field's name, its type, and its other attributes.
+    fn field_parts(self, field: Json) -> Result<(String, Json, Box<Object>), Invalid> {
+        let Json::Object(mut object) = field else { return Err(self.wrong("a field", Some(&field), "an object")) };
+        let name = self.required_text(&mut object, "name")?;
+        self.check_name("field name", &name)?;
+        let missing = || Place { field: Some(&name), ..self }.wrong("'type'", None, "a type");
+        let type_json = object.shift_remove("type").ok_or_else(missing)?;
+        Ok((name, type_json, object))
+    }
+
+    fn aliases(self, object: &mut Object) -> Result<IndexSet<String>, Invalid> {
+        if !object.contains_key("aliases") {
+            return Ok(IndexSet::new());
+        }
+        let text = |alias| match alias {
+            Json::String(text) => Ok(text),
+            other => Err(self.wrong("an alias", Some(&other), "a string")),
+        };
+        self.required_array(object, "aliases")?.into_iter().map(text).collect()
+    }
+
+    fn required_text(self, object: &mut Object, key: &str) -> Result<String, Invalid> {
+        match object.shift_remove(key) {
+            Some(Json::String(text)) => Ok(text),
+            other => Err(self.wrong(&shown(key), other.as_ref(), "a string")),
+        }
+    }
+
+    fn required_array(self, object: &mut Object, key: &str) -> Result<Vec<Json>, Invalid> {
+        match object.shift_remove(key) {
+            Some(Json::Array(items)) => Ok(items),
+            other => Err(self.wrong(&shown(key), other.as_ref(), "an array")),
+        }
+    }
+
+    fn check_name(self, what: &str, name: &str) -> Result<(), Invalid> {
+        // Java looks at UTF-16 units, and half of a surrogate pair is no letter.
+        let is_allowed = |c: char| c == '_' || (c.is_alphanumeric() && c.len_utf16() == 1);
+        if name.starts_with(|c: char| !c.is_numeric()) && name.chars().all(is_allowed) {
+            return Ok(());
+        }
+        let rule = "must begin with a letter or '_', and have only letters, digits and '_'";
+        Err(self.invalid(format_args!("the {what} {} {rule}", shown(name))))
+    }
+
+    fn wrong(self, what: &str, found: Option<&Json>, allowed: &str) -> Invalid {
+        let found = found.map_or_else(|| "missing".to_owned(), Json::shown);
+        self.invalid(format_args!("{what} is {found}; it must be {allowed}"))
+    }
+
+    fn invalid(self, why: impl Display) -> Invalid {
+        Invalid(match (self.owner.map(Name::full), self.field) {
+            (Some(owner), Some(field)) => format!("in the field {} of {}, {why}", shown(field), shown(owner)),
+            (Some(owner), None) => format!("in {}, {why}", shown(owner)),
+            (None, _) => why.to_string(),
+        })
+    }
+}
+
+/// Java ignores an optional attribute that is no string.
+fn take_text(object: &mut Object, key: &str) -> Option<String> {
+    if let Json::String(text) = object.shift_remove(key)? { Some(text) } else { None }
+}
+
+/// `Double.parseDouble`, without hexadecimal numbers.
+fn java_double(text: &str) -> Option<f64> {
+    let text = text.trim_matches(|c| c <= ' ');
+    if matches!(text.strip_prefix(['+', '-']).unwrap_or(text), "NaN" | "Infinity") {
+        return text.parse().ok();
+    }
+    let digits = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
+    digits.parse().ok().filter(|_| digits.ends_with(|c: char| c.is_ascii_digit() || c == '.'))
+}

@@ -1,0 +1,150 @@
+//! The types of a schema and of its references, in one list. They name each other by their place in it, so that a
+//! recursive type is no cycle of pointers and a long chain is dropped without recursion.
+
+use indexmap::{IndexMap, IndexSet};
+
+use super::json::{Json, Object};
+use super::logical::Logical;
+
+pub type Types = Vec<Type>;
+pub type Id = usize;
+
+#[derive(Debug)]
+pub struct Type {
+    pub kind: Kind,
+    /// Of a record, an enum and a fixed.
+    pub named: Option<Box<Named>>,
+    /// The attributes that Avro does not reserve.
+    pub properties: Object,
+    pub logical: Option<Logical>,
+}
+
+#[derive(Debug)]
+pub enum Kind {
+    Primitive(Primitive),
+    Array(Id),
+    Map(Id),
+    Union(Vec<Id>),
+    Record {
+        fields: IndexMap<String, Field>,
+        is_error: bool,
+    },
+    Enum {
+        symbols: IndexSet<String>,
+        default: Option<String>,
+    },
+    Fixed(usize),
+    /// A full name that was used before its definition ended. No type of a parsed schema leads to one.
+    Pending(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Primitive {
+    Null,
+    Boolean,
+    Int,
+    Long,
+    Float,
+    Double,
+    Bytes,
+    String,
+}
+
+#[derive(Debug)]
+pub struct Named {
+    pub name: Name,
+    pub doc: Option<String>,
+    pub aliases: IndexSet<Name>,
+}
+
+#[derive(Debug)]
+pub struct Field {
+    pub type_id: Id,
+    pub doc: Option<String>,
+    pub default: Option<Json>,
+    /// `None` is ascending.
+    pub order: Option<&'static str>,
+    pub aliases: IndexSet<String>,
+    pub properties: Object,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Name {
+    full: String,
+    simple_at: usize,
+}
+
+impl Type {
+    pub fn of(kind: Kind) -> Type {
+        Type { kind, named: None, properties: Object::new(), logical: None }
+    }
+
+    /// What tells the branches of a union apart.
+    pub fn full_name(&self) -> &str {
+        self.named.as_ref().map_or(self.kind.word(), |named| named.name.full())
+    }
+}
+
+impl Kind {
+    pub fn word(&self) -> &'static str {
+        match self {
+            Kind::Primitive(primitive) => primitive.word(),
+            Kind::Array(_) => "array",
+            Kind::Map(_) => "map",
+            Kind::Union(_) => "union",
+            Kind::Record { .. } => "record",
+            Kind::Enum { .. } => "enum",
+            Kind::Fixed(_) => "fixed",
+            Kind::Pending(_) => "name",
+        }
+    }
+}
+
+impl Primitive {
+    pub fn named(word: &str) -> Option<Primitive> {
+        use Primitive::*;
+        [Null, Boolean, Int, Long, Float, Double, Bytes, String].into_iter().find(|primitive| primitive.word() == word)
+    }
+
+    pub fn word(self) -> &'static str {
+        match self {
+            Primitive::Null => "null",
+            Primitive::Boolean => "boolean",
+            Primitive::Int => "int",
+            Primitive::Long => "long",
+            Primitive::Float => "float",
+            Primitive::Double => "double",
+            Primitive::Bytes => "bytes",
+            Primitive::String => "string",
+        }
+    }
+}
+
+impl Name {
+    /// A name with a dot brings its own namespace. The empty namespace is none.
+    pub fn new(name: &str, namespace: &str) -> Name {
+        let (namespace, simple) = name.rsplit_once('.').unwrap_or((namespace, name));
+        let full = if namespace.is_empty() { simple.to_owned() } else { format!("{namespace}.{simple}") };
+        Name { simple_at: full.len() - simple.len(), full }
+    }
+
+    pub fn full(&self) -> &str {
+        &self.full
+    }
+
+    pub fn simple(&self) -> &str {
+        &self.full[self.simple_at..]
+    }
+
+    pub fn namespace(&self) -> &str {
+        &self.full[..self.simple_at.saturating_sub(1)]
+    }
+
+    /// How it is written inside `namespace`.
+    pub fn within(&self, namespace: &str) -> &str {
+        let simple = self.simple();
+        let is_keyword = Primitive::named(simple).is_some()
+            || matches!(simple, "record" | "enum" | "array" | "map" | "union" | "fixed");
+        if self.namespace() == namespace && !is_keyword { simple } else { &self.full }
+    }
+}

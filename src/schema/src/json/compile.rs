@@ -1,0 +1,319 @@
+//! From JSON documents to the graph. It works from queues, so chains of `$ref` take no stack.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+
+use super::keywords::{Keywords, Wrong, wrong};
+use super::node::{ANYTHING, Graph, Id, Node, ROOT, Union, step};
+use super::resolve::{self, Resource, Resources, Target, URI_BYTES_MAX};
+use super::text::{Json, Keys};
+use super::{clipped, pattern, quoted, unevaluated};
+use crate::Invalid;
+
+/// Of a schema with its references. It bounds their memory.
+const SUBSCHEMAS_MAX: usize = 100_000;
+
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub(super) enum Draft {
+    Four,
+    Six,
+    Seven,
+    Of2019,
+    Of2020,
+}
+
+impl Draft {
+    fn of(json: &Json) -> Option<Draft> {
+        let Json::Object(members) = json else { return None };
+        let Json::String(uri) = members.get("$schema")? else { return None };
+        match resolve::split(uri).0.split_once("://json-schema.org/")?.1 {
+            "draft-04/schema" => Some(Draft::Four),
+            "draft-06/schema" => Some(Draft::Six),
+            "draft-07/schema" => Some(Draft::Seven),
+            "draft/2019-09/schema" => Some(Draft::Of2019),
+            "draft/2020-12/schema" => Some(Draft::Of2020),
+            _ => None,
+        }
+    }
+}
+
+/// Also gives the keyword of a dynamic reference that has several possible targets, if there is one.
+pub(super) fn compile<'a>(
+    root: &'a Json,
+    references: &'a [(&'a str, Json)],
+) -> Result<(Graph, Option<&'static str>), Invalid> {
+    let nodes = vec![Node::default(), Node::nothing()];
+    let mut compiler = Compiler {
+        graph: Graph { nodes, places: vec![(None, "#".to_owned()); ROOT] },
+        resources: Resources::default(),
+        ids: HashMap::new(),
+        unread: VecDeque::new(),
+        unresolved: VecDeque::new(),
+        dynamic_anchors: HashMap::new(),
+    };
+    compiler.document("", root, Draft::Seven)?;
+    for (name, json) in references {
+        compiler.document(resolve::split(name).0, json, Draft::of(root).unwrap_or(Draft::Seven))?;
+    }
+    let dynamic = compiler.resolve()?;
+    let mut graph = compiler.graph;
+    refuse_loops(&graph)?;
+    unevaluated::rewrite(&mut graph);
+    graph.nodes.shrink_to_fit();
+    Ok((graph, dynamic))
+}
+
+struct Compiler<'a> {
+    graph: Graph,
+    resources: Resources<'a>,
+    /// By the address of a value, so that all ways to it lead to one node.
+    ids: HashMap<*const Json, Id>,
+    unread: VecDeque<(At, &'a Json)>,
+    /// With the keyword and its value.
+    unresolved: VecDeque<(At, &'static str, &'a str)>,
+    /// How often each name is given. That of `$recursiveAnchor` is empty.
+    dynamic_anchors: HashMap<&'a str, usize>,
+}
+
+#[derive(Clone, Copy)]
+struct At {
+    node: Id,
+    resource: usize,
+}
+
+impl<'a> Compiler<'a> {
+    fn document(&mut self, name: &'a str, json: &'a Json, default: Draft) -> Result<(), Invalid> {
+        let resource = self.resources.all.len();
+        let node = self.add(None, format!("{}#", clipped(name))).map_err(|Wrong(why)| Invalid(why))?;
+        let uri = resolve::join(self.resources.all.first().map_or("", |root| &root.uri), name);
+        let uri = short(uri).map_err(|why| self.refusal(node, why))?;
+        let draft = Draft::of(json).unwrap_or(default);
+        self.resources.all.push(Resource { uri: uri.clone(), json, node, draft, document: resource });
+        self.resources.call(resource, uri).map_err(|why| self.refusal(node, why))?;
+        self.resources.named.entry(name).or_insert(resource);
+        self.ids.insert(json, node);
+        self.unread.push_back((At { node, resource }, json));
+        self.read_all()
+    }
+
+    fn resolve(&mut self) -> Result<Option<&'static str>, Invalid> {
+        let mut dynamic = None;
+        while let Some((at, keyword, reference)) = self.unresolved.pop_front() {
+            let target = match self.resources.find(at.resource, reference) {
+                Some(Target::Anchor(node)) => Ok(node),
+                Some(Target::Value(resource, json, pointer)) => {
+                    self.child(At { node: self.resources.all[resource].node, resource }, clipped(&pointer), json)
+                }
+                None => Err(Wrong(format!(
+                    "`{keyword}` is {}, which is neither in the schema nor in one of its references; nothing is fetched",
+                    quoted(reference)
+                ))),
+            };
+            let target = target.map_err(|why| self.refusal(at.node, why))?;
+            self.read_all()?;
+            self.graph.nodes[at.node].parts.push(target);
+            if keyword != "$ref"
+                && self.dynamic_anchors.get(resolve::split(reference).1).is_some_and(|&count| count > 1)
+            {
+                dynamic = Some(keyword);
+            }
+        }
+        Ok(dynamic)
+    }
+
+    fn read_all(&mut self) -> Result<(), Invalid> {
+        while let Some((at, json)) = self.unread.pop_front() {
+            self.graph.nodes[at.node] = self.read(at, json).map_err(|why| self.refusal(at.node, why))?;
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, at: At, json: &'a Json) -> Result<Node, Wrong> {
+        let members = match json {
+            Json::Object(members) => members,
+            Json::Bool(true) => return Ok(Node::default()),
+            Json::Bool(false) => return Ok(Node::nothing()),
+            _ => {
+                return Err(Wrong(format!(
+                    "{} is no schema, which is an object, true or false",
+                    clipped(&json.print(Keys::AsWritten))
+                )));
+            }
+        };
+        let keywords = Keywords { members, draft: self.resources.all[at.resource].draft };
+        // Up to draft 7, what stands beside a `$ref` means nothing.
+        let is_only_reference = keywords.draft <= Draft::Seven && members.contains_key("$ref");
+        let at = if is_only_reference && self.resources.all[at.resource].node != at.node {
+            at
+        } else {
+            self.identify(at, keywords, json)?
+        };
+        let keywords = Keywords { members, draft: self.resources.all[at.resource].draft };
+        for keyword in ["$ref", "$recursiveRef", "$dynamicRef"] {
+            if let Some(reference) = keywords.string(keyword)? {
+                self.unresolved.push_back((at, keyword, short(reference)?));
+            }
+        }
+        self.map(at, keywords, "definitions")?;
+        self.map(at, keywords, "$defs")?;
+        let mut node = Node { has_default: members.contains_key("default"), ..Node::default() };
+        if !is_only_reference {
+            node.limits = keywords.limits()?;
+            self.read_combinations(at, keywords, &mut node)?;
+            self.read_object(at, keywords, &mut node)?;
+            self.read_array(at, keywords, &mut node)?;
+        }
+        Ok(node)
+    }
+
+    /// Notes the names by which a schema can be referred to. With an `$id` it is a resource of its own.
+    fn identify(&mut self, mut at: At, keywords: Keywords<'a>, json: &'a Json) -> Result<At, Wrong> {
+        keywords.string("$schema")?;
+        let (address, anchor) = resolve::split(keywords.string("$id")?.or(keywords.string("id")?).unwrap_or_default());
+        if !address.is_empty() {
+            let outer = &mut self.resources.all[at.resource];
+            let uri = short(resolve::join(&outer.uri, address))?;
+            if outer.node == at.node {
+                outer.uri = uri.clone();
+            } else {
+                let (draft, document) = (Draft::of(json).unwrap_or(outer.draft), outer.document);
+                at.resource = self.resources.all.len();
+                self.resources.all.push(Resource { uri: uri.clone(), json, node: at.node, draft, document });
+            }
+            self.resources.call(at.resource, uri)?;
+        }
+        let dynamic = keywords.string("$dynamicAnchor")?;
+        for anchor in [Some(anchor).filter(|anchor| !anchor.is_empty()), keywords.string("$anchor")?, dynamic]
+            .into_iter()
+            .flatten()
+        {
+            self.resources.anchors.entry((at.resource, anchor)).or_insert(at.node);
+        }
+        if let Some(name) = dynamic.or(keywords.flag("$recursiveAnchor")?.then_some("")) {
+            *self.dynamic_anchors.entry(name).or_default() += 1;
+        }
+        Ok(at)
+    }
+
+    fn read_combinations(&mut self, at: At, keywords: Keywords<'a>, node: &mut Node) -> Result<(), Wrong> {
+        for keyword in ["allOf", "anyOf", "oneOf"] {
+            let Some(value) = keywords.get(keyword) else { continue };
+            let branches = self.list(at, keywords, keyword)?;
+            if branches.is_empty() {
+                return Err(wrong(keyword, value, "an array of at least one schema"));
+            } else if keyword == "allOf" {
+                node.parts.extend(branches);
+            } else {
+                let union = self.add(Some(at.node), format!("/{keyword}"))?;
+                self.graph.nodes[union].union = Some(Union { keyword, branches });
+                node.parts.push(union);
+            }
+        }
+        node.not = self.single(at, keywords, "not")?;
+        let then = self.single(at, keywords, "then")?.unwrap_or(ANYTHING);
+        let otherwise = self.single(at, keywords, "else")?.unwrap_or(ANYTHING);
+        node.condition = self.single(at, keywords, "if")?.map(|test| [test, then, otherwise]);
+        Ok(())
+    }
+
+    fn read_object(&mut self, at: At, keywords: Keywords<'a>, node: &mut Node) -> Result<(), Wrong> {
+        node.properties = self.map(at, keywords, "properties")?;
+        node.pattern_properties = self.map(at, keywords, "patternProperties")?;
+        if let Some(text) = node.pattern_properties.keys().find(|text| !pattern::is_balanced(text)) {
+            return Err(Wrong(format!("`patternProperties` has {}, which is no regular expression", quoted(text))));
+        }
+        node.additional_properties = self.single(at, keywords, "additionalProperties")?;
+        node.unevaluated_properties = self.single(at, keywords, "unevaluatedProperties")?;
+        node.property_names = self.single(at, keywords, "propertyNames")?;
+        node.dependent_schemas = self.map(at, keywords, "dependentSchemas")?;
+        for (name, json) in keywords.entries("dependencies")?.filter(|(_, json)| !matches!(json, Json::Array(_))) {
+            node.dependent_schemas.insert(name.clone(), self.child(at, step("dependencies", name), json)?);
+        }
+        Ok(())
+    }
+
+    fn read_array(&mut self, at: At, keywords: Keywords<'a>, node: &mut Node) -> Result<(), Wrong> {
+        let (tuple, rest) = match keywords.get("items") {
+            Some(items @ Json::Array(_)) if keywords.draft == Draft::Of2020 => {
+                return Err(wrong("items", items, "a schema; draft 2020-12 has `prefixItems` for tuples"));
+            }
+            Some(Json::Array(_)) => ("items", "additionalItems"),
+            _ => ("prefixItems", "items"),
+        };
+        node.tuple = self.list(at, keywords, tuple)?;
+        node.items = self.single(at, keywords, rest)?;
+        node.contains = self.single(at, keywords, "contains")?;
+        node.unevaluated_items = self.single(at, keywords, "unevaluatedItems")?;
+        Ok(())
+    }
+
+    fn single(&mut self, at: At, keywords: Keywords<'a>, keyword: &str) -> Result<Option<Id>, Wrong> {
+        keywords.get(keyword).map(|json| self.child(at, format!("/{keyword}"), json)).transpose()
+    }
+
+    fn list(&mut self, at: At, keywords: Keywords<'a>, keyword: &str) -> Result<Vec<Id>, Wrong> {
+        let items = keywords.array(keyword)?.unwrap_or_default().iter().enumerate();
+        items.map(|(index, json)| self.child(at, format!("/{keyword}/{index}"), json)).collect()
+    }
+
+    fn map(&mut self, at: At, keywords: Keywords<'a>, keyword: &str) -> Result<BTreeMap<String, Id>, Wrong> {
+        keywords
+            .entries(keyword)?
+            .map(|(name, json)| Ok((name.clone(), self.child(at, step(keyword, name), json)?)))
+            .collect()
+    }
+
+    fn child(&mut self, parent: At, way: String, json: &'a Json) -> Result<Id, Wrong> {
+        if let Some(&node) = self.ids.get(&std::ptr::from_ref(json)) {
+            return Ok(node);
+        }
+        let node = self.add(Some(parent.node), way)?;
+        self.ids.insert(json, node);
+        self.unread.push_back((At { node, ..parent }, json));
+        Ok(node)
+    }
+
+    fn add(&mut self, parent: Option<Id>, way: String) -> Result<Id, Wrong> {
+        if self.graph.nodes.len() >= ROOT + SUBSCHEMAS_MAX {
+            return Err(Wrong(format!("the schema and its references have more than {SUBSCHEMAS_MAX} subschemas")));
+        }
+        self.graph.nodes.push(Node::default());
+        self.graph.places.push((parent, way));
+        Ok(self.graph.nodes.len() - 1)
+    }
+
+    fn refusal(&self, node: Id, Wrong(why): Wrong) -> Invalid {
+        Invalid(format!("at {}: {why}", self.graph.path(node)))
+    }
+}
+
+fn short<T: AsRef<str>>(uri: T) -> Result<T, Wrong> {
+    match uri.as_ref() {
+        long if long.len() > URI_BYTES_MAX => {
+            Err(Wrong(format!("the URI {} has more than {URI_BYTES_MAX} bytes", quoted(long))))
+        }
+        _ => Ok(uri),
+    }
+}
+
+/// A schema that applies itself to the same value has no meaning: a validator would never end.
+fn refuse_loops(graph: &Graph) -> Result<(), Invalid> {
+    let (mut is_begun, mut is_done) = (vec![false; graph.nodes.len()], vec![false; graph.nodes.len()]);
+    for first in 0..graph.nodes.len() {
+        let mut way = vec![(first, graph.nodes[first].in_place())];
+        while let Some((id, rest)) = way.last_mut() {
+            is_begun[*id] = true;
+            match rest.find(|&next| !is_done[next]) {
+                Some(next) if is_begun[next] => {
+                    let why = "its `$ref` leads back to it without going into a property or an item";
+                    return Err(Invalid(format!("at {}: {why}", graph.path(next))));
+                }
+                Some(next) => way.push((next, graph.nodes[next].in_place())),
+                None => {
+                    is_done[*id] = true;
+                    way.pop();
+                }
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,120 @@
+//! JSON Schema, drafts 4 to 2020-12. A schema that names no draft is read as draft 7.
+//!
+//! A reader is compatible if it accepts all that the writer accepts. Where that cannot be decided, it is not.
+//! Two of Confluent's rules allow more, and are followed except under `not`:
+//! - A property that has a default may become required.
+//! - The reader's `oneOf` counts as an `anyOf`, although it refuses what two of its branches accept.
+//!
+//! Not done: `format` and `content…` are annotations here, and records are not validated.
+
+mod arrays;
+mod compare;
+mod compile;
+mod keywords;
+mod node;
+mod number;
+mod objects;
+mod pattern;
+mod proof;
+mod resolve;
+mod scalars;
+#[cfg(test)]
+mod tests;
+mod text;
+mod unevaluated;
+mod unions;
+
+use self::compare::Policy;
+use self::node::Graph;
+use self::text::{Json, Keys};
+use crate::{DECODED_BYTES_MAX, Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
+
+#[derive(Debug)]
+pub struct Schema {
+    document: Json,
+    graph: Graph,
+    /// The keyword, and the text of all documents, if what a dynamic reference means depends on the way to it.
+    dynamic: Option<(&'static str, String)>,
+}
+
+impl Language for Schema {
+    fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Schema, Invalid> {
+        let all_bytes = text.len() + references.iter().map(|reference| reference.text.len()).sum::<usize>();
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(Invalid(format!("the schema has {} bytes; at most {TEXT_BYTES_MAX} are allowed", text.len())));
+        }
+        if all_bytes > 16 * TEXT_BYTES_MAX {
+            let most = 16 * TEXT_BYTES_MAX;
+            return Err(Invalid(format!(
+                "the schema and its references have {all_bytes} bytes; at most {most} are allowed"
+            )));
+        }
+        let mut values = 0;
+        let document = text::read(text, &mut values).map_err(|why| Invalid(format!("the schema {why}")))?;
+        // Some numbers get longer, and what is stored must be read again.
+        if document.print(Keys::AsWritten).len() > TEXT_BYTES_MAX {
+            return Err(Invalid(format!("in its stored form the schema has more than {TEXT_BYTES_MAX} bytes")));
+        }
+        let mut others = Vec::new();
+        for Referenced { name, text } in references {
+            let refused = |why| Invalid(format!("the reference {} {why}", quoted(name)));
+            others.push((*name, text::read(text, &mut values).map_err(refused)?));
+        }
+        let (graph, dynamic) = compile::compile(&document, &others)?;
+        let dynamic = dynamic.map(|keyword| {
+            let others = others.iter().map(|(name, other)| format!("{name:?}{}", other.print(Keys::Sorted)));
+            (keyword, document.print(Keys::Sorted) + &others.collect::<String>())
+        });
+        Ok(Schema { document, graph, dynamic })
+    }
+
+    fn stored(&self, normalizes: bool) -> String {
+        self.document.print(if normalizes { Keys::Sorted } else { Keys::AsWritten })
+    }
+
+    fn differences(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+        self.compare(writer, Policy::Strict, work)
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
+        if payload.len() > DECODED_BYTES_MAX {
+            return Err(Invalid(format!("the record has more than {DECODED_BYTES_MAX} bytes")));
+        }
+        let not_text = |error: std::str::Utf8Error| format!("is not UTF-8 at byte {}", error.valid_up_to());
+        let checked = std::str::from_utf8(payload).map_err(not_text).and_then(|text| text::check(text).map(|()| text));
+        checked.map(|text| text.trim().to_owned()).map_err(|why| Invalid(format!("the record {why}")))
+    }
+}
+
+impl Schema {
+    /// As [`Language::differences`], for the policy LENIENT: optional properties, and items of tuples, may be added
+    /// and removed whatever is said of additional ones.
+    pub fn lenient_differences(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+        self.compare(writer, Policy::Lenient, work)
+    }
+
+    fn compare(&self, writer: &Schema, policy: Policy, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+        let Some((keyword, text)) = self.dynamic.as_ref().or(writer.dynamic.as_ref()) else {
+            return compare::differences(&self.graph, &writer.graph, policy, work);
+        };
+        work.spend(text.len() / 64)?;
+        if self.dynamic == writer.dynamic {
+            return Ok(Vec::new());
+        }
+        let text =
+            format!("a `{keyword}` has several possible targets, so the reader cannot be compared with the writer");
+        Ok(vec![Difference { rule: compare::KEYWORD_CHANGED, path: "#".to_owned(), text }])
+    }
+}
+
+/// A user's text for a message, which stays short whatever the text is.
+fn clipped(text: &str) -> String {
+    match text.char_indices().nth(120) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+fn quoted(text: &str) -> String {
+    format!("'{}'", clipped(text))
+}

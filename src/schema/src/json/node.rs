@@ -1,0 +1,313 @@
+//! A schema as a graph, in which the drafts no longer differ and references are resolved.
+//!
+//! Invariant: every cycle passes through a property or an item.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::fmt;
+
+use super::number::Decimal;
+use super::text::{Json, Keys};
+use super::{clipped, quoted};
+use crate::{Invalid, Work};
+
+pub(super) type Id = usize;
+
+/// In every graph: the schema `true`.
+pub(super) const ANYTHING: Id = 0;
+/// In every graph: the schema `false`.
+pub(super) const NOTHING: Id = 1;
+pub(super) const ROOT: Id = 2;
+
+#[derive(Debug)]
+pub(super) struct Graph {
+    pub nodes: Vec<Node>,
+    /// For each node, what it stands in and the way from there. Whole paths would take quadratic memory.
+    pub places: Vec<(Option<Id>, String)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Node {
+    pub limits: Limits,
+    pub has_default: bool,
+    /// What applies to the same value: `$ref`, `allOf`, and a node for each of `anyOf` and `oneOf`.
+    pub parts: Vec<Id>,
+    /// A node that has this has nothing else.
+    pub union: Option<Union>,
+    pub not: Option<Id>,
+    /// `if`, `then` and `else`.
+    pub condition: Option<[Id; 3]>,
+    pub properties: BTreeMap<String, Id>,
+    pub pattern_properties: BTreeMap<String, Id>,
+    pub additional_properties: Option<Id>,
+    pub property_names: Option<Id>,
+    pub dependent_schemas: BTreeMap<String, Id>,
+    pub tuple: Vec<Id>,
+    /// For the items behind the tuple.
+    pub items: Option<Id>,
+    pub contains: Option<Id>,
+    /// These two are left only where they cannot be said with the other keywords.
+    pub unevaluated_properties: Option<Id>,
+    pub unevaluated_items: Option<Id>,
+}
+
+#[derive(Debug)]
+pub(super) struct Union {
+    /// `anyOf` or `oneOf`.
+    pub keyword: &'static str,
+    pub branches: Vec<Id>,
+}
+
+/// The keywords that have no schema in them.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Limits {
+    pub kinds: Kinds,
+    /// `enum` and `const`.
+    pub values: Option<BTreeSet<Constant>>,
+    pub minimum: Option<Bound>,
+    pub maximum: Option<Bound>,
+    pub multiple_of: Option<Decimal>,
+    pub length: Counts,
+    pub pattern: Option<String>,
+    pub items: Counts,
+    pub contained: Counts,
+    pub has_unique_items: bool,
+    pub properties: Counts,
+    pub required: BTreeSet<String>,
+    pub dependent_required: BTreeMap<String, BTreeSet<String>>,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) struct Bound {
+    pub value: Decimal,
+    pub is_exclusive: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Counts {
+    pub min: u64,
+    pub max: Option<u64>,
+}
+
+impl Counts {
+    /// What is within both.
+    pub fn and(self, other: Counts) -> Counts {
+        Counts { min: self.min.max(other.min), max: self.max.into_iter().chain(other.max).min() }
+    }
+}
+
+impl Graph {
+    /// The nodes that say something and all apply where those of `ids` do, in their order in the graph.
+    pub fn flatten(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
+        let mut found = self.with_parts(ids, work)?;
+        found.retain(|&id| self.nodes[id].says_something());
+        found.sort_unstable();
+        Ok(found)
+    }
+
+    pub fn with_parts(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
+        let mut open: Vec<Id> = ids.into_iter().collect();
+        let (mut seen, mut found) = (HashSet::new(), Vec::new());
+        while let Some(id) = open.pop() {
+            work.spend(1)?;
+            if seen.insert(id) {
+                found.push(id);
+                open.extend(&self.nodes[id].parts);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Such as `#/properties/name`, behind the name of the reference if it is in one.
+    pub fn path(&self, id: Id) -> String {
+        let way = std::iter::successors(Some(id), |&id| self.places[id].0).take(2 * crate::DEPTH_MAX);
+        let mut steps: Vec<&str> = way.map(|id| self.places[id].1.as_str()).collect();
+        steps.reverse();
+        steps.concat()
+    }
+}
+
+/// A name as a step of a path.
+pub(super) fn step(keyword: &str, name: &str) -> String {
+    format!("/{keyword}/{}", clipped(name).replace('~', "~0").replace('/', "~1"))
+}
+
+impl Node {
+    pub fn nothing() -> Node {
+        Node { limits: Limits { kinds: Kinds::NONE, ..Limits::default() }, ..Node::default() }
+    }
+
+    /// Whether it limits values by other means than its parts.
+    fn says_something(&self) -> bool {
+        self.limits != Limits::default()
+            || self.union.is_some()
+            || self.condition.is_some()
+            || !(self.tuple.is_empty() && self.maps().iter().all(|(_, map)| map.is_empty()))
+            || self.singles().iter().any(|(_, id)| id.is_some())
+    }
+
+    /// The schemas that apply to the same value, or may.
+    pub fn in_place(&self) -> impl Iterator<Item = Id> {
+        let branches = self.union.iter().flat_map(|union| &union.branches);
+        let conditional = self.condition.iter().flatten().chain(self.dependent_schemas.values());
+        self.parts.iter().chain(branches).chain(&self.not).chain(conditional).copied()
+    }
+
+    /// All schemas in it, each with its keyword and name.
+    pub fn links(&self) -> Vec<(&'static str, &str, Id)> {
+        let union = self.union.as_ref().map_or(("", &[][..]), |union| (union.keyword, &union.branches));
+        let condition = self.condition.as_ref().map_or(&[][..], |ids| ids);
+        let lists = [("allOf", &self.parts[..]), union, ("if", condition), ("prefixItems", &self.tuple)];
+        let listed = lists.into_iter().flat_map(|(keyword, ids)| ids.iter().map(move |&id| (keyword, "", id)));
+        let named = self
+            .maps()
+            .into_iter()
+            .flat_map(|(keyword, map)| map.iter().map(move |(name, &id)| (keyword, &name[..], id)));
+        let single = self.singles().into_iter().filter_map(|(keyword, id)| Some((keyword, "", id?)));
+        listed.chain(named).chain(single).collect()
+    }
+
+    fn maps(&self) -> [(&'static str, &BTreeMap<String, Id>); 3] {
+        [
+            ("properties", &self.properties),
+            ("patternProperties", &self.pattern_properties),
+            ("dependentSchemas", &self.dependent_schemas),
+        ]
+    }
+
+    fn singles(&self) -> [(&'static str, Option<Id>); 7] {
+        [
+            ("not", self.not),
+            ("additionalProperties", self.additional_properties),
+            ("propertyNames", self.property_names),
+            ("items", self.items),
+            ("contains", self.contains),
+            ("unevaluatedProperties", self.unevaluated_properties),
+            ("unevaluatedItems", self.unevaluated_items),
+        ]
+    }
+}
+
+/// What it costs to look a text up.
+pub(super) fn steps(text: &str) -> usize {
+    1 + text.len() / 64
+}
+
+/// A set of JSON's types, in which whole numbers and the other numbers are two.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Kinds(u8);
+
+impl Kinds {
+    pub const NONE: Kinds = Kinds(0);
+    pub const NULL: Kinds = Kinds(1);
+    pub const BOOLEAN: Kinds = Kinds(2);
+    pub const INTEGER: Kinds = Kinds(4);
+    pub const FRACTION: Kinds = Kinds(8);
+    pub const NUMBER: Kinds = Kinds(4 | 8);
+    pub const STRING: Kinds = Kinds(16);
+    pub const ARRAY: Kinds = Kinds(32);
+    pub const OBJECT: Kinds = Kinds(64);
+    pub const ALL: Kinds = Kinds(127);
+    pub const NAMED: [(&str, Kinds); 7] = [
+        ("object", Kinds::OBJECT),
+        ("array", Kinds::ARRAY),
+        ("string", Kinds::STRING),
+        ("number", Kinds::NUMBER),
+        ("integer", Kinds::INTEGER),
+        ("boolean", Kinds::BOOLEAN),
+        ("null", Kinds::NULL),
+    ];
+
+    pub fn and(self, other: Kinds) -> Kinds {
+        Kinds(self.0 & other.0)
+    }
+
+    pub fn or(self, other: Kinds) -> Kinds {
+        Kinds(self.0 | other.0)
+    }
+
+    pub fn without(self, other: Kinds) -> Kinds {
+        Kinds(self.0 & !other.0)
+    }
+
+    pub fn meets(self, other: Kinds) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    pub fn each(self) -> impl Iterator<Item = Kinds> {
+        (0..7).map(|bit| Kinds(1 << bit)).filter(move |kind| kind.meets(self))
+    }
+}
+
+impl Default for Kinds {
+    fn default() -> Kinds {
+        Kinds::ALL
+    }
+}
+
+impl fmt::Display for Kinds {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let numbers = if self.meets(Kinds::FRACTION) { "integer" } else { "number" };
+        let names = Kinds::NAMED.iter().filter(|(name, kinds)| kinds.meets(*self) && *name != numbers);
+        match *self {
+            Kinds::ALL => out.write_str("any type"),
+            Kinds::NONE => out.write_str("nothing"),
+            _ => out.write_str(&names.map(|(name, _)| *name).collect::<Vec<_>>().join(" or ")),
+        }
+    }
+}
+
+/// A value of `enum` or `const`. Arrays and objects are in their canonical text.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Constant {
+    Null,
+    Bool(bool),
+    Number(Decimal),
+    String(String),
+    Array(String),
+    Object(String),
+}
+
+impl Constant {
+    pub fn of(value: &Json) -> Constant {
+        match value {
+            Json::Null => Constant::Null,
+            Json::Bool(value) => Constant::Bool(*value),
+            Json::Number(text) => Constant::Number(Decimal::of(text)),
+            Json::String(text) => Constant::String(text.clone()),
+            Json::Array(_) => Constant::Array(value.print(Keys::Canonical)),
+            Json::Object(_) => Constant::Object(value.print(Keys::Canonical)),
+        }
+    }
+
+    pub fn kind(&self) -> Kinds {
+        match self {
+            Constant::Null => Kinds::NULL,
+            Constant::Bool(_) => Kinds::BOOLEAN,
+            Constant::Number(number) if number.is_integer() => Kinds::INTEGER,
+            Constant::Number(_) => Kinds::FRACTION,
+            Constant::String(_) => Kinds::STRING,
+            Constant::Array(_) => Kinds::ARRAY,
+            Constant::Object(_) => Kinds::OBJECT,
+        }
+    }
+
+    pub fn steps(&self) -> usize {
+        match self {
+            Constant::Null | Constant::Bool(_) => 1,
+            Constant::Number(number) => number.steps(),
+            Constant::String(text) | Constant::Array(text) | Constant::Object(text) => steps(text),
+        }
+    }
+}
+
+impl fmt::Display for Constant {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Constant::Null => out.write_str("null"),
+            Constant::Bool(value) => write!(out, "{value}"),
+            Constant::Number(number) => write!(out, "{number}"),
+            Constant::String(text) => out.write_str(&quoted(text)),
+            Constant::Array(text) | Constant::Object(text) => out.write_str(&clipped(text)),
+        }
+    }
+}

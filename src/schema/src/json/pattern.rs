@@ -1,0 +1,79 @@
+//! What can be said of regular expressions. JSON Schema's are JavaScript's; where the crate `regex` may differ from
+//! those, the answer is that it is not known.
+
+use std::collections::HashMap;
+
+use regex::bytes::{Regex, RegexBuilder};
+
+use crate::{Invalid, Work};
+
+const PATTERN_BYTES_MAX: usize = 1024;
+const COMPILED_BYTES_MAX: usize = 64 << 10;
+/// It also bounds how many are kept: 500.
+const COMPILING_STEPS: usize = 10_000;
+
+/// Those that one comparison has compiled.
+#[derive(Default)]
+pub(super) struct Patterns<'a>(HashMap<&'a str, Option<Regex>>);
+
+impl<'a> Patterns<'a> {
+    /// `None` if it is not known.
+    pub fn matches(&mut self, pattern: &'a str, text: &str, work: &mut Work) -> Result<Option<bool>, Invalid> {
+        work.spend((1 + text.len() / 4).saturating_mul(1 + pattern.len() / 16))?;
+        // Dialects differ in what letters, digits and ends of lines are, but not within printable ASCII.
+        if pattern.len() > PATTERN_BYTES_MAX || !text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
+            return Ok(None);
+        }
+        if !text.starts_with(prefix(pattern)) {
+            return Ok(Some(false));
+        }
+        if !self.0.contains_key(pattern) {
+            work.spend(COMPILING_STEPS)?;
+            self.0.insert(pattern, compiled(pattern));
+        }
+        Ok(self.0[pattern].as_ref().map(|regex| regex.is_match(text.as_bytes())))
+    }
+}
+
+fn compiled(pattern: &str) -> Option<Regex> {
+    if ["[[", "[:", "[]", "[^]", "&&", "--", "~~", "\\<", "\\>"].iter().any(|differs| pattern.contains(differs)) {
+        return None;
+    }
+    let mut builder = RegexBuilder::new(pattern);
+    builder.unicode(false).nest_limit(16).size_limit(COMPILED_BYTES_MAX).dfa_size_limit(COMPILED_BYTES_MAX).build().ok()
+}
+
+/// Whether it is plain that no text matches both.
+pub(super) fn are_disjoint(one: &str, other: &str) -> bool {
+    let (one, other) = (prefix(one), prefix(other));
+    !one.starts_with(other) && !other.starts_with(one)
+}
+
+/// Something that every matching text begins with.
+fn prefix(pattern: &str) -> &str {
+    let Some(rest) = pattern.strip_prefix('^').filter(|rest| !rest.contains('|')) else { return "" };
+    let plain = rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || b"_-:/@".contains(byte)).count();
+    let last_is_optional = rest[plain..].starts_with(['?', '*', '{']);
+    &rest[..plain.saturating_sub(last_is_optional.into())]
+}
+
+/// Whether its groups and classes end. More is not asked, because clients have dialects of their own.
+pub(super) fn is_balanced(pattern: &str) -> bool {
+    // Dialects disagree on where these end.
+    if ["[]", "[^]", "\\Q"].iter().any(|differs| pattern.contains(differs)) {
+        return true;
+    }
+    let (mut groups, mut is_in_class, mut is_escaped) = (0, false, false);
+    for byte in pattern.bytes() {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'[' | b']' => is_in_class = byte == b'[',
+            b'(' if !is_in_class => groups += 1,
+            b')' if !is_in_class && groups == 0 => return false,
+            b')' if !is_in_class => groups -= 1,
+            _ => {}
+        }
+    }
+    groups == 0 && !is_in_class && !is_escaped
+}

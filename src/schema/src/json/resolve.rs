@@ -1,0 +1,133 @@
+//! What a `$ref` points to: among the schema, its references, and what has an `$id` in them. Nothing is fetched.
+
+use std::collections::HashMap;
+
+use super::compile::Draft;
+use super::keywords::Wrong;
+use super::node::Id;
+use super::text::Json;
+
+/// Of an `$id` or a `$ref`, also with its base before it.
+pub(super) const URI_BYTES_MAX: usize = 2048;
+const ALL_URI_BYTES_MAX: usize = 4 << 20;
+
+/// A document, or a schema in one that has an `$id`.
+pub(super) struct Resource<'a> {
+    pub uri: String,
+    pub json: &'a Json,
+    pub node: Id,
+    pub draft: Draft,
+    /// The resource that is the whole document.
+    pub document: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Resources<'a> {
+    pub all: Vec<Resource<'a>>,
+    /// The references, by their names as given.
+    pub named: HashMap<&'a str, usize>,
+    pub anchors: HashMap<(usize, &'a str), Id>,
+    /// Within one document, and with `None` within all. Of two with the same URI the first counts.
+    by_uri: HashMap<(Option<usize>, String), usize>,
+    uri_bytes: usize,
+}
+
+pub(super) enum Target<'a> {
+    Anchor(Id),
+    /// A value in a resource, and the pointer to it.
+    Value(usize, &'a Json, String),
+}
+
+impl<'a> Resources<'a> {
+    pub fn call(&mut self, resource: usize, uri: String) -> Result<(), Wrong> {
+        self.uri_bytes += uri.len();
+        if self.uri_bytes > ALL_URI_BYTES_MAX {
+            return Err(Wrong(format!("all `$id`, each with its base, have more than {ALL_URI_BYTES_MAX} bytes")));
+        }
+        self.by_uri.entry((Some(self.all[resource].document), uri.clone())).or_insert(resource);
+        self.by_uri.entry((None, uri)).or_insert(resource);
+        Ok(())
+    }
+
+    pub fn find(&self, from: usize, reference: &str) -> Option<Target<'a>> {
+        let (address, fragment) = split(reference);
+        let fragment = unescaped(fragment);
+        let here = &self.all[from];
+        if address.is_empty() {
+            // Generators put an `$id` on every subschema, and still mean the document by `#`.
+            return self.within(from, &fragment).or_else(|| self.within(here.document, &fragment));
+        }
+        let uri = join(&here.uri, address);
+        let by_uri = |document| self.by_uri.get(&(document, uri.clone()));
+        let resource = self.named.get(address).or_else(|| by_uri(Some(here.document))).or_else(|| by_uri(None))?;
+        self.within(*resource, &fragment)
+    }
+
+    fn within(&self, resource: usize, fragment: &str) -> Option<Target<'a>> {
+        if !fragment.is_empty() && !fragment.starts_with('/') {
+            return self.anchors.get(&(resource, fragment)).copied().map(Target::Anchor);
+        }
+        let root = self.all[resource].json;
+        let found = fragment.split('/').skip(1).try_fold(root, |json, step| match json {
+            Json::Object(members) => members.get(&step.replace("~1", "/").replace("~0", "~")),
+            Json::Array(items) => items.get(step.parse::<usize>().ok()?),
+            _ => None,
+        });
+        // Some write `#/` for the whole.
+        found.or((fragment == "/").then_some(root)).map(|json| Target::Value(resource, json, fragment.to_owned()))
+    }
+}
+
+/// What stands before and behind the `#`.
+pub(super) fn split(uri: &str) -> (&str, &str) {
+    uri.split_once('#').unwrap_or((uri, ""))
+}
+
+/// RFC 3986, section 5.2, for addresses without a fragment. The base may be relative or empty.
+pub(super) fn join(base: &str, address: &str) -> String {
+    let (base_scheme, base_host, base_path) = pieces(base);
+    match pieces(address) {
+        ("", "", "") => base.to_owned(),
+        ("", "", path) if path.starts_with('/') => format!("{base_scheme}{base_host}{}", without_dots(path)),
+        ("", "", path) => {
+            let root = if base_host.is_empty() { "" } else { "/" };
+            let folder = base_path.rfind('/').map_or(root, |end| &base_path[..=end]);
+            format!("{base_scheme}{base_host}{}", without_dots(&format!("{folder}{path}")))
+        }
+        ("", host, path) => format!("{base_scheme}{host}{}", without_dots(path)),
+        (scheme, host, path) => format!("{scheme}{host}{}", without_dots(path)),
+    }
+}
+
+/// Such as `https:`, `//example.com` and `/a/b`.
+fn pieces(uri: &str) -> (&str, &str, &str) {
+    let colon = uri.find([':', '/', '?']).filter(|&at| uri[at..].starts_with(':'));
+    let (scheme, rest) = uri.split_at(colon.map_or(0, |at| at + 1));
+    let host_bytes = rest.strip_prefix("//").map_or(0, |behind| 2 + behind.find('/').unwrap_or(behind.len()));
+    let (host, path) = rest.split_at(host_bytes);
+    (scheme, host, path)
+}
+
+fn without_dots(path: &str) -> String {
+    let mut kept = Vec::new();
+    for step in path.split('/') {
+        match (step, kept.last()) {
+            (".", _) | ("..", Some(&"")) => {}
+            ("..", Some(&last)) if last != ".." => _ = kept.pop(),
+            _ => kept.push(step),
+        }
+    }
+    kept.join("/")
+}
+
+fn unescaped(fragment: &str) -> String {
+    let mut pieces = fragment.split('%');
+    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
+    for piece in pieces {
+        match piece.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest))) {
+            Some((byte, rest)) => bytes.extend([byte].iter().chain(rest.as_bytes())),
+            None => bytes.extend(b"%".iter().chain(piece.as_bytes())),
+        }
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}

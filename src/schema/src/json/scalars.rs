@@ -1,0 +1,148 @@
+//! The rules for types, enums, numbers and strings. A limit of the reader is met by one of the writer that is as
+//! narrow, or by all the values that the writer lists.
+
+use std::cmp::Ordering;
+
+use super::compare::Pair;
+use super::node::{Bound, Constant, Counts, Kinds, Limits, steps};
+use super::number::Decimal;
+use super::quoted;
+use crate::Invalid;
+
+const LENGTH: (&str, [&str; 4]) =
+    ("Length", ["MIN_LENGTH_ADDED", "MIN_LENGTH_INCREASED", "MAX_LENGTH_ADDED", "MAX_LENGTH_DECREASED"]);
+
+/// For an inclusive and an exclusive bound: the keyword, and the rules for one that is added and one that is narrowed.
+type BoundNames = [[&'static str; 3]; 2];
+const MINIMUM: BoundNames = [
+    ["minimum", "MINIMUM_ADDED", "MINIMUM_INCREASED"],
+    ["exclusiveMinimum", "EXCLUSIVE_MINIMUM_ADDED", "EXCLUSIVE_MINIMUM_INCREASED"],
+];
+const MAXIMUM: BoundNames = [
+    ["maximum", "MAXIMUM_ADDED", "MAXIMUM_DECREASED"],
+    ["exclusiveMaximum", "EXCLUSIVE_MAXIMUM_ADDED", "EXCLUSIVE_MAXIMUM_DECREASED"],
+];
+
+impl<'a> Pair<'a, '_> {
+    pub fn scalars(&mut self) -> Result<(), Invalid> {
+        let (mine, theirs) = (self.reader.limits.kinds, self.goal.writer.kinds);
+        if theirs.without(mine) != Kinds::NONE {
+            let rule = if mine.meets(theirs) { "TYPE_NARROWED" } else { "TYPE_CHANGED" };
+            self.refuse(rule, "", format!("the reader accepts {mine}, and the writer allows {theirs}"));
+        }
+        self.enumeration();
+        if mine.and(theirs).meets(Kinds::NUMBER) {
+            self.bound(MINIMUM, Ordering::Greater, |limits| limits.minimum.as_ref());
+            self.bound(MAXIMUM, Ordering::Less, |limits| limits.maximum.as_ref());
+            self.multiple()?;
+        }
+        if mine.and(theirs).meets(Kinds::STRING) {
+            self.length();
+            self.pattern()?;
+        }
+        Ok(())
+    }
+
+    fn enumeration(&mut self) {
+        const FEW: [&Constant; 3] = [&Constant::Null, &Constant::Bool(false), &Constant::Bool(true)];
+        let Some(mine) = &self.reader.limits.values else { return };
+        let kinds = self.goal.writer.kinds;
+        if self.values.is_none() && kinds.without(Kinds::NULL.or(Kinds::BOOLEAN)) != Kinds::NONE {
+            let text = format!("the reader has an `enum` or a `const`, and the writer allows {kinds} without one");
+            return self.refuse("ENUM_ARRAY_NARROWED", "/enum", text);
+        }
+        let theirs = self.values.as_deref().unwrap_or(&FEW).iter().filter(|value| value.kind().meets(kinds));
+        let (kept, lost): (Vec<&Constant>, Vec<&Constant>) = theirs.partition(|value| mine.contains(value));
+        if let Some(first) = lost.first() {
+            let rule = if kept.len() == mine.len() { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" };
+            let more = if lost.len() > 1 { format!(" and {} more", lost.len() - 1) } else { String::new() };
+            self.refuse(rule, "/enum", format!("the reader lacks the writer's value {first}{more}"));
+        }
+    }
+
+    /// `inwards` is how a narrower bound compares with a wider one.
+    fn bound(&mut self, names: BoundNames, inwards: Ordering, of: fn(&Limits) -> Option<&Bound>) {
+        let Some(mine) = of(&self.reader.limits) else { return };
+        let is_within = |value: &Decimal, is_exclusive: bool| {
+            value.cmp(&mine.value) == inwards || (*value == mine.value && (is_exclusive || !mine.is_exclusive))
+        };
+        let theirs = self.of_writer(|node| of(&node.limits));
+        if theirs.iter().any(|bound| is_within(&bound.value, bound.is_exclusive))
+            || self.all_numbers(|value| is_within(value, false))
+        {
+            return;
+        }
+        let [keyword, added, narrowed] = names[usize::from(mine.is_exclusive)];
+        let rule = if theirs.iter().any(|bound| bound.is_exclusive == mine.is_exclusive) { narrowed } else { added };
+        let theirs = theirs.first().map_or("none".to_owned(), |bound| {
+            format!("the `{}` {}", names[usize::from(bound.is_exclusive)][0], bound.value)
+        });
+        self.refuse(
+            rule,
+            format!("/{keyword}"),
+            format!("the reader's `{keyword}` is {}, and the writer has {theirs}", mine.value),
+        );
+    }
+
+    fn multiple(&mut self) -> Result<(), Invalid> {
+        let Some(mine) = &self.reader.limits.multiple_of else { return Ok(()) };
+        let theirs = self.of_writer(|node| node.limits.multiple_of.as_ref());
+        self.work.spend(theirs.iter().map(|step| step.steps() * mine.steps()).sum())?;
+        let are_integers = !self.goal.writer.kinds.meets(Kinds::FRACTION);
+        if theirs.iter().any(|step| step.is_multiple_of(mine))
+            || (are_integers && Decimal::of("1").is_multiple_of(mine))
+            || self.all_numbers(|value| value.is_multiple_of(mine))
+        {
+            return Ok(());
+        }
+        let (rule, theirs) = match theirs.first() {
+            None => ("MULTIPLE_OF_ADDED", "none".to_owned()),
+            Some(step) if mine.is_multiple_of(step) => ("MULTIPLE_OF_EXPANDED", step.to_string()),
+            Some(step) => ("MULTIPLE_OF_CHANGED", step.to_string()),
+        };
+        self.refuse(rule, "/multipleOf", format!("the reader's `multipleOf` is {mine}, and the writer has {theirs}"));
+        Ok(())
+    }
+
+    fn all_numbers(&self, is_met: impl Fn(&Decimal) -> bool) -> bool {
+        let is_met = |value: &&Constant| if let Constant::Number(number) = value { is_met(number) } else { true };
+        self.values.as_ref().is_some_and(|values| values.iter().all(is_met))
+    }
+
+    fn length(&mut self) {
+        let lengths: Vec<u64> =
+            self.strings().unwrap_or_default().iter().map(|text| text.chars().count() as u64).collect();
+        let listed = Counts { min: lengths.iter().copied().min().unwrap_or(0), max: lengths.iter().copied().max() };
+        self.counts(LENGTH, self.reader.limits.length, self.writer_counts(|node| node.limits.length).and(listed));
+    }
+
+    fn pattern(&mut self) -> Result<(), Invalid> {
+        let Some(mine) = &self.reader.limits.pattern else { return Ok(()) };
+        let theirs = self.of_writer(|node| node.limits.pattern.as_ref());
+        self.work.spend(steps(mine) * theirs.len())?;
+        if theirs.contains(&mine) {
+            return Ok(());
+        }
+        let strings = self.strings();
+        let mut all_match = strings.is_some();
+        for text in strings.unwrap_or_default() {
+            all_match = all_match && self.patterns.matches(mine, text, self.work)? == Some(true);
+        }
+        if !all_match {
+            let (rule, theirs) =
+                theirs.first().map_or(("PATTERN_ADDED", "none".to_owned()), |text| ("PATTERN_CHANGED", quoted(text)));
+            self.refuse(
+                rule,
+                "/pattern",
+                format!("the reader's `pattern` is {}, and the writer has {theirs}", quoted(mine)),
+            );
+        }
+        Ok(())
+    }
+
+    fn strings(&self) -> Option<Vec<&'a str>> {
+        let string =
+            |value: &&'a Constant| if let Constant::String(text) = *value { Some(text.as_str()) } else { None };
+        Some(self.values.as_ref()?.iter().filter_map(string).collect())
+    }
+}

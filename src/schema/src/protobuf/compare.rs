@@ -1,0 +1,178 @@
+//! Whether a reader reads what a writer writes, by Confluent's rules: messages match by name, and fields by number.
+//!
+//! Messages from imports are compared where a field leads to them, because the references may differ in version.
+//! The rules allow more than the encoding keeps: an `int64` may become an `int32`, and `bytes` a `string`.
+
+use std::collections::{BTreeMap, HashSet};
+
+use super::pool::{Field, Label, Message, Pool, Type, keyword};
+use crate::{Difference, Invalid, Work};
+
+const DIFFERENCES_MAX: usize = 100;
+
+pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+    let mut comparison = Comparison { reader, writer, waiting: Vec::new(), seen: HashSet::new(), found: Vec::new() };
+    let (read, written) = (&reader.file.package, &writer.file.package);
+    if read != written {
+        let text = format!("the reader's package is '{read}', and the writer's is '{written}'");
+        comparison.refuse("PACKAGE_CHANGED", written, text);
+        return Ok(comparison.found);
+    }
+    work.spend(writer.messages.len())?;
+    for message in writer.messages.iter().filter(|message| message.file == writer.file.index && !message.is_map_entry) {
+        match reader.message(&message.name) {
+            Some(read) => comparison.enqueue(read, message),
+            None => {
+                let text = format!("the reader lacks the writer's message '{}'", message.name);
+                comparison.refuse("MESSAGE_REMOVED", &message.name, text);
+            }
+        }
+    }
+    let mut next = 0;
+    while let Some(&(read, written)) = comparison.waiting.get(next).filter(|_| comparison.found.len() < DIFFERENCES_MAX)
+    {
+        work.spend(1 + read.fields.len() + written.fields.len() + read.oneofs.len() + written.oneofs.len())?;
+        comparison.messages(read, written);
+        comparison.oneofs(read, written);
+        next += 1;
+    }
+    Ok(comparison.found)
+}
+
+struct Comparison<'a> {
+    reader: &'a Pool,
+    writer: &'a Pool,
+    waiting: Vec<(&'a Message, &'a Message)>,
+    seen: HashSet<&'a str>,
+    found: Vec<Difference>,
+}
+
+impl<'a> Comparison<'a> {
+    fn enqueue(&mut self, read: &'a Message, written: &'a Message) {
+        if self.seen.insert(&written.name) {
+            self.waiting.push((read, written));
+        }
+    }
+
+    fn refuse(&mut self, rule: &'static str, path: &str, text: String) {
+        if self.found.len() < DIFFERENCES_MAX {
+            self.found.push(Difference { rule, path: path.into(), text });
+        }
+    }
+
+    fn refuse_field(&mut self, rule: &'static str, message: &Message, number: i32, field: &Field, text: &str) {
+        let path = format!("{}.{}", message.name, field.name);
+        self.refuse(rule, &path, format!("the field '{path}' (number {number}) {text}"));
+    }
+
+    fn messages(&mut self, read: &'a Message, written: &'a Message) {
+        for (&number, field) in &read.fields {
+            let problem = match written.fields.get(&number) {
+                Some(other) => self.types(field, other).or_else(|| labels(field, other)),
+                None if field.label == Label::Required => {
+                    Some(("REQUIRED_FIELD_ADDED", "is required by the reader, and the writer lacks it".into()))
+                }
+                None => None,
+            };
+            if let Some((rule, text)) = problem {
+                self.refuse_field(rule, read, number, field, &text);
+            }
+        }
+        let oneofs: HashSet<&str> = read.oneofs.iter().map(String::as_str).collect();
+        for (&number, field) in written.fields.iter().filter(|(number, _)| !read.fields.contains_key(number)) {
+            if field.label == Label::Required {
+                let text = "is required by the writer, and the reader lacks it";
+                self.refuse_field("REQUIRED_FIELD_REMOVED", written, number, field, text);
+            } else if let Some(oneof) = oneof_name(written, field).filter(|name| oneofs.contains(name)) {
+                let text = format!("is in the writer's oneof '{oneof}', and the reader lacks it");
+                self.refuse_field("ONEOF_FIELD_REMOVED", written, number, field, &text);
+            }
+        }
+    }
+
+    fn types(&mut self, read: &'a Field, written: &'a Field) -> Option<(&'static str, String)> {
+        let rule = match (self.reader.map(read), self.writer.map(written)) {
+            (Some(read), Some(written)) => {
+                self.elements(read.0, written.0).or_else(|| self.elements(read.1, written.1))
+            }
+            (None, None) => self.elements(read, written),
+            _ => Some("FIELD_KIND_CHANGED"),
+        }?;
+        let (read, written) = (type_name(self.reader, read), type_name(self.writer, written));
+        Some((rule, format!("has the type {read} in the reader, and {written} in the writer")))
+    }
+
+    fn elements(&mut self, read: &Field, written: &Field) -> Option<&'static str> {
+        if !read.is_message() && !written.is_message() {
+            return (family(read.kind) != family(written.kind)).then_some("FIELD_SCALAR_KIND_CHANGED");
+        }
+        if read.kind != written.kind {
+            return Some("FIELD_KIND_CHANGED");
+        }
+        let (read, written) = (&self.reader.messages[read.target], &self.writer.messages[written.target]);
+        if read.name != written.name {
+            return Some("FIELD_NAMED_TYPE_CHANGED");
+        }
+        self.enqueue(read, written);
+        None
+    }
+
+    /// A oneof keeps one value, so the writer must not be able to set two of its fields.
+    fn oneofs(&mut self, read: &Message, written: &Message) {
+        let existing: HashSet<&str> = written.oneofs.iter().map(String::as_str).collect();
+        let mut firsts = BTreeMap::new();
+        for (&number, field) in &read.fields {
+            let (Some(oneof), Some(other)) = (oneof_name(read, field), written.fields.get(&number)) else { continue };
+            let source = oneof_name(written, other);
+            if existing.contains(oneof) {
+                if source != Some(oneof) {
+                    let text = format!("is in the reader's oneof '{oneof}', which the writer has without it");
+                    self.refuse_field("FIELD_MOVED_TO_EXISTING_ONEOF", read, number, field, &text);
+                }
+            } else if let (first, first_source) = *firsts.entry(oneof).or_insert((&field.name, source))
+                && *first != field.name
+                && (source.is_none() || source != first_source)
+            {
+                let text = format!("shares the reader's oneof '{oneof}' with '{first}', and the writer may set both");
+                self.refuse_field("MULTIPLE_FIELDS_MOVED_TO_ONEOF", read, number, field, &text);
+            }
+        }
+    }
+}
+
+fn oneof_name<'a>(message: &'a Message, field: &Field) -> Option<&'a str> {
+    message.oneofs.get(field.oneof?).map(String::as_str)
+}
+
+fn labels(read: &Field, written: &Field) -> Option<(&'static str, String)> {
+    let rule = match read.label {
+        label if label == written.label => return None,
+        _ if read.is_number() => "FIELD_NUMERIC_LABEL_CHANGED",
+        Label::Required => "REQUIRED_FIELD_ADDED",
+        Label::Optional | Label::Repeated => return None,
+    };
+    let word = |label: Label| label.as_str_name().trim_start_matches("LABEL_").to_ascii_lowercase();
+    Some((rule, format!("is {} in the reader, and {} in the writer", word(read.label), word(written.label))))
+}
+
+/// Types of one family have the same encoding.
+fn family(kind: Type) -> Type {
+    match kind {
+        Type::Int64 | Type::Uint32 | Type::Uint64 | Type::Bool | Type::Enum => Type::Int32,
+        Type::Sint64 => Type::Sint32,
+        Type::Bytes => Type::String,
+        Type::Sfixed32 => Type::Fixed32,
+        Type::Sfixed64 => Type::Fixed64,
+        other => other,
+    }
+}
+
+fn type_name(pool: &Pool, field: &Field) -> String {
+    let element = |field: &Field| match field.kind {
+        Type::Message => pool.messages[field.target].name.clone(),
+        Type::Group => format!("group {}", pool.messages[field.target].name),
+        Type::Enum => pool.enums[field.target].name.clone(),
+        kind => keyword(kind),
+    };
+    pool.map(field).map_or_else(|| element(field), |(key, value)| format!("map<{}, {}>", element(key), element(value)))
+}

@@ -1,0 +1,106 @@
+//! The value of an option as a tree, from text and to text.
+
+use std::iter::Peekable;
+
+use prost_types::UninterpretedOption;
+
+use super::tokens::{is_dotted_name, is_identifier, is_number, quoted, tokens, unescaped};
+use super::{NESTING_MAX, options};
+
+#[derive(Debug)]
+pub enum Constant {
+    /// A number or a name, with its sign.
+    Word(String),
+    Text(Vec<u8>),
+    List(Vec<Constant>),
+    /// The name of an extension has its brackets.
+    Fields(Vec<(String, Constant)>),
+}
+
+impl Constant {
+    pub fn of(option: &UninterpretedOption) -> Option<Constant> {
+        if let Some(inside) = &option.aggregate_value {
+            return fields(&mut tokens(inside).peekable(), None, 1);
+        }
+        if let Some(bytes) = &option.string_value {
+            return Some(Constant::Text(bytes.clone()));
+        }
+        let name = option.identifier_value.clone().filter(|name| is_dotted_name(name));
+        let word = name
+            .or(option.positive_int_value.map(|number| number.to_string()))
+            .or(option.negative_int_value.map(|number| number.to_string()))
+            .or(option.double_value.map(|number| options::float(&number)));
+        word.map(Constant::Word)
+    }
+
+    /// `indent` is that of the line in which it begins.
+    pub fn print(&self, out: &mut String, indent: usize) {
+        let (brackets, items): (_, Vec<_>) = match self {
+            // Outside braces the parser takes no sign before a name.
+            Constant::Word(word) if word == "-inf" => return *out += "-1e999",
+            Constant::Word(word) => return *out += word,
+            Constant::Text(bytes) => return *out += &quoted(bytes),
+            Constant::List(items) => (["[", "]"], items.iter().map(|item| (None, item)).collect()),
+            Constant::Fields(fields) => (["{", "}"], fields.iter().map(|(name, value)| (Some(name), value)).collect()),
+        };
+        *out += brackets[0];
+        for (position, (name, value)) in items.iter().enumerate() {
+            *out += if position == 0 { "\n" } else { ",\n" };
+            *out += &"  ".repeat(indent + 1);
+            out.extend(name.iter().flat_map(|name| [name, ": "]));
+            value.print(out, indent + 1);
+        }
+        if !items.is_empty() {
+            out.extend(["\n", &"  ".repeat(indent)]);
+        }
+        *out += brackets[1];
+    }
+}
+
+fn fields<'a>(
+    tokens: &mut Peekable<impl Iterator<Item = &'a str>>,
+    end: Option<&str>,
+    depth: usize,
+) -> Option<Constant> {
+    let mut fields = Vec::new();
+    loop {
+        let name = match tokens.next() {
+            token if token == end => return Some(Constant::Fields(fields)),
+            Some("[") => {
+                let name: String = tokens.by_ref().take_while(|token| *token != "]").collect();
+                name.split('/').all(is_dotted_name).then(|| format!("[{name}]"))?
+            }
+            token => token.filter(|name| is_identifier(name))?.to_string(),
+        };
+        tokens.next_if_eq(&":");
+        fields.push((name, value(tokens, depth)?));
+        tokens.next_if(|token| matches!(*token, "," | ";"));
+    }
+}
+
+fn value<'a>(tokens: &mut Peekable<impl Iterator<Item = &'a str>>, depth: usize) -> Option<Constant> {
+    let is_word = |token: &&str| is_identifier(token) || is_number(token);
+    match tokens.next()? {
+        "{" if depth < NESTING_MAX => fields(tokens, Some("}"), depth + 1),
+        "<" if depth < NESTING_MAX => fields(tokens, Some(">"), depth + 1),
+        "[" if depth < NESTING_MAX => {
+            let mut items = Vec::new();
+            while tokens.next_if_eq(&"]").is_none() {
+                items.push(value(tokens, depth + 1)?);
+                tokens.next_if_eq(&",");
+            }
+            Some(Constant::List(items))
+        }
+        "-" => Some(Constant::Word(format!("-{}", tokens.next_if(is_word)?))),
+        word if is_word(&word) => Some(Constant::Word(word.into())),
+        first => {
+            let mut bytes = Vec::new();
+            for part in
+                std::iter::once(first).chain(std::iter::from_fn(|| tokens.next_if(|next| next.starts_with('"'))))
+            {
+                bytes.extend(unescaped(part.strip_prefix('"')?.strip_suffix('"')?)?);
+            }
+            Some(Constant::Text(bytes))
+        }
+    }
+}

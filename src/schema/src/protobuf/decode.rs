@@ -1,0 +1,265 @@
+//! A record as JSON, by Protobuf's own mapping: camelCase names, 64-bit integers as strings, bytes in base64, and the
+//! well-known types in their short forms. One of those that has no short form, such as a time in the year 10000 or an
+//! `Any` of an unknown type, is shown as the message that it is. Fields that the schema lacks are left out.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use chrono::{DateTime, Datelike, Timelike};
+
+use super::options::float;
+use super::pool::{Field, Label, Message, Pool, Type, camel_case};
+use super::values::{self, Scalar, Values};
+use super::wire::{self, Raw};
+use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
+
+pub fn record(pool: &Pool, mut payload: &[u8]) -> Result<String, Invalid> {
+    let message = indexed(pool, &mut payload)?;
+    let mut decoder = Decoder { pool, out: String::new(), work: Work::default(), depth: 0 };
+    decoder.message(message, &[Raw::Bytes(payload)])?;
+    decoder.check_size(0)?;
+    Ok(decoder.out)
+}
+
+/// A count and as many positions, as zigzag varints. A count of 0 is short for the first message.
+fn indexed<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<&'a Message, Invalid> {
+    let mut next = || match wire::varint(payload).map(wire::from_zigzag).map(usize::try_from) {
+        Ok(Ok(number)) => Ok(number),
+        _ => Err(Invalid("the record does not begin with the indexes of its message".into())),
+    };
+    let pick = |among: &[usize], index: usize| {
+        let lacking = || Invalid(format!("the record names message {index}, where the schema has {}", among.len()));
+        among.get(index).map(|&position| &pool.messages[position]).ok_or_else(lacking)
+    };
+    let count = next()?;
+    let outermost = pick(&pool.file.messages, if count == 0 { 0 } else { next()? })?;
+    (1..count).try_fold(outermost, |outer, _| pick(&outer.nested, next()?))
+}
+
+type Decoded = Result<(), Invalid>;
+
+struct Decoder<'a> {
+    pool: &'a Pool,
+    out: String,
+    work: Work,
+    depth: usize,
+}
+
+/// The well-known types that are not shown as an object of their fields.
+#[derive(Clone, Copy, PartialEq)]
+enum Short {
+    /// `Struct`, `ListValue` and the wrappers are their only field.
+    OnlyField,
+    Value,
+    Timestamp,
+    Duration,
+    FieldMask,
+    Any,
+}
+
+fn short(message: &Message) -> Option<Short> {
+    Some(match message.name.strip_prefix("google.protobuf.")? {
+        "Struct" | "ListValue" | "DoubleValue" | "FloatValue" | "Int64Value" | "UInt64Value" | "Int32Value"
+        | "UInt32Value" | "BoolValue" | "StringValue" | "BytesValue" => Short::OnlyField,
+        "Value" => Short::Value,
+        "Timestamp" => Short::Timestamp,
+        "Duration" => Short::Duration,
+        "FieldMask" => Short::FieldMask,
+        "Any" => Short::Any,
+        _ => return None,
+    })
+}
+
+impl Decoder<'_> {
+    fn check_size(&self, more_bytes: usize) -> Decoded {
+        if self.out.len() + more_bytes > DECODED_BYTES_MAX {
+            return Err(Invalid(format!("the record has more than {DECODED_BYTES_MAX} bytes as JSON")));
+        }
+        Ok(())
+    }
+
+    fn read<'r>(&mut self, message: &Message, parts: &[Raw<'r>]) -> Result<Values<'r>, Invalid> {
+        values::read(message, parts, &mut self.work).map_err(|why| Invalid(format!("in `{}`: {why}", message.name)))
+    }
+
+    fn message(&mut self, message: &Message, parts: &[Raw<'_>]) -> Decoded {
+        if self.depth == DEPTH_MAX {
+            return Err(Invalid(format!("the record is nested more than {DEPTH_MAX} deep")));
+        }
+        self.depth += 1;
+        let values = self.read(message, parts)?;
+        let raws = |number| values.get(&number).map_or(&[][..], Vec::as_slice);
+        match short(message) {
+            Some(Short::OnlyField) if let Some(field) = message.fields.get(&1) => self.field(field, raws(1))?,
+            Some(Short::Value) => match values.first_key_value() {
+                Some((number, raws)) => self.field(&message.fields[number], raws)?,
+                None => self.out += "null",
+            },
+            Some(Short::Any) if let Some((url, inner)) = self.packed_type(raws(1)) => self.any(url, inner, raws(2))?,
+            Some(kind) if let Some(text) = short_text(kind, raws(1), raws(2)) => self.string(&text)?,
+            _ => {
+                self.out.push('{');
+                self.members(message, &values)?;
+            }
+        }
+        self.depth -= 1;
+        Ok(())
+    }
+
+    /// The rest of an object that is open.
+    fn members(&mut self, message: &Message, values: &Values<'_>) -> Decoded {
+        for (number, raws) in values {
+            let field = &message.fields[number];
+            if field.has_presence
+                || field.label == Label::Repeated
+                || !values::scalar(field.kind, raws.last()).is_zero()
+            {
+                self.key(&field.json_name)?;
+                self.field(field, raws)?;
+            }
+        }
+        self.out.push('}');
+        Ok(())
+    }
+
+    fn key(&mut self, name: &str) -> Decoded {
+        if !self.out.ends_with('{') {
+            self.out.push(',');
+        }
+        self.string(name)?;
+        self.out.push(':');
+        Ok(())
+    }
+
+    fn field(&mut self, field: &Field, raws: &[Raw<'_>]) -> Decoded {
+        if let Some((key, value)) = self.pool.map(field) {
+            return self.map(&self.pool.messages[field.target], key, value, raws);
+        }
+        if field.label != Label::Repeated {
+            return self.element(field, raws);
+        }
+        self.out.push('[');
+        for (position, raw) in raws.chunks(1).enumerate() {
+            self.out += if position == 0 { "" } else { "," };
+            self.element(field, raw)?;
+        }
+        self.out.push(']');
+        Ok(())
+    }
+
+    fn map(&mut self, entry: &Message, key: &Field, value: &Field, raws: &[Raw<'_>]) -> Decoded {
+        let mut entries = BTreeMap::new();
+        for raw in raws.chunks(1) {
+            let mut values = self.read(entry, raw)?;
+            let name = match values::scalar(key.kind, values.get(&1).and_then(|raws| raws.last())) {
+                Scalar::Bytes(bytes) => utf8(key, bytes)?.to_string(),
+                Scalar::Integer(number) => number.to_string(),
+                truth => (!truth.is_zero()).to_string(),
+            };
+            entries.insert(name, values.remove(&2).unwrap_or_default());
+            self.check_size(entries.len() * "\"\":0,".len())?;
+        }
+        self.out.push('{');
+        for (name, raws) in entries {
+            self.key(&name)?;
+            self.element(value, &raws)?;
+        }
+        self.out.push('}');
+        Ok(())
+    }
+
+    fn element(&mut self, field: &Field, raws: &[Raw<'_>]) -> Decoded {
+        self.check_size(0)?;
+        if field.is_message() {
+            self.message(&self.pool.messages[field.target], raws)
+        } else {
+            self.scalar(field, raws)
+        }
+    }
+
+    fn scalar(&mut self, field: &Field, raws: &[Raw<'_>]) -> Decoded {
+        let text = match (values::scalar(field.kind, raws.last()), field.kind) {
+            (Scalar::Bytes(bytes), Type::String) => return self.string(utf8(field, bytes)?),
+            (Scalar::Bytes(bytes), _) => {
+                self.check_size(bytes.len())?;
+                return self.string(&STANDARD.encode(bytes));
+            }
+            (Scalar::Integer(number), Type::Enum) => match &self.pool.enums[field.target] {
+                null if null.name == "google.protobuf.NullValue" => "null".into(),
+                known if let Some(name) = known.names.get(&(number as i32)) => return self.string(name),
+                _ => number.to_string(),
+            },
+            (Scalar::Integer(number), Type::Int64 | Type::Uint64 | Type::Sint64 | Type::Fixed64 | Type::Sfixed64) => {
+                format!("\"{number}\"")
+            }
+            (Scalar::Integer(number), _) => number.to_string(),
+            (Scalar::Bool(truth), _) => truth.to_string(),
+            (Scalar::Float(number), _) => float(&number),
+            (Scalar::Double(number), _) => float(&number),
+        };
+        self.out += match text.as_str() {
+            "nan" => "\"NaN\"",
+            "inf" => "\"Infinity\"",
+            "-inf" => "\"-Infinity\"",
+            text => text,
+        };
+        Ok(())
+    }
+
+    fn string(&mut self, text: &str) -> Decoded {
+        self.check_size(text.len())?;
+        self.out += &serde_json::to_string(text).unwrap_or_default();
+        Ok(())
+    }
+
+    fn any(&mut self, url: &str, inner: &Message, raws: &[Raw<'_>]) -> Decoded {
+        self.out += "{\"@type\":";
+        self.string(url)?;
+        if short(inner).is_none() {
+            let values = self.read(inner, raws)?;
+            return self.members(inner, &values);
+        }
+        self.key("value")?;
+        self.message(inner, raws)?;
+        self.out.push('}');
+        Ok(())
+    }
+}
+
+impl<'a> Decoder<'a> {
+    fn packed_type<'r>(&self, url: &[Raw<'r>]) -> Option<(&'r str, &'a Message)> {
+        let &Raw::Bytes(url) = url.last()? else { return None };
+        let url = str::from_utf8(url).ok()?;
+        Some((url, self.pool.message(url.rsplit('/').next()?)?))
+    }
+}
+
+fn utf8<'a>(field: &Field, bytes: &'a [u8]) -> Result<&'a str, Invalid> {
+    str::from_utf8(bytes).map_err(|_| Invalid(format!("the string `{}` is not UTF-8", field.name)))
+}
+
+/// From the values of the fields 1 and 2.
+fn short_text(kind: Short, first: &[Raw<'_>], second: &[Raw<'_>]) -> Option<String> {
+    let integer = |raws: &[Raw<'_>]| if let Some(&Raw::Varint(bits)) = raws.last() { bits as i64 } else { 0 };
+    let (seconds, nanos) = (integer(first), integer(second));
+    let fraction = format!(".{:09}", nanos.unsigned_abs());
+    let fraction = fraction.trim_end_matches("000").trim_end_matches('.');
+    match kind {
+        Short::Timestamp if (0..1_000_000_000).contains(&nanos) => {
+            let time = DateTime::from_timestamp(seconds, 0).filter(|time| (1..=9999).contains(&time.year()))?;
+            let date = format!("{:04}-{:02}-{:02}", time.year(), time.month(), time.day());
+            Some(format!("{date}T{:02}:{:02}:{:02}{fraction}Z", time.hour(), time.minute(), time.second()))
+        }
+        Short::Duration if nanos.unsigned_abs() < 1_000_000_000 && seconds.signum() * nanos.signum() >= 0 => {
+            Some(format!("{}{}{fraction}s", if seconds < 0 || nanos < 0 { "-" } else { "" }, seconds.unsigned_abs()))
+        }
+        Short::FieldMask => {
+            let path = |raw: &Raw<'_>| {
+                if let Raw::Bytes(path) = raw { str::from_utf8(path).ok().map(camel_case) } else { None }
+            };
+            Some(first.iter().map(path).collect::<Option<Vec<_>>>()?.join(","))
+        }
+        _ => None,
+    }
+}

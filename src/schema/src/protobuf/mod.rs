@@ -1,0 +1,114 @@
+//! Protobuf (proto2 and proto3), from `.proto` text or from a `FileDescriptorProto` in base64.
+//!
+//! A descriptor is first printed as text, so a schema has one way in: `text` parses it, `imports` finds what it needs,
+//! and `link` resolves its names into a `Pool`. The pool is all that comparing and decoding look at.
+//!
+//! Invariant: every printed form keeps the positions of the messages, because a record names its message by them.
+//! Not done: editions, which the parser lacks. Comments are not kept.
+
+mod compare;
+mod constant;
+mod decode;
+mod descriptor;
+mod imports;
+mod link;
+mod options;
+mod pool;
+mod print;
+mod rules;
+#[cfg(test)]
+mod tests;
+mod text;
+mod tokens;
+mod values;
+mod well_known;
+mod wire;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+
+use self::descriptor::Unresolved;
+use self::pool::Pool;
+use self::print::Layout;
+use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
+
+/// Of a full name. Every declaration holds a copy of the names around it.
+const NAME_BYTES_MAX: usize = 512;
+/// Of the fields, constants, ranges, options and so on in one file, and in all its references together.
+const DECLARATIONS_MAX: usize = 100_000;
+/// Of messages inside each other, which is protoc's limit, and of the values in an option.
+const NESTING_MAX: usize = 31;
+const EDITIONS: &str = "Protobuf editions are not supported: the syntax must be \"proto2\" or \"proto3\"";
+
+#[derive(Debug)]
+pub struct Schema {
+    pool: Pool,
+    stored: String,
+    normalized: String,
+    identity: String,
+    descriptor: Vec<u8>,
+}
+
+impl Language for Schema {
+    fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Schema, Invalid> {
+        text::check_size(text.len())?;
+        if references.iter().map(|reference| reference.text.len()).sum::<usize>() > 16 * TEXT_BYTES_MAX {
+            return Err(Invalid(format!("the references have more than {} bytes", 16 * TEXT_BYTES_MAX)));
+        }
+        if references.iter().map(|reference| text::declarations(reference.text)).sum::<usize>() > DECLARATIONS_MAX {
+            return Err(Invalid(format!("the references have more than {DECLARATIONS_MAX} declarations")));
+        }
+        let mut file = read(text, references)?;
+        let as_written = file.clone();
+        let pool = imports::link(&mut file, references)?;
+        let stored = print::file(&as_written, Layout::AsWritten)?;
+
+        // An option can be spelled in many ways, and has one encoding.
+        let canonical = descriptor::read(&descriptor::write(&file, &pool, Unresolved::Keep)?, &pool)?;
+        let normalized = print::file(&canonical, Layout::Sorted)?;
+        let identity = print::file(&canonical, Layout::Canonical)?;
+        for printed in [&stored, &normalized] {
+            text::check_limits(printed).map_err(|why| Invalid(format!("in its stored form, {why}")))?;
+        }
+        let descriptor = descriptor::write(&file, &pool, Unresolved::Drop)?;
+        Ok(Schema { pool, stored, normalized, identity, descriptor })
+    }
+
+    fn stored(&self, normalizes: bool) -> String {
+        if normalizes { &self.normalized } else { &self.stored }.clone()
+    }
+
+    fn identity(&self) -> String {
+        self.identity.clone()
+    }
+
+    fn formatted(&self, format: &str) -> Option<String> {
+        format.eq_ignore_ascii_case("serialized").then(|| STANDARD.encode(&self.descriptor))
+    }
+
+    fn differences(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+        compare::differences(&self.pool, &writer.pool, work)
+    }
+
+    fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
+        decode::record(&self.pool, payload)
+    }
+}
+
+fn read(text: &str, references: &[Referenced<'_>]) -> Result<prost_types::FileDescriptorProto, Invalid> {
+    let Some(bytes) = as_descriptor(text) else { return text::parse(text) };
+    // A file may declare the options that it uses, so they can only be read once it is linked.
+    let pool = imports::link(&mut descriptor::read(&bytes, &Pool::default())?, references)?;
+    let mut file = descriptor::read(&bytes, &pool)?;
+    if file == Default::default() {
+        return Err(Invalid("the schema is neither .proto text nor a FileDescriptorProto in base64".into()));
+    }
+    imports::link(&mut file, references)?;
+    text::parse(&print::file(&file, Layout::Canonical)?)
+}
+
+/// Text that declares anything has a `;` or a `{`, and so is not base64.
+fn as_descriptor(text: &str) -> Option<Vec<u8>> {
+    let digits = text.trim().trim_end_matches('=');
+    STANDARD_NO_PAD.decode(digits).ok().filter(|bytes| !bytes.is_empty() && !digits.starts_with("//"))
+}

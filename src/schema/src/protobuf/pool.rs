@@ -1,0 +1,172 @@
+//! The types of a schema and of all that it imports, with names resolved to positions. `link` fills it.
+
+use std::collections::{BTreeMap, HashMap};
+
+pub use prost_types::field_descriptor_proto::{Label, Type};
+
+#[derive(Debug, Default)]
+pub struct Pool {
+    pub messages: Vec<Message>,
+    pub enums: Vec<Enum>,
+    /// By full name, without a dot in front.
+    pub symbols: HashMap<String, Symbol>,
+    /// The file that was linked last, which in the end is the schema's own.
+    pub file: File,
+}
+
+#[derive(Debug, Default)]
+pub struct File {
+    pub index: usize,
+    pub package: String,
+    /// Those at the top level.
+    pub messages: Vec<usize>,
+    /// The files whose names it may use.
+    pub sees: Files,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Symbol {
+    pub kind: Kind,
+    pub file: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Kind {
+    Package,
+    Message(usize),
+    Enum(usize),
+    /// The extended message, and the field's number.
+    Extension(usize, i32),
+    Other,
+}
+
+#[derive(Debug, Default)]
+pub struct Message {
+    pub name: String,
+    pub file: usize,
+    /// With the extensions.
+    pub fields: BTreeMap<i32, Field>,
+    pub numbers: HashMap<String, i32>,
+    pub oneofs: Vec<String>,
+    pub nested: Vec<usize>,
+    /// Sorted, and without their ends.
+    pub extension_ranges: Vec<(i64, i64)>,
+    /// Then it has the fields 1 and 2.
+    pub is_map_entry: bool,
+}
+
+#[derive(Debug)]
+pub struct Field {
+    /// Of an extension: its full name in brackets, as in `json_name`.
+    pub name: String,
+    pub json_name: String,
+    pub label: Label,
+    pub kind: Type,
+    /// The position of its message or enum, if it has one.
+    pub target: usize,
+    /// Never the one that stands for proto3's `optional`.
+    pub oneof: Option<usize>,
+    /// Whether being set to the default differs from not being set.
+    pub has_presence: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Enum {
+    pub name: String,
+    /// Of aliases, the first.
+    pub names: BTreeMap<i32, String>,
+    pub numbers: HashMap<String, i32>,
+    pub first: i32,
+    pub is_proto3: bool,
+}
+
+/// A set of the positions of files.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Files([u64; Files::MAX / 64]);
+
+impl Files {
+    pub const MAX: usize = 1024;
+
+    pub fn of(index: usize) -> Files {
+        let mut files = Files::default();
+        files.0[index / 64] = 1 << (index % 64);
+        files
+    }
+
+    pub fn add(&mut self, other: &Files) {
+        self.0.iter_mut().zip(other.0).for_each(|(own, other)| *own |= other);
+    }
+
+    fn has(&self, index: usize) -> bool {
+        self.0[index / 64] >> (index % 64) & 1 == 1
+    }
+}
+
+impl Field {
+    pub fn is_message(&self) -> bool {
+        matches!(self.kind, Type::Message | Type::Group)
+    }
+
+    pub fn is_number(&self) -> bool {
+        !self.is_message() && !matches!(self.kind, Type::String | Type::Bytes)
+    }
+}
+
+impl Pool {
+    pub fn message(&self, name: &str) -> Option<&Message> {
+        match self.symbols.get(name)?.kind {
+            Kind::Message(index) => Some(&self.messages[index]),
+            _ => None,
+        }
+    }
+
+    /// The key and the value, if the field is a map.
+    pub fn map(&self, field: &Field) -> Option<(&Field, &Field)> {
+        let is_list = field.kind == Type::Message && field.label == Label::Repeated;
+        let entry = self.messages.get(field.target).filter(|entry| is_list && entry.is_map_entry)?;
+        Some((entry.fields.get(&1)?, entry.fields.get(&2)?))
+    }
+
+    /// By protoc's rule: the innermost scope that has the first part of `name` must have all of it.
+    pub fn resolve(&self, mut scope: &str, name: &str, fits: fn(Kind) -> bool) -> Option<Kind> {
+        let seen = |name: &str| {
+            let symbol = self.symbols.get(name)?;
+            (symbol.kind == Kind::Package || self.file.sees.has(symbol.file)).then_some(symbol.kind)
+        };
+        if let Some(full) = name.strip_prefix('.') {
+            return seen(full).filter(|kind| fits(*kind));
+        }
+        let first = name.split('.').next()?;
+        loop {
+            match seen(&joined(scope, first)) {
+                Some(kind) if first == name && fits(kind) => return Some(kind),
+                Some(Kind::Package | Kind::Message(_) | Kind::Enum(_)) if first != name => {
+                    return seen(&joined(scope, name)).filter(|kind| fits(*kind));
+                }
+                _ if scope.is_empty() => return None,
+                _ => scope = scope.rsplit_once('.').map_or("", |(outer, _)| outer),
+            }
+        }
+    }
+}
+
+pub fn joined(scope: &str, name: &str) -> String {
+    if scope.is_empty() { name.into() } else { [scope, ".", name].concat() }
+}
+
+/// As `.proto` text has it, such as `sint32`.
+pub fn keyword(kind: Type) -> String {
+    kind.as_str_name().trim_start_matches("TYPE_").to_ascii_lowercase()
+}
+
+/// The name that a field has in JSON unless it is given one.
+pub fn camel_case(name: &str) -> String {
+    let mut parts = name.split('_');
+    let first = parts.next().unwrap_or_default().to_string();
+    parts.fold(first, |name, part| name + &capitalized(part))
+}
+
+pub fn capitalized(word: &str) -> String {
+    let mut letters = word.chars();
+    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}

@@ -1,0 +1,366 @@
+//! A descriptor as `.proto` text, laid out as Confluent's registry does: in a message first what is reserved, then
+//! options, fields, oneofs, extension ranges, `extend`, messages and enums.
+//!
+//! A map or a group takes a position among the nested messages. So a message that comes before one is printed before
+//! it.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, ServiceDescriptorProto,
+    UninterpretedOption,
+};
+
+use super::constant::Constant;
+use super::options::{is_map_entry, written};
+use super::pool::{Label, Type, camel_case, capitalized, joined, keyword};
+use super::rules::NUMBER_MAX;
+use super::tokens::{is_dotted_name, quoted, unescaped};
+use super::{NESTING_MAX, text};
+use crate::Invalid;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Layout {
+    AsWritten,
+    /// Entries of maps that are written out become `map<…>`, and JSON names that say nothing new are left out.
+    Canonical,
+    /// Canonical, with imports, options, ranges, fields and constants sorted.
+    Sorted,
+}
+
+/// `file` must have passed `link`, though it may be a copy from before.
+pub fn file(file: &FileDescriptorProto, layout: Layout) -> Result<String, Invalid> {
+    let is_proto3 = file.syntax() == "proto3";
+    let mut printer = Printer { out: String::new(), indent: 0, layout, is_proto3 };
+    printer.line(&format!("syntax = \"{}\";", if is_proto3 { "proto3" } else { "proto2" }))?;
+    if !file.package().is_empty() {
+        printer.line(&format!("package {};", file.package()))?;
+    }
+    printer.section(|printer| printer.imports(file))?;
+    printer.section(|printer| printer.options(written!(file)))?;
+    let mut nested = printer.nested(file.package(), &file.message_type, &[], &file.extension);
+    printer.section(|printer| {
+        printer.messages_before_implied(&mut nested)?;
+        printer.enums(&file.enum_type)
+    })?;
+    printer.section(|printer| printer.extends(&file.extension, &mut nested))?;
+    printer.section(|printer| printer.remaining_messages(&mut nested))?;
+    printer.section(|printer| file.service.iter().try_for_each(|service| printer.service(service)))?;
+    Ok(printer.out)
+}
+
+type Printed = Result<(), Invalid>;
+
+struct Printer {
+    out: String,
+    indent: usize,
+    layout: Layout,
+    is_proto3: bool,
+}
+
+/// The messages of one scope that are still to be printed.
+struct Nested<'a> {
+    scope: &'a str,
+    /// In their order. `None` is the position of one of `implied`.
+    queue: VecDeque<Option<&'a DescriptorProto>>,
+    /// The groups and the entries of maps, by the name of the field that declares them.
+    implied: HashMap<&'a str, &'a DescriptorProto>,
+}
+
+impl Printer {
+    fn line(&mut self, line: &str) -> Printed {
+        self.out.extend([&"  ".repeat(self.indent), line, "\n"]);
+        text::check_size(self.out.len()).map_err(|why| Invalid(format!("in its stored form, {why}")))
+    }
+
+    /// What `print` adds is set off by an empty line, unless it opens a block.
+    fn section(&mut self, print: impl FnOnce(&mut Printer) -> Printed) -> Printed {
+        let start = self.out.len();
+        print(self)?;
+        if self.out.len() > start && !self.out[..start].ends_with("{\n") {
+            self.out.insert(start, '\n');
+        }
+        Ok(())
+    }
+
+    fn block(&mut self, head: &str, print: impl FnOnce(&mut Printer) -> Printed) -> Printed {
+        self.line(&format!("{head} {{"))?;
+        let start = self.out.len();
+        self.indent += 1;
+        print(self)?;
+        self.indent -= 1;
+        if self.out.len() > start {
+            return self.line("}");
+        }
+        self.out.insert(start - 1, '}');
+        Ok(())
+    }
+
+    /// In their order, or by `key` if the layout is sorted.
+    fn ordered<'a, T>(&self, items: &'a [T], key: impl Fn(&'a T) -> (i64, &'a str)) -> Vec<&'a T> {
+        let mut keys: Vec<_> = items.iter().map(key).zip(0..items.len()).collect();
+        if self.layout == Layout::Sorted {
+            keys.sort_unstable();
+        }
+        keys.into_iter().map(|(_, position)| &items[position]).collect()
+    }
+
+    fn imports(&mut self, file: &FileDescriptorProto) -> Printed {
+        let mut imports: Vec<_> = file.dependency.iter().map(|path| (0, path.as_str())).collect();
+        for (kind, positions) in [(1, &file.public_dependency), (2, &file.weak_dependency)] {
+            for &position in positions {
+                imports.get_mut(position as usize).into_iter().for_each(|import| import.0 = kind);
+            }
+        }
+        for (kind, path) in self.ordered(&imports, |import| *import) {
+            self.line(&format!("import {}{};", ["", "public ", "weak "][*kind as usize], quoted(path.as_bytes())))?;
+        }
+        Ok(())
+    }
+
+    fn nested<'a>(
+        &self,
+        scope: &'a str,
+        messages: &'a [DescriptorProto],
+        fields: &'a [FieldDescriptorProto],
+        extensions: &'a [FieldDescriptorProto],
+    ) -> Nested<'a> {
+        let by_name: HashMap<&str, _> = messages.iter().map(|message| (message.name(), message)).collect();
+        let (mut implied, mut names) = (HashMap::new(), HashSet::new());
+        for field in fields.iter().chain(extensions) {
+            let name = field.type_name().rsplit('.').next().unwrap_or_default();
+            let Some(&message) = by_name.get(name) else { continue };
+            let is_own = field.type_name() == name || field.type_name().strip_prefix('.') == Some(&joined(scope, name));
+            let is_group = field.r#type() == Type::Group && field.name() == name.to_ascii_lowercase();
+            if is_own && (is_group || self.is_map(field, message)) && names.insert(name) {
+                implied.insert(field.name(), message);
+            }
+        }
+        let queue = messages.iter().map(|message| Some(message).filter(|_| !names.contains(message.name()))).collect();
+        Nested { scope, queue, implied }
+    }
+
+    fn is_map(&self, field: &FieldDescriptorProto, entry: &DescriptorProto) -> bool {
+        let is_written_out = !written!(entry).is_empty();
+        is_map_entry(entry)
+            && !(is_written_out && self.layout == Layout::AsWritten)
+            && (field.label(), &field.extendee, field.oneof_index) == (Label::Repeated, &None, None)
+            && entry.name() == capitalized(&camel_case(field.name())) + "Entry"
+    }
+
+    fn messages_before_implied(&mut self, nested: &mut Nested<'_>) -> Printed {
+        while let Some(&Some(message)) = nested.queue.front() {
+            nested.queue.pop_front();
+            let head = format!("message {}", message.name());
+            self.block(&head, |printer| printer.body(nested.scope, message))?;
+        }
+        Ok(())
+    }
+
+    fn remaining_messages(&mut self, nested: &mut Nested<'_>) -> Printed {
+        nested.queue.retain(Option::is_some);
+        self.messages_before_implied(nested)
+    }
+
+    fn make_way(&mut self, fields: &[&FieldDescriptorProto], nested: &mut Nested<'_>) -> Printed {
+        if fields.iter().any(|field| nested.implied.contains_key(field.name())) {
+            self.messages_before_implied(nested)?;
+        }
+        Ok(())
+    }
+
+    fn body(&mut self, outer: &str, message: &DescriptorProto) -> Printed {
+        let scope = joined(outer, message.name());
+        let nested = &mut self.nested(&scope, &message.nested_type, &message.field, &message.extension);
+        let ranges: Vec<_> = message.reserved_range.iter().map(|range| (range.start(), range.end() - 1)).collect();
+        self.reserved(&ranges, NUMBER_MAX, &message.reserved_name)?;
+        self.section(|printer| printer.options(written!(message)))?;
+
+        let (mut plain, mut members) = (Vec::new(), vec![Vec::new(); message.oneof_decl.len()]);
+        for field in self.ordered(&message.field, |field| (field.number().into(), "")) {
+            let oneof = field.oneof_index.filter(|_| !field.proto3_optional());
+            oneof.and_then(|index| members.get_mut(index as usize)).unwrap_or(&mut plain).push(field);
+        }
+        self.section(|printer| {
+            plain.iter().try_for_each(|field| {
+                printer.make_way(&[field], nested)?;
+                printer.field(field, nested)
+            })
+        })?;
+        let oneofs: Vec<_> = message.oneof_decl.iter().zip(members).filter(|(_, fields)| !fields.is_empty()).collect();
+        self.section(|printer| {
+            for (oneof, fields) in printer.ordered(&oneofs, |(_, fields)| (fields[0].number().into(), "")) {
+                printer.make_way(fields, nested)?;
+                printer.block(&format!("oneof {}", oneof.name()), |printer| {
+                    printer.options(written!(oneof))?;
+                    fields.iter().try_for_each(|field| printer.field(field, nested))
+                })?;
+            }
+            Ok(())
+        })?;
+        self.section(|printer| printer.extension_ranges(message))?;
+        self.section(|printer| printer.extends(&message.extension, nested))?;
+        self.section(|printer| {
+            printer.remaining_messages(nested)?;
+            printer.enums(&message.enum_type)
+        })
+    }
+
+    fn field(&mut self, field: &FieldDescriptorProto, nested: &mut Nested<'_>) -> Printed {
+        let label = match field.label() {
+            Label::Repeated => "repeated ",
+            Label::Required => "required ",
+            Label::Optional if field.proto3_optional() || (!self.is_proto3 && field.oneof_index.is_none()) => {
+                "optional "
+            }
+            Label::Optional => "",
+        };
+        let (name, number, options) = (field.name(), field.number(), self.field_options(field)?);
+        let implied = nested.implied.get(name).copied();
+        if implied.is_some() {
+            nested.queue.pop_front_if(|next| next.is_none());
+        }
+        match (implied, field.r#type()) {
+            (Some(group), Type::Group) => {
+                let head = format!("{label}group {} = {number}{options}", group.name());
+                self.block(&head, |printer| printer.body(nested.scope, group))
+            }
+            (None, Type::Group) => Err(Invalid(format!("the type of the group `{name}` is not declared beside it"))),
+            (Some(entry), _) => {
+                let types: Vec<_> = entry.field.iter().map(type_name).collect();
+                self.line(&format!("map<{}> {name} = {number}{options};", types.join(", ")))
+            }
+            (None, _) => self.line(&format!("{label}{} {name} = {number}{options};", type_name(field))),
+        }
+    }
+
+    fn field_options(&self, field: &FieldDescriptorProto) -> Result<String, Invalid> {
+        let mut special = Vec::new();
+        if let Some(default) = &field.default_value {
+            special.push(match field.r#type() {
+                Type::String => format!("default = {}", quoted(default.as_bytes())),
+                Type::Bytes => format!("default = {}", quoted(&unescaped(default).unwrap_or_default())),
+                // The parser writes 1e300 out, and cannot read that.
+                Type::Float | Type::Double if let Ok(number) = default.parse::<f64>() => {
+                    format!("default = {}", super::options::float(&number))
+                }
+                _ => format!("default = {default}"),
+            });
+        }
+        let is_told = |name: &&String| self.layout == Layout::AsWritten || **name != camel_case(field.name());
+        if let Some(name) = field.json_name.as_ref().filter(is_told) {
+            special.push(format!("json_name = {}", quoted(name.as_bytes())));
+        }
+        self.bracketed(special, written!(field))
+    }
+
+    fn extension_ranges(&mut self, message: &DescriptorProto) -> Printed {
+        for declared in self.ordered(&message.extension_range, |range| (range.start().into(), "")) {
+            let options = self.bracketed(Vec::new(), written!(declared))?;
+            self.line(&format!("extensions {}{options};", range(declared.start(), declared.end() - 1, NUMBER_MAX)))?;
+        }
+        Ok(())
+    }
+
+    fn extends(&mut self, extensions: &[FieldDescriptorProto], nested: &mut Nested<'_>) -> Printed {
+        let fields = self.ordered(extensions, |field| (field.number().into(), field.extendee()));
+        // A group begins a block, so that messages can stand before it.
+        for fields in fields.chunk_by(|one, next| one.extendee == next.extendee && next.r#type() != Type::Group) {
+            self.make_way(fields, nested)?;
+            self.block(&format!("extend {}", fields[0].extendee()), |printer| {
+                fields.iter().try_for_each(|field| printer.field(field, nested))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn enums(&mut self, enums: &[EnumDescriptorProto]) -> Printed {
+        for declared in enums {
+            self.block(&format!("enum {}", declared.name()), |printer| {
+                let ranges: Vec<_> = declared.reserved_range.iter().map(|range| (range.start(), range.end())).collect();
+                printer.reserved(&ranges, i32::MAX, &declared.reserved_name)?;
+                printer.options(written!(declared))?;
+                // The first constant is the default, and so stays first.
+                let (first, rest) = declared.value.split_at(declared.value.len().min(1));
+                for constant in first.iter().chain(printer.ordered(rest, |constant| (constant.number().into(), ""))) {
+                    let options = printer.bracketed(Vec::new(), written!(constant))?;
+                    printer.line(&format!("{} = {}{options};", constant.name(), constant.number()))?;
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    fn reserved(&mut self, ranges: &[(i32, i32)], max: i32, names: &[String]) -> Printed {
+        for (first, last) in self.ordered(ranges, |range| (range.0.into(), "")) {
+            self.line(&format!("reserved {};", range(*first, *last, max)))?;
+        }
+        let names = self.ordered(names, |name| (0, name));
+        names.iter().try_for_each(|name| self.line(&format!("reserved \"{name}\";")))
+    }
+
+    fn service(&mut self, service: &ServiceDescriptorProto) -> Printed {
+        self.block(&format!("service {}", service.name()), |printer| {
+            printer.options(written!(service))?;
+            for method in &service.method {
+                let stream = |streams| if streams { "stream " } else { "" };
+                let input = [stream(method.client_streaming()), method.input_type()].concat();
+                let output = [stream(method.server_streaming()), method.output_type()].concat();
+                let head = format!("rpc {}({input}) returns ({output})", method.name());
+                match written!(method) {
+                    [] => printer.line(&format!("{head};"))?,
+                    options => printer.block(&head, |printer| printer.options(options))?,
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn options(&mut self, options: &[UninterpretedOption]) -> Printed {
+        self.assignments(options, self.indent)?.iter().try_for_each(|option| self.line(&format!("option {option};")))
+    }
+
+    fn bracketed(&self, special: Vec<String>, options: &[UninterpretedOption]) -> Result<String, Invalid> {
+        let is_single = special.len() + options.len() == 1;
+        let all = [special, self.assignments(options, self.indent + usize::from(!is_single))?].concat();
+        let margin = "  ".repeat(self.indent);
+        Ok(match &all[..] {
+            [] => String::new(),
+            [only] => format!(" [{only}]"),
+            _ => format!(" [\n{margin}  {}\n{margin}]", all.join(&format!(",\n{margin}  "))),
+        })
+    }
+
+    fn assignments(&self, options: &[UninterpretedOption], indent: usize) -> Result<Vec<String>, Invalid> {
+        let mut assignments = Vec::new();
+        for option in self.ordered(options, |option| (0, option.name.first().map_or("", |part| &part.name_part))) {
+            let parts = option.name.iter().map(|part| match part.is_extension {
+                true => format!("({})", part.name_part),
+                false => part.name_part.clone(),
+            });
+            let name = parts.collect::<Vec<_>>().join(".");
+            let is_named = option.name.iter().all(|part| is_dotted_name(part.name_part.trim_start_matches('.')));
+            let Some(value) = Constant::of(option).filter(|_| is_named) else {
+                let rule = format!("is malformed, or nested more than {NESTING_MAX} deep");
+                return Err(Invalid(format!("the option `{name:.300}` {rule}")));
+            };
+            let mut assignment = name + " = ";
+            value.print(&mut assignment, indent);
+            assignments.push(assignment);
+        }
+        Ok(assignments)
+    }
+}
+
+fn type_name(field: &FieldDescriptorProto) -> String {
+    field.type_name.clone().unwrap_or_else(|| keyword(field.r#type()))
+}
+
+fn range(first: i32, last: i32, max: i32) -> String {
+    match last {
+        _ if last == first => first.to_string(),
+        _ if last >= max => format!("{first} to max"),
+        _ => format!("{first} to {last}"),
+    }
+}

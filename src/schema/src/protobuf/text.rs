@@ -1,0 +1,98 @@
+//! `.proto` text to a descriptor whose names and options are as they were written.
+
+use prost_types::FileDescriptorProto;
+
+use super::tokens::{is_identifier, is_number, tokens};
+use super::{DECLARATIONS_MAX, EDITIONS, NAME_BYTES_MAX};
+use crate::{Invalid, TEXT_BYTES_MAX};
+
+pub fn parse(text: &str) -> Result<FileDescriptorProto, Invalid> {
+    let text = text.trim_start_matches('\u{feff}');
+    if tokens(text).next() == Some("edition") {
+        return Err(Invalid(EDITIONS.into()));
+    }
+    check_limits(text)?;
+    let text = &with_whole_ranges(text);
+    // Confluent's registry gives this name to a schema's own file.
+    let mut file = protox_parse::parse("default", text).map_err(|error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or(text);
+        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
+        Invalid(format!("line {}, column {column}: {:.300}", before.split('\n').count(), error.to_string()))
+    })?;
+    file.source_code_info = None;
+    Ok(file)
+}
+
+/// The parser takes options behind `extensions 5 to 5`, but not behind `extensions 5`.
+fn with_whole_ranges(text: &str) -> String {
+    let (mut whole, mut copied) = (String::new(), 0);
+    let (mut is_in_ranges, mut before) = (false, ["", ""]);
+    for token in tokens(text) {
+        if is_in_ranges && token == "[" && before[0] != "to" && is_number(before[1]) {
+            let at = token.as_ptr().addr() - text.as_ptr().addr();
+            whole.extend([&text[copied..at], " to ", before[1]]);
+            copied = at;
+        }
+        is_in_ranges = token == "extensions" || (is_in_ranges && is_of_range(&token));
+        before = [before[1], token];
+    }
+    whole + &text[copied..]
+}
+
+fn is_of_range(token: &&str) -> bool {
+    matches!(*token, "," | "to" | "max" | "-" | "+") || is_number(token)
+}
+
+pub fn check_size(bytes: usize) -> Result<(), Invalid> {
+    if bytes > TEXT_BYTES_MAX {
+        return Err(Invalid(format!("the schema has more than {TEXT_BYTES_MAX} bytes")));
+    }
+    Ok(())
+}
+
+/// Keeps the parser's memory linear. It copies the name behind `extend` for each field, and the options behind
+/// `extensions` for each range.
+pub fn check_limits(text: &str) -> Result<(), Invalid> {
+    check_size(text.len())?;
+    if declarations(text) > DECLARATIONS_MAX {
+        return Err(Invalid(format!("the schema has more than {DECLARATIONS_MAX} declarations")));
+    }
+    let (mut tokens, mut copied_bytes) = (tokens(text).peekable(), 0usize);
+    while let Some(token) = tokens.next() {
+        if token == "extend" {
+            let name = std::iter::from_fn(|| tokens.next_if(|token| *token == "." || is_identifier(token)));
+            if name.map(str::len).sum::<usize>() > NAME_BYTES_MAX + 1 {
+                return Err(Invalid(format!("the name behind `extend` has more than {NAME_BYTES_MAX} bytes")));
+            }
+        } else if token == "extensions" {
+            let copies = std::iter::from_fn(|| tokens.next_if(is_of_range)).filter(|token| *token == ",").count();
+            // The list is looked at again by this loop: it may be none, and have a real statement in it.
+            if let Some(open) = tokens.peek().filter(|token| copies > 0 && **token == "[") {
+                let list = &text[open.as_ptr().addr() - text.as_ptr().addr()..];
+                copied_bytes = copied_bytes.saturating_add(copies.saturating_mul(list_bytes(list)));
+            }
+            if copied_bytes > TEXT_BYTES_MAX {
+                return Err(Invalid(format!(
+                    "the options of the extension ranges have more than {TEXT_BYTES_MAX} bytes"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// At most so many.
+pub fn declarations(text: &str) -> usize {
+    tokens(text).filter(|token| matches!(*token, ";" | "," | "{")).count()
+}
+
+/// Of the list of options with which `text` begins, up to the `]` that stands outside all braces.
+fn list_bytes(text: &str) -> usize {
+    let mut braces = 0;
+    let inside = tokens(text).take_while(|token| {
+        braces += i32::from(*token == "{") - i32::from(*token == "}");
+        *token != "]" || braces > 0
+    });
+    // The parser writes a number such as 1e300 out.
+    inside.map(|token| if is_number(token) { token.len().max(300) } else { token.len() }).sum()
+}

@@ -1,0 +1,107 @@
+//! The words, strings and signs of `.proto` text, for the two places that the parser leaves to us: the limits that must
+//! hold before it runs, and the text between the braces of an option.
+
+use std::fmt::Write;
+
+/// The tokens without comments. A string has its quotes, and a dotted name comes in parts.
+pub fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        loop {
+            text = text.trim_start();
+            let end = match text.as_bytes() {
+                [] => return None,
+                [b'/', b'/', ..] | [b'#', ..] => text.find('\n'),
+                [b'/', b'*', ..] => text[2..].find("*/").map(|at| at + 4),
+                _ => break,
+            };
+            text = &text[end.unwrap_or(text.len())..];
+        }
+        let (token, rest) = text.split_at(length(text));
+        text = rest;
+        Some(token)
+    })
+}
+
+fn length(text: &str) -> usize {
+    let end = match text.as_bytes()[0] {
+        quote @ (b'"' | b'\'') => {
+            let mut is_escaped = false;
+            let last = text.bytes().skip(1).position(|byte| {
+                let ends = byte == b'\n' || (byte == quote && !is_escaped);
+                is_escaped = byte == b'\\' && !is_escaped;
+                ends
+            });
+            last.map(|at| at + 2)
+        }
+        b'0'..=b'9' => {
+            let is_of_number = |pair: &[u8]| is_of_word(pair[1]) || matches!(pair, [_, b'.'] | [b'e', b'-']);
+            text.as_bytes().windows(2).position(|pair| !is_of_number(pair)).map(|at| at + 1)
+        }
+        first if is_of_word(first) => text.bytes().position(|byte| !is_of_word(byte)),
+        _ => text.chars().next().map(char::len_utf8),
+    };
+    end.unwrap_or(text.len())
+}
+
+fn is_of_word(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_'
+}
+
+pub fn is_identifier(text: &str) -> bool {
+    text.bytes().next().is_some_and(|first| !first.is_ascii_digit()) && text.bytes().all(is_of_word)
+}
+
+pub fn is_number(token: &str) -> bool {
+    token.starts_with(|first: char| first.is_ascii_digit())
+}
+
+pub fn is_dotted_name(text: &str) -> bool {
+    text.split('.').all(is_identifier)
+}
+
+/// A string literal. UTF-8 stays legible.
+pub fn quoted(bytes: &[u8]) -> String {
+    let mut text = String::from('"');
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            match letter {
+                '"' | '\\' | '\0'..='\x1f' | '\x7f' => text += &escaped(&[letter as u8]),
+                _ => text.push(letter),
+            }
+        }
+        text += &escaped(chunk.invalid());
+    }
+    text + "\""
+}
+
+/// With C's escapes, as a descriptor holds the default of `bytes`.
+pub fn escaped(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for &byte in bytes {
+        _ = match byte {
+            b'\n' | b'\r' | b'\t' | b' '..=b'~' => write!(text, "{}", byte.escape_ascii()),
+            _ => write!(text, "\\{byte:03o}"),
+        };
+    }
+    text
+}
+
+pub fn unescaped(text: &str) -> Option<Vec<u8>> {
+    let (mut bytes, mut rest) = (Vec::new(), text);
+    while let Some((plain, escape)) = rest.split_once('\\') {
+        bytes.extend(plain.bytes());
+        let number = |start: usize, radix: u32, digits_max: usize| {
+            let digits = escape[start..].chars().take(digits_max).take_while(|digit| digit.is_digit(radix)).count();
+            Some((u8::from_str_radix(&escape[start..start + digits], radix).ok()?, start + digits))
+        };
+        let (byte, length) = match escape.bytes().next()? {
+            b'0'..=b'7' => number(0, 8, 3)?,
+            b'x' | b'X' => number(1, 16, 2)?,
+            sign => (b"\x07\x08\x0c\n\r\t\x0b\\'\"?"[b"abfnrtv\\'\"?".iter().position(|&known| known == sign)?], 1),
+        };
+        bytes.push(byte);
+        rest = &escape[length..];
+    }
+    bytes.extend(rest.bytes());
+    Some(bytes)
+}

@@ -1,0 +1,177 @@
+//! Who gets to the controls and the page, and what is said of bad input.
+
+use super::*;
+use crate::security::{SETTINGS, acl, connect_at};
+use kafka_protocol::messages::CreateAclsRequest;
+use ottla_core::acl::{Operation, Permission, ResourceType};
+
+const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+#[test]
+fn what_is_not_switched_on_is_not_there() {
+    let node = Controlled::of(&[], |options| options.test_controls = false);
+    assert_eq!([node.send("POST", "/control/reset", "{}").0, node.send("GET", "/", "").0], [404, 200]);
+    assert_eq!(node.ask("node", json!({}))["controls"], false);
+    let node = Controlled::of(&[], |options| options.ui = false);
+    assert_eq!([node.send("GET", "/", "").0, node.send("GET", "/main.js", "").0], [404, 404]);
+    assert_eq!([node.send("POST", "/api/topics", "{}").0, node.send("POST", "/control/reset", "").0], [405, 200]);
+}
+
+#[test]
+fn another_site_gets_nothing_but_probes() {
+    let mut node = Controlled::with(&[]);
+    create(&mut node.broker.connect(), "t", 1, &[]);
+    for headers in [
+        "Host: localhost:1\r\nOrigin: http://example.org\r\n",
+        "Host: localhost:1\r\nOrigin: http://localhost:2\r\n",
+        "Host: localhost:1\r\nOrigin: null\r\n",
+        "Origin: http://localhost\r\n",
+        "Host: example.org\r\n",
+        "Host: example.org\r\nOrigin: http://example.org\r\n",
+    ] {
+        node.headers = headers.into();
+        for (method, path) in
+            [("POST", "/control/reset"), ("POST", "/api/topics"), ("GET", "/"), ("OPTIONS", "/control/faults")]
+        {
+            assert_eq!(node.send(method, path, "").0, 403, "{method} {path} with {headers}");
+        }
+        assert_eq!(node.send("GET", "/ready", "").0, 200);
+    }
+    node.headers = "Host: localhost:1\r\nOrigin: http://localhost:1\r\n".into();
+    assert_eq!(node.ask("topics", json!({}))["total"], 1);
+}
+
+#[test]
+fn a_mistake_is_named_with_what_is_allowed_and_changes_nothing() {
+    let node = Controlled::with(&[]);
+    create(&mut node.broker.connect(), "t", 1, &[]);
+    for (control, body, status, said) in [
+        ("rest", json!({}), 400, "(did you mean reset?); allowed are faults, "),
+        ("reset", json!({ "snapshott": "a" }), 400, "\"snapshott\" is not known (did you mean snapshot?)"),
+        ("reset", json!({ "snapshot": "a" }), 404, "there is no snapshot \"a\""),
+        ("reset", json!([]), 400, "allowed is a JSON object"),
+        (
+            "faults",
+            json!({ "api": "Prodce", "disconnect": true }),
+            400,
+            "(did you mean Produce?); allowed are Produce, Fetch",
+        ),
+        ("faults", json!({ "api": "Produce", "error": "NONE" }), 400, "allowed are UNKNOWN_SERVER_ERROR, "),
+        ("faults", json!({ "api": "Produce" }), 400, "exactly one of error, delay_ms, disconnect, lose_reply"),
+        ("faults", json!({ "api": "Produce", "delay_ms": 1, "disconnect": true }), 400, "exactly one of"),
+        (
+            "faults",
+            json!({ "api": "Fetch", "delay_ms": "1" }),
+            400,
+            "delay_ms is \"1\": allowed is a whole number from 0",
+        ),
+        ("faults", json!({ "api": "Fetch", "delay_ms": 1, "times": 0 }), 400, "times is 0"),
+        ("faults", json!({ "api": "Fetch", "delay_ms": 1, "partition": 0 }), 400, "needs its topic"),
+        (
+            "faults",
+            json!({ "api": "Fetch", "delay_ms": 1, "group": "g" }),
+            400,
+            "allowed are topic, partition, client_id",
+        ),
+        ("clock", json!({}), 400, "advance_ms is needed"),
+        ("clock", json!({ "advance_ms": -1 }), 400, "advance_ms is -1"),
+        ("clock", json!({ "advance_ms": u64::MAX }), 400, "allowed is a whole number"),
+        ("snapshots", json!({ "name": "../a" }), 400, "allowed is 1 to 64"),
+        ("rebalance", json!({ "group": "g" }), 404, "there is no group \"g\""),
+        ("fence", json!({ "transactional_id": "x" }), 404, "there is no transactional id \"x\""),
+        ("leader", json!({ "topic": "t", "partition": 1 }), 404, "it has 0 to 0"),
+        ("leader", json!({ "topic": "t", "partition": 0 }), 409, "its in-sync replicas are [1]"),
+        ("produce", json!({ "topic": "t", "headers": { "a": "b" } }), 400, "allowed is [[name, value], …]"),
+    ] {
+        let refusal = node.refusal(&format!("/control/{control}"), body.clone());
+        assert!(refusal.0 == status && refusal.1.contains(said), "{control} {body}: {refusal:?}");
+    }
+    assert_eq!(node.send("POST", "/control/reset", "{").0, 400);
+    assert_eq!(node.send("GET", "/control/reset", "").0, 405);
+    assert_eq!(node.send("POST", "/control/reset", &format!("[{}0]", "0,".repeat(50_000))).0, 413);
+    let announced = send(node.admin, "POST /control/reset HTTP/1.1\r\nContent-Length: 4194305\r\n\r\n");
+    assert!(announced.starts_with("HTTP/1.1 413"), "{announced}");
+    assert_eq!(node.ask("topics", json!({}))["topics"][0]["records"], 0);
+    assert_eq!(node.call("GET", "/control/faults", json!({})), json!({ "faults": [] }));
+    assert_eq!(node.send("GET", "/control/clock", "\u{feff}{}\r\n").0, 200);
+}
+
+#[test]
+fn a_user_sees_and_does_what_the_acls_allow() {
+    let mut node = Controlled::with(SETTINGS);
+    let mut admin = connect_at(node.broker.address, "admin");
+    for topic in ["mine", "listed", "theirs"] {
+        create(&mut admin, topic, 1, &[("retention.ms", "-1")]);
+        produce(&mut admin, topic, batch(&["a"]));
+        for group in ["g", "hidden"] {
+            find_coordinator(&mut admin, group);
+            assert_eq!(
+                crate::groups::commit(&mut admin, &crate::groups::commit_request(group, topic, "", -1, &[(0, 0)]), 8),
+                [(0, 0)]
+            );
+        }
+    }
+    let allow = |operation, kind, name| acl(Permission::Allow, "alice", operation, kind, name);
+    let acls = vec![
+        allow(Operation::Read, ResourceType::Topic, "mine"),
+        allow(Operation::Describe, ResourceType::Topic, "listed"),
+        allow(Operation::Describe, ResourceType::Group, "g"),
+    ];
+    admin.call(&CreateAclsRequest::default().with_creations(acls), 3);
+    for login in [None, Some(("alice", "bob")), Some(("nobody", "")), Some(("alice\0alice", "alice"))] {
+        login.into_iter().for_each(|(user, password)| node.log_in(user, password));
+        assert_eq!([node.refusal("/api/node", json!({})).0, node.refusal("/control/reset", json!({})).0], [401, 401]);
+    }
+    node.log_in("alice", "alice");
+    assert_eq!(each(&node.ask("topics", json!({ "internal": true }))["topics"], "name"), json!(["listed", "mine"]));
+    assert_eq!(node.ask("topic", json!({ "topic": "mine" }))["configs"], json!([]));
+    assert_eq!(each(&node.ask("records", json!({ "topic": "mine" }))["records"], "offset"), json!([0]));
+    assert_eq!(
+        node.ask("groups", json!({}))["groups"],
+        json!([{ "name": "g", "type": "classic", "state": "Empty", "lag": 2 }])
+    );
+    assert_eq!(each(&node.ask("group", json!({ "group": "g" }))["offsets"], "topic"), json!(["listed", "mine"]));
+    assert_eq!(node.ask("brokers", json!({}))["brokers"][0]["endpoints"], json!([]));
+    for (path, body) in [
+        ("/api/records", json!({ "topic": "listed" })),
+        ("/api/record", json!({ "topic": "listed", "partition": 0, "offset": 0 })),
+        ("/api/topic", json!({ "topic": "theirs" })),
+        ("/api/topic", json!({ "topic": "absent" })),
+        ("/api/group", json!({ "group": "hidden" })),
+        ("/api/requests", json!({})),
+        ("/control/reset", json!({})),
+        ("/control/step", json!({})),
+    ] {
+        assert_eq!(node.refusal(path, body).0, 403, "{path}");
+    }
+    node.log_in("admin", "admin");
+    node.control("reset", json!({}));
+}
+
+#[test]
+fn a_node_with_logins_and_no_authorizer_needs_a_login_too() {
+    let settings: Vec<_> = SETTINGS.iter().copied().filter(|it| *it != AUTHORIZER).collect();
+    let mut node = Controlled::with(&settings);
+    assert_eq!(node.refusal("/api/topics", json!({})).0, 401);
+    node.log_in("bob", "bob");
+    assert_eq!(node.ask("node", json!({}))["user"], "bob");
+}
+
+#[test]
+fn with_an_authorizer_and_no_logins_the_controls_are_those_of_anonymous() {
+    let node = Controlled::with(&[AUTHORIZER, "super.users=User:ANONYMOUS"]);
+    node.control("reset", json!({}));
+    assert!(node.refusal("/api/topics", json!({})).1.contains("none of its listeners has PLAIN or SCRAM"));
+    let node = Controlled::with(&[AUTHORIZER]);
+    assert_eq!(node.refusal("/control/reset", json!({})).0, 403);
+}
+
+#[test]
+fn a_step_that_has_waited_for_a_frozen_node_is_not_taken() {
+    let node = Controlled::with(&[]);
+    node.advance(DAY_MS);
+    for (sent_ms, status, ahead_ms) in [(now_ms() - 5000, 408, DAY_MS), (now_ms() + DAY_MS, 200, 0)] {
+        assert_eq!(node.send("POST", "/control/step", &json!([sent_ms, "Forget"]).to_string()).0, status);
+        assert_eq!(node.call("GET", "/control/clock", json!({}))["ahead_ms"], ahead_ms);
+    }
+}

@@ -1,0 +1,86 @@
+//! The test controls and the page's data, with raw requests. Stock clients and clusters are in the suite `controls`.
+
+mod clock;
+mod faults;
+mod guards;
+mod page;
+mod reset;
+
+use crate::admin_listener::send;
+use crate::fixture::*;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ottla_broker::boot::Options;
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+
+const DAY_MS: i64 = 86_400_000;
+
+/// A node with the controls and the page.
+struct Controlled {
+    broker: Broker,
+    admin: SocketAddr,
+    /// Lines that each request has.
+    headers: String,
+    dir: tempfile::TempDir,
+}
+
+impl Controlled {
+    fn with(settings: &[&str]) -> Controlled {
+        Controlled::of(settings, |_| ())
+    }
+
+    fn of(settings: &[&str], change: impl FnOnce(&mut Options)) -> Controlled {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, mut options) = (dir.path().join("admin"), Broker::options(dir.path(), settings));
+        (options.admin_listener, options.admin_file) = (Some("0".into()), Some(file.clone()));
+        (options.test_controls, options.ui) = (true, true);
+        change(&mut options);
+        let broker = Broker::of(options);
+        let admin = std::fs::read_to_string(file).unwrap().trim().strip_prefix("http://").unwrap().parse().unwrap();
+        Controlled { broker, admin, headers: "Host: localhost\r\n".into(), dir }
+    }
+
+    fn log_in(&mut self, user: &str, password: &str) {
+        self.headers = format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")));
+    }
+
+    /// The status and the body.
+    fn send(&self, method: &str, path: &str, body: &str) -> (u16, String) {
+        let request =
+            format!("{method} {path} HTTP/1.1\r\n{}Content-Length: {}\r\n\r\n{body}", self.headers, body.len());
+        let answer = send(self.admin, &request);
+        let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no response: {answer:?}"));
+        (head[9..12].parse().unwrap(), body.to_owned())
+    }
+
+    fn call(&self, method: &str, path: &str, body: Value) -> Value {
+        let (status, answer) = self.send(method, path, &body.to_string());
+        assert_eq!(status, 200, "{path} {body}: {answer}");
+        serde_json::from_str(&answer).unwrap()
+    }
+
+    fn control(&self, name: &str, body: Value) -> Value {
+        self.call("POST", &format!("/control/{name}"), body)
+    }
+
+    fn ask(&self, question: &str, body: Value) -> Value {
+        self.call("POST", &format!("/api/{question}"), body)
+    }
+
+    /// The status and the sentence.
+    fn refusal(&self, path: &str, body: Value) -> (u16, String) {
+        let (status, answer) = self.send("POST", path, &body.to_string());
+        let answer: Value = serde_json::from_str(&answer).unwrap();
+        (status, answer["error"].as_str().unwrap_or_else(|| panic!("{path} {body}: {answer}")).to_owned())
+    }
+
+    fn advance(&self, ms: i64) {
+        self.control("clock", json!({ "advance_ms": ms }));
+    }
+}
+
+/// One field of each element of a list.
+fn each(list: &Value, field: &str) -> Value {
+    list.as_array().unwrap().iter().map(|it| it[field].clone()).collect()
+}
