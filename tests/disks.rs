@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const STORAGE_ERROR: i16 = 56;
 const LEADER_NOT_AVAILABLE: i16 = 5;
 const COORDINATOR_NOT_AVAILABLE: i16 = 15;
@@ -351,10 +352,6 @@ fn topics_that_were_made_without_room_or_descriptors_serve_once_there_are_some()
 fn one_directory_is_offline(world: &World, client: &mut Client, topic: &str, lost: i32, kept: i32) {
     let mut other = world.connect();
     wait_for("the failure", || fetch_code(&mut other, topic, lost) == STORAGE_ERROR);
-    let refused = produce_code(client, topic, lost);
-    assert_eq!(refused, STORAGE_ERROR);
-    assert_eq!(produce_code(client, topic, kept), 0);
-    assert_eq!(fetch_code(client, topic, kept), 0);
     // The controller has heard of it.
     wait_for("no leader", || {
         let answer = metadata(client, topic);
@@ -363,6 +360,17 @@ fn one_directory_is_offline(world: &World, client: &mut Client, topic: &str, los
             && partition.leader_id == BrokerId(-1)
             && partition.offline_replicas == [BrokerId(1)]
     });
+    // Another thread takes the replica offline. Until then it is one that does not lead, as in Kafka.
+    wait_for("the replica to be offline", || match produce_code(client, topic, lost) {
+        NOT_LEADER_OR_FOLLOWER => false,
+        refused => {
+            assert_eq!(refused, STORAGE_ERROR);
+            true
+        }
+    });
+    assert_eq!(fetch_code(client, topic, lost), STORAGE_ERROR);
+    assert_eq!(produce_code(client, topic, kept), 0);
+    assert_eq!(fetch_code(client, topic, kept), 0);
 }
 
 #[test]
