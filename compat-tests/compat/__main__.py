@@ -110,6 +110,10 @@ def main():
     bank = suite("transactions", "transactions of four libraries while clients and nodes fail ($OTTLA_ROUNDS times)")
     bank.add_argument("--only", default="", help="a regular expression that names of faults match; default: all")
     suites.add_parser("upgrade", help="a cluster moves from each release to this build and back, under load ($OTTLA_UPGRADE=full: all of it)")
+    moving = suite("live-move", "a running cluster of Apache Kafka becomes Ottla and goes back, as docs/migrate.md says")
+    moving.add_argument("--only", action="append", metavar="CASE", help="default: under-kafka")
+    moving.add_argument("--full", action="store_true", help="all cases")
+    moving.add_argument("--seconds", type=float, default=3600, help="how long the case `soak` begins new rounds")
     security = suites.add_parser("security", help="TLS, SASL and ACLs with stock clients and tools ($OTTLA_TEST_SIZE=full: Java 8, a mixed cluster)")
     security.add_argument("--against", "--target", dest="target", choices=["ottla", "kafka"], default="ottla", help="the broker under test")
     security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster"], help="a part; default: all")
@@ -288,6 +292,9 @@ def main():
     if args.suite == "upgrade":
         from . import upgrade
         return upgrade.main()
+    if args.suite == "live-move":
+        from . import live_move
+        return live_move.main(args.target, args.only, args.full, args.seconds)
     if args.suite == "security":
         from .secured import suite as secured
         return secured.main(args.target, args.only)

@@ -63,7 +63,7 @@ def run_cluster(target: str, report: summary.Report, seed: int, names: list[str]
             report.check(case, False, why)
         else:
             report.check(case, True)
-            judge(report, seed, bank.history)
+            judge(report, f"seed {seed}", bank.history)
         ill = [node.id for node in cluster.nodes if b"panicked" in node.log.read_bytes() or node.process and node.process.poll() is not None]
         report.check(f"seed {seed}: no node panics or ends by itself", not ill, f"nodes {ill}")
         cluster.has_failed = len(report.failed) > failed_before
@@ -83,11 +83,11 @@ def run_rounds(bank: Bank, names: list[str], rounds: int) -> None:
     bank.goes_on()
 
 
-def judge(report: summary.Report, seed: int, history: History) -> None:
+def judge(report: summary.Report, case: str, history: History) -> None:
     facts = rules.Facts(history)
     for name, rule in rules.RULES.items():
         found = list(rule(facts))
-        report.check(f"seed {seed}: {name}", not found, f"{len(found)} times: {'; '.join(found[:5])}")
+        report.check(f"{case}: {name}", not found, f"{len(found)} times: {'; '.join(found[:5])}")
     asked = [transaction for transaction in history.transactions if transaction.commit_asked < NEVER]
     unsure = [transaction for transaction in asked if not transaction.is_confirmed]
     print(f"  {len(asked) - len(unsure)} transactions committed, {len(history.transactions) - len(asked)} aborted or abandoned, "

@@ -16,9 +16,9 @@ SECONDS_MAX = 180
 
 
 class Bank:
-    def __init__(self, cluster: nodes.Cluster, log: TextIO, draw: random.Random) -> None:
-        self.cluster, self.draw = cluster, draw
-        self.history = History({library.name: library.source for library in LIBRARIES})
+    def __init__(self, cluster: nodes.Cluster, log: TextIO, draw: random.Random, libraries: list[Library] = LIBRARIES) -> None:
+        self.cluster, self.draw, self.libraries = cluster, draw, libraries
+        self.history = History({library.name: library.source for library in libraries})
         self.shared = Shared(cluster.bootstrap, self.history, log)
         self.version = 2
         # All that ever were, and those that have no successor.
@@ -31,7 +31,7 @@ class Bank:
     def open(self) -> None:
         self.audit("create")
         self.audit("follow")
-        for library in LIBRARIES:
+        for library in self.libraries:
             self.hire(Teller, library)
             self.hire(Copier, library)
         self.goes_on()

@@ -1,0 +1,56 @@
+"""Requests that a broker hands to the controller get the same replies through Ottla's broker as through Kafka's.
+
+Both are under one controller of Kafka. The requests are in compat-tests/live-move/forwarded.cases. Each is sent in
+every version, by a super user, by a user with rights to some topics, and by one without rights.
+"""
+
+import json
+import re
+
+from .. import cache, cases, nodes, replies, rights
+from ..cluster import Stuck
+from ..secured.stage import jaas
+from .stage import Case, Stage
+
+CASES = cache.COMPAT / "live-move" / "forwarded.cases"
+USERS = ("admin", "topic_create", "nobody")
+CLIENT = {
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "PLAIN",
+    "sasl.jaas.config": jaas("PLAIN", username="admin", password=rights.PASSWORD),
+}
+
+
+def run(case: Case) -> None:
+    corpus, rules = cases.parse(CASES), replies.Rules.load()
+    settings = {**rights.settings(), **corpus.settings}
+    with replies.WireJvm() as jvm, Stage(case, 2, 1, settings, CLIENT, moved=[1]) as stage:
+        stage.place("there", "1:2")
+        allow = "--allow-principal User:topic_create --operation Create --topic new- --resource-pattern-type prefixed"
+        stage.tool(f"kafka-acls --add {allow}")
+        ours, kafka = (ask(replies.Runner(jvm, node, corpus), node) for node in stage.brokers)
+        for one, other in zip(ours, kafka, strict=True):
+            got, expected = (normal(rules, reply, stage) for reply in (one, other))
+            case.check(one.name, got == expected, f"\n  {got}\ninstead of\n  {expected}")
+
+
+def ask(runner: replies.Runner, node: nodes.Node) -> list[replies.Reply]:
+    runner.turn_to(node)
+    for user in USERS:
+        secret = json.dumps({"authBytes": f"\0{user}\0{rights.PASSWORD}"})
+        for line in (f"@{user} SaslHandshake@1 {{mechanism:'PLAIN'}}", f"@{user} SaslAuthenticate@2 {secret}"):
+            step = cases.parse_step(line, line)
+            _, _, reply = runner.run_step(step, int(step.version), {})
+            if replies.at(reply, "/errorCode") != 0:
+                raise Stuck(f"{user} cannot log in at node {node.id}: {reply}")
+        for case in runner.corpus.cases:
+            # With the broker in the title, $NEW is another name at each.
+            runner.run_case(case, {"who": user, "broker": str(node.id)})
+    return list(runner.replies)
+
+
+def normal(rules: replies.Rules, reply: replies.Reply, stage: Stage) -> str:
+    text = json.dumps(rules.normal(reply, stage.node(1)))
+    text = re.sub(r'(?<="resourceType": 8, "resourceName": ")\d', "<the broker>", text)
+    # Kafka prints its request object, with the ports and times of the connection.
+    return re.sub(r"Request Request\(processor=.*?\) needs ", "Request needs ", text)

@@ -1,0 +1,112 @@
+"""The clients that work while a cluster moves: numbers from librdkafka, and the bank of the suite `transactions`."""
+
+import contextlib
+import json
+import random
+from collections.abc import Iterator
+from typing import TextIO
+
+from .. import cache, clients, transactions
+from ..secured.stage import Settings
+from ..transactions import programs
+from ..transactions.bank import Bank
+from ..transactions.history import COPIES, LEDGER, Producer
+from ..transactions.workers import Copier, Teller, Worker
+from . import replicas
+from .stage import Stage
+
+PLAIN, COMPACTED = "plain", "compacted"
+COMPACTION = "--config cleanup.policy=compact --config segment.ms=3000 --config min.cleanable.dirty.ratio=0.01"
+# Of each partition: more than can have been on their way (UNANSWERED_MAX in counter.py).
+RECORDS = 60
+# The defaults of Java's client for requests, sessions and transactions.
+TIMEOUTS_MS = ["30000", "45000", "60000"]
+JAVA, PYTHON, GO = programs.LIBRARIES[:3]
+
+
+class Patient(Worker):
+    """With the time-outs that applications have, it keeps its producer unless that reports an error."""
+
+    def launch(self) -> programs.Client:
+        command = [*self.library.command(), self.shared.bootstrap, *TIMEOUTS_MS]
+        return programs.Client(self.name, command, self.shared.log)
+
+    def needs_new_epoch(self, producer: Producer) -> bool:
+        return False
+
+
+class PatientTeller(Patient, Teller):
+    pass
+
+
+class PatientCopier(Patient, Copier):
+    pass
+
+
+class Load:
+    def __init__(self, stage: Stage, counter: programs.Client, bank: Bank | None) -> None:
+        self.stage, self.counter, self.bank = stage, counter, bank
+
+    def goes_on(self) -> None:
+        """Waits until every client has had something acknowledged that it sent from now on."""
+        before = self.progress()
+        self.stage.wait(
+            "records are not acknowledged",
+            lambda: all(now >= then + RECORDS for now, then in zip(self.progress(), before, strict=True)),
+        )
+        if self.bank:
+            self.bank.goes_on()
+
+    def progress(self) -> list[int]:
+        return list(map(int, self.counter.ask("progress")))
+
+    def gap_ms(self) -> int:
+        """The longest that a record waited for its acknowledgement since this was last asked."""
+        return int(self.counter.ask("gap")[0])
+
+    def check_no_restart(self) -> None:
+        assert self.bank
+        producers, errors = self.bank.history.producers, self.bank.history.errors
+        is_kept = len(producers) == len(self.bank.hired) and not errors
+        self.stage.case.check("no client gets an error, or begins anew", is_kept, errors[:5] or producers)
+
+    def judge(self) -> None:
+        """Ends the load, and then the brokers."""
+        stage, case = self.stage, self.stage.case
+        self.goes_on()
+        for rule, faults in json.loads(" ".join(self.counter.ask("judge", seconds=600))).items():
+            case.check(rule, not faults, faults[:5])
+        if self.bank:
+            self.bank.settle()
+            transactions.judge(case.report, case.name, self.bank.history)
+        stage.is_in_sync()
+        replicas.compare(stage, [PLAIN, *([LEDGER, COPIES] if self.bank else [])], 3, [COMPACTED])
+
+
+@contextlib.contextmanager
+def running(stage: Stage, client: Settings | None = None, with_bank: bool = False) -> Iterator[Load]:
+    """`client` has settings of librdkafka."""
+    stage.place(PLAIN, "1:2:3,2:3:1,3:1:2")
+    stage.place(COMPACTED, "1:3:2,2:1:3,3:2:1", COMPACTION)
+    settings = json.dumps({"bootstrap.servers": stage.bootstrap, **(client or {})})
+    command = [clients.python("librdkafka")[0], cache.COMPAT / "live-move" / "counter.py", settings]
+    with contextlib.ExitStack() as stack:
+        log = stack.enter_context(open(stage.directory / "clients.log", "a", buffering=1))
+        counter = programs.Client("counter", command, log)
+        stack.callback(counter.kill)
+        load = Load(stage, counter, stack.enter_context(banking(stage, log)) if with_bank else None)
+        load.goes_on()
+        yield load
+
+
+@contextlib.contextmanager
+def banking(stage: Stage, log: TextIO) -> Iterator[Bank]:
+    # No copier in Python: librdkafka can hang in send_offsets_to_transaction when a coordinator leaves, also Kafka's.
+    with contextlib.closing(Bank(stage, log, random.Random(1), [JAVA, GO])) as bank:
+        bank.audit("create")
+        bank.audit("follow")
+        for library in (JAVA, PYTHON, GO):
+            bank.hire(PatientTeller, library)
+        for library in (JAVA, GO):
+            bank.hire(PatientCopier, library)
+        yield bank

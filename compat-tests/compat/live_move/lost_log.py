@@ -1,0 +1,44 @@
+"""A partition's directory is removed from a stopped leader under Kafka's controller. No acknowledged record is lost.
+
+Kafka's own broker leads again with its empty log if it was the last to stop: that fails with the target `kafka`.
+"""
+
+import shutil
+
+from . import replicas
+from .stage import KAFKA, OTTLA, Case, Stage
+
+TOPIC = "kept"
+
+
+def run(case: Case) -> None:
+    with Stage(case, 2, 1, moved=[1]) as stage:
+        ours, kafka = stage.brokers
+        written: list[str] = []
+        stage.place(TOPIC, "1:2")
+
+        def write(phase: str) -> None:
+            stage.is_in_sync()
+            stage.is_led(TOPIC, ours.id, in_sync=2)
+            written.append(phase)
+            stage.write(TOPIC, [phase])
+            found = stage.read(TOPIC)
+            case.check(f"{phase}: the leader has all records", found == written, found)
+
+        def lose() -> None:
+            shutil.rmtree(ours.data / f"{TOPIC}-0")
+            stage.start([ours], OTTLA)
+
+        write("at first")
+        stage.stop([ours])
+        lose()
+        write("after a stop")
+        ours.kill()
+        lose()
+        write("after a kill")
+        stage.stop([kafka])
+        stage.stop([ours])
+        lose()
+        stage.start([kafka], KAFKA)
+        write("after it was the last to stop")
+        replicas.compare(stage, [TOPIC], copies=2)

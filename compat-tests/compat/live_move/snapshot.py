@@ -1,0 +1,50 @@
+"""A new broker joins a controller of Kafka that has trimmed its log. Then Kafka's broker starts on its snapshots."""
+
+from .. import nodes
+from .stage import KAFKA, OTTLA, Case, Stage, logged
+
+SETTINGS = {
+    "metadata.log.max.record.bytes.between.snapshots": "2000",
+    "metadata.log.segment.ms": "2000",
+    "metadata.max.retention.bytes": "1",
+}
+
+
+def run(case: Case) -> None:
+    with Stage(case, 2, 1, SETTINGS, absent=[2]) as stage:
+        kafka, ours = stage.brokers
+        [controller] = stage.controllers
+        stage.place("early", "1", "--config retention.ms=123456789")
+        # Kafka looks once a minute for segments to remove.
+        stage.wait("the controller does not trim its log", lambda: offsets(controller, "log")[0] > 0)
+
+        stage.start([ours], OTTLA)
+        stage.place("late", "2", "--config min.insync.replicas=1")
+        stage.write("late", ["one"])
+        fetched = offsets(controller, "log")[-1]
+        stage.wait("the broker writes no snapshot", lambda: offsets(ours, "checkpoint")[-1] > fetched)
+        stage.wait("the broker does not trim its log", lambda: offsets(ours, "log")[0] > fetched)
+        # From here on only the new broker answers.
+        stage.stop([kafka])
+        knows_all(stage, "from the controller's snapshot")
+
+        stage.stop([ours])
+        stage.start([ours], OTTLA)
+        knows_all(stage, "from its own snapshot")
+        stage.stop([ours])
+        written = offsets(ours, "checkpoint")
+        stage.start([ours], KAFKA)
+        loaded = [offset for offset in written if f"handleLoadSnapshot({offset:020}" in logged(ours)]
+        case.check("Kafka's broker loads a snapshot that it finds", loaded, f"none of {written}")
+        knows_all(stage, "as Kafka")
+
+
+def offsets(node: nodes.Kafka, suffix: str) -> list[int]:
+    """Where the segments of its metadata log begin, or its snapshots end."""
+    return sorted(int(file.name[:20]) for file in (node.data / "__cluster_metadata-0").glob(f"*.{suffix}")) or [0]
+
+
+def knows_all(stage: Stage, how: str) -> None:
+    stage.shows("kafka-configs --describe --topic early", "retention.ms=123456789")
+    found = stage.read("late")
+    stage.case.check(f"the broker serves {how}", found == ["one"], found)

@@ -1,0 +1,106 @@
+"""Four brokers of both kinds and three controllers go through one fault after the other, under load.
+
+The seed is printed, and OTTLA_SEED repeats what is drawn from it (the interleaving is the machine's).
+"""
+
+import json
+import os
+import random
+import time
+
+from .. import nodes
+from ..transactions.history import COPIES, LEDGER
+from . import load, replicas
+from .stage import KAFKA, OTTLA, Case, Stage
+
+
+class Faults:
+    def __init__(self, stage: Stage, running: load.Load, draw: random.Random) -> None:
+        self.stage, self.load, self.draw = stage, running, draw
+        self.deleted = 0
+
+    def kill_ottla(self) -> None:
+        self.kill(self.broker(self.stage.case.target))
+
+    def kill_kafka(self) -> None:
+        self.kill(self.broker(KAFKA))
+
+    def kill_controller(self) -> None:
+        self.kill(self.draw.choice(self.stage.controllers))
+        self.stage.has_quorum()
+
+    def reassign(self) -> None:
+        topic = self.draw.choice([load.PLAIN, load.COMPACTED, LEDGER, COPIES])
+        chosen = [node.id for node in self.draw.sample(self.stage.brokers, 3)]
+        plan = self.stage.directory / "plan.json"
+        moved = {"topic": topic, "partition": self.draw.randrange(3), "replicas": chosen}
+        plan.write_text(json.dumps({"version": 1, "partitions": [moved]}))
+        self.stage.tool(f"kafka-reassign-partitions --execute --reassignment-json-file {plan}")
+        self.stage.shows(f"kafka-reassign-partitions --verify --reassignment-json-file {plan}", "is completed")
+
+    def delete_behind_a_broker(self) -> None:
+        """A topic is deleted and made again while one of its replicas is away."""
+        stage, self.deleted = self.stage, self.deleted + 1
+        topic = f"deleted-{self.deleted}"
+        away, *others = self.draw.sample(stage.brokers, 3)
+        placed = ":".join(str(node.id) for node in (*others, away))
+        stage.place(topic, placed)
+        stage.write(topic, ["old", "old"])
+        away.kill()
+        stage.tool(f"kafka-topics --delete --topic {topic}")
+        stage.place(topic, placed)
+        stage.write(topic, ["new"])
+        stage.start([away], away.name)
+        stage.is_in_sync()
+        logs = [node.data / f"{topic}-0" for node in (away, *others)]
+        stage.wait(f"the replicas of {topic} differ", lambda: len(set(map(replicas.content, logs))) == 1)
+        found = stage.read(topic)
+        stage.case.check(f"{topic} has nothing of the topic that had its name", found == ["new"], found)
+        stage.tool(f"kafka-topics --delete --topic {topic}")
+        stage.wait(f"a directory of {topic} stays", lambda: not any(log.exists() for log in logs))
+
+    def swap_brokers(self) -> None:
+        ours, kafka = self.broker(self.stage.case.target), self.broker(KAFKA)
+        self.stage.move_broker(ours, KAFKA)
+        self.stage.move_broker(kafka, OTTLA)
+
+    def move_controllers(self) -> None:
+        self.stage.move_controllers(OTTLA if self.stage.controllers[0].name == KAFKA else KAFKA)
+
+    def broker(self, kind: str) -> nodes.Kafka:
+        return self.draw.choice([node for node in self.stage.brokers if node.name == kind])
+
+    def kill(self, node: nodes.Kafka) -> None:
+        node.kill()
+        # Otherwise it is back before its session has ended.
+        if self.draw.random() < 0.5:
+            self.load.goes_on()
+        self.stage.start([node], node.name)
+
+
+FAULTS = [
+    Faults.kill_ottla,
+    Faults.kill_kafka,
+    Faults.kill_controller,
+    Faults.reassign,
+    Faults.reassign,
+    Faults.delete_behind_a_broker,
+    Faults.swap_brokers,
+    Faults.move_controllers,
+]
+
+
+def run(case: Case, seconds: float) -> None:
+    seed = int(os.environ.get("OTTLA_SEED", "1"))
+    print(f"  seed {seed}", flush=True)
+    draw = random.Random(seed)
+    with Stage(case, 4, 3, moved=[1, 3]) as stage, load.running(stage, with_bank=True) as running:
+        faults, end = Faults(stage, running, draw), time.monotonic() + seconds
+        # Every fault comes once before any comes again, and a round that has begun is finished.
+        while time.monotonic() < end:
+            for fault in draw.sample(FAULTS, len(FAULTS)):
+                fault(faults)
+                stage.is_in_sync()
+                running.goes_on()
+                print(f"  {fault.__name__.replace('_', ' ')}: the longest gap was {running.gap_ms()} ms", flush=True)
+        running.judge()

@@ -1,0 +1,173 @@
+"""Whole clusters become Ottla and go back, under load. Kafka's tools print the same at each station."""
+
+import contextlib
+import difflib
+import re
+import shlex
+import time
+from collections.abc import Iterator
+
+from .. import cache, tools
+from ..secured import stores, with_cluster
+from ..secured.stage import PASSWORDS, Settings, add_scram, jaas, login, place, prefixed, said
+from . import load
+from .stage import KAFKA, OTTLA, PATIENCE, Case, Stage
+
+FURNITURE = [
+    "kafka-configs --alter --entity-type users --entity-name a --add-config producer_byte_rate=1000000",
+    "kafka-configs --alter --entity-type users --entity-name b --add-config SCRAM-SHA-256=[password=secret]",
+    "kafka-configs --alter --entity-type brokers --entity-default --add-config log.retention.ms=987654321",
+    "kafka-acls --add --allow-principal User:a --operation Read --topic still",
+    "kafka-console-consumer --topic still --group still --from-beginning --max-messages 2",
+]
+# What the load does not change.
+VIEWS = [
+    "kafka-topics --describe",
+    "kafka-configs --describe --entity-type users",
+    "kafka-configs --describe --entity-type brokers --entity-default",
+    "kafka-acls --list",
+    "kafka-features describe",
+    "kafka-get-offsets --topic still",
+    "kafka-consumer-groups --describe --group still",
+    "kafka-console-consumer --topic still --partition 0 --offset earliest --max-messages 3",
+]
+
+
+def move(case: Case) -> None:
+    with Stage(case, 3, 3) as stage, touring(stage, with_bank=True) as tour:
+        tour.restart_kafka()
+        tour.there_and_back()
+        tour.load.check_no_restart()
+
+
+def dynamic(case: Case) -> None:
+    with Stage(case, 3, 3, static_quorum=False) as stage, touring(stage) as tour:
+        stage.shows("kafka-features describe", r"kraft\.version.*FinalizedVersionLevel: 1")
+        tour.there_and_back()
+
+
+def combined(case: Case) -> None:
+    with Stage(case, 3, 0) as stage, touring(stage) as tour:
+        for node in stage.members:
+            stage.check(node)
+        for kind in (OTTLA, KAFKA):
+            tour.move_controllers(kind)
+
+
+def former(case: Case) -> None:
+    with Stage(case, 3, 3, version=cache.FORMER_KAFKA) as stage, touring(stage) as tour:
+        tour.there_and_back()
+
+
+def secured(case: Case) -> None:
+    """SCRAM between brokers, and PLAIN with short sessions at the controllers, all over TLS."""
+    scram = with_cluster.SCRAM
+    settings = {
+        **stores.usual().of_broker(),
+        **with_cluster.BY_PASSWORD,
+        **prefixed("SECURE", {"scram-sha-512.sasl.jaas.config": jaas(scram, **with_cluster.OWN)}),
+        "super.users": "User:admin;User:broker",
+        "inter.broker.listener.name": "SECURE",
+        "sasl.enabled.mechanisms": scram,
+        "sasl.mechanism.inter.broker.protocol": scram,
+        "connections.max.reauth.ms": "20000",
+    }
+    stage = Stage(case, 3, 3, settings, login("admin"))
+    for node in stage.members:
+        node.format = add_scram(("admin", "broker"))
+        if node in stage.brokers:
+            node.settings["listeners"] = f"SECURE://{node.bootstrap}"
+        place(node, str(node.bootstrap), str(node.controller))
+    client = {
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(stores.usual().folder / "ca.crt"),
+        "sasl.mechanism": scram,
+        "sasl.username": "admin",
+        "sasl.password": PASSWORDS["admin"],
+    }
+    with stage, touring(stage, client) as tour:
+        tour.there_and_back()
+
+
+@contextlib.contextmanager
+def touring(stage: Stage, client: Settings | None = None, with_bank: bool = False) -> Iterator["Tour"]:
+    stage.place("still", "1:2:3", "--config retention.ms=-1")
+    stage.write("still", ["one", "two", "three"])
+    for command in FURNITURE:
+        stage.tool(command)
+    with tools.ToolJvm() as jvm, load.running(stage, client, with_bank) as running:
+        yield Tour(stage, running, jvm)
+        running.judge()
+
+
+class Tour:
+    def __init__(self, stage: Stage, running: load.Load, jvm: tools.ToolJvm) -> None:
+        self.stage, self.load, self.jvm = stage, running, jvm
+        stage.is_in_sync()
+        stage.wait("not every partition has its first replica as leader", self.is_balanced)
+        self.before = self.view()
+
+    def restart_kafka(self) -> None:
+        """What an operator of Kafka is used to."""
+        with self.phase("Kafka's own rolling restart of brokers"):
+            self.roll(KAFKA)
+        with self.phase("Kafka's own rolling restart of controllers"):
+            for node in self.stage.controllers:
+                self.stage.stop([node])
+                self.stage.start([node], KAFKA)
+                self.stage.has_quorum()
+
+    def there_and_back(self) -> None:
+        for node in self.stage.members:
+            self.stage.check(node)
+        with self.phase("brokers to ottla"):
+            self.roll(OTTLA)
+        self.move_controllers(OTTLA)
+        self.move_controllers(KAFKA)
+        with self.phase("brokers to kafka"):
+            self.roll(KAFKA)
+
+    def roll(self, kind: str) -> None:
+        for node in self.stage.brokers:
+            self.stage.move_broker(node, kind)
+            self.load.goes_on()
+
+    def move_controllers(self, kind: str) -> None:
+        with self.phase(f"controllers to {kind}"):
+            print(f"  the controllers were away for {self.stage.move_controllers(kind):.1f} s", flush=True)
+
+    @contextlib.contextmanager
+    def phase(self, name: str) -> Iterator[None]:
+        self.load.gap_ms()
+        yield
+        self.load.goes_on()
+        print(f"  {name}: the longest gap was {self.load.gap_ms()} ms", flush=True)
+        # The controllers decide, and all brokers hear of it.
+        self.stage.place("probe", "1:2:3")
+        self.stage.write("probe", [name])
+        self.stage.tool("kafka-topics --delete --topic probe")
+        deadline = time.monotonic() + PATIENCE
+        while (now := self.view()) != self.before and time.monotonic() < deadline:
+            self.stage.is_in_sync()
+        changes = "\n".join(difflib.unified_diff(self.before, now, lineterm="", n=0))
+        self.stage.case.check(f"{name}: Kafka's tools print what they did before", now == self.before, changes)
+
+    def is_balanced(self) -> bool:
+        self.stage.is_in_sync()
+        pairs = re.findall(r"Leader: (\S+)\s+Replicas: (\d+)", self.stage.tool("kafka-topics --describe"))
+        return all(leader == first for leader, first in pairs)
+
+    def view(self) -> list[str]:
+        lines = []
+        for tool, *words in map(shlex.split, VIEWS):
+            ran = self.jvm.run(tool, [*self.stage.at(), *words])
+            if ran.exit != 0 or not ran.out.strip():
+                raise RuntimeError(f"{tool} {' '.join(words)}: {said(ran)}")
+            lines += [f"{tool}: {line}" for line in sorted(settled(ran.out).splitlines())]
+        return lines
+
+
+def settled(output: str) -> str:
+    """Without the order in which replicas came back, the offset of the metadata, and the levels that a binary knows."""
+    output = re.sub(r"(?<=Isr: )[\d,]+", lambda isr: ",".join(sorted(isr[0].split(","))), output)
+    return re.sub(r"\s*(Epoch|SupportedM..Version): \S+\s*?(?=\t|$)", "", output, flags=re.MULTILINE)

@@ -1,0 +1,134 @@
+"""One of two brokers under a controller of Kafka becomes Ottla, and goes back.
+
+Requests are sent by Kafka's message classes, so that each goes to the broker that is meant.
+"""
+
+from pathlib import Path
+
+from .. import mixed, nodes, replies
+from . import replicas
+from .stage import KAFKA, OTTLA, Case, Stage, logged
+
+SETTINGS = {
+    **{key: str(value) for key, value in mixed.SETTINGS.items()},
+    "transaction.state.log.num.partitions": "3",
+    "auto.create.topics.enable": "true",
+    # The default. Kafka's controller lets a broker register again only after that, also if it has stopped in order.
+    "broker.session.timeout.ms": "9000",
+    "broker.heartbeat.interval.ms": "500",
+}
+GRANTED = "The request from broker 1 to shut down has been granted"
+TOPICS = {"led": "1:2", "followed": "2:1"}
+ACL = (
+    "resourceType:2,resourceName:'made',resourcePatternType:3,principal:'User:a',host:'*',operation:3,permissionType:3"
+)
+ANY_ACL = "resourceTypeFilter:1,resourceNameFilter:null,patternTypeFilter:1,principalFilter:null,hostFilter:null"
+MADE = "Metadata@12 {topics:[{name:'made'}],allowAutoTopicCreation:false}"
+# What is changed; the request, and where its error is; a request that shows the change, where, and as what.
+CHANGES = [
+    (
+        "a topic",
+        ("CreateTopics@7 {topics:[{name:'made',numPartitions:1,replicationFactor:2}],timeoutMs:60000}", "/topics/0"),
+        (MADE, "/topics/0/errorCode", 0),
+    ),
+    (
+        "a partition",
+        ("CreatePartitions@3 {topics:[{name:'made',count:2,assignments:null}],timeoutMs:60000}", "/results/0"),
+        (MADE, "/topics/0/partitions/partitionIndex=1/errorCode", 0),
+    ),
+    (
+        "a configuration",
+        (
+            "IncrementalAlterConfigs@1 {resources:[{resourceType:2,resourceName:'made',"
+            "configs:[{name:'retention.ms',value:'123456789'}]}]}",
+            "/responses/0",
+        ),
+        (
+            "DescribeConfigs@4 {resources:[{resourceType:2,resourceName:'made',configurationKeys:['retention.ms']}]}",
+            "/results/0/configs/0/value",
+            "123456789",
+        ),
+    ),
+    (
+        "an ACL",
+        (f"CreateAcls@3 {{creations:[{{{ACL}}}]}}", "/results/0"),
+        (f"DescribeAcls@3 {{{ANY_ACL},operation:1,permissionType:1}}", "/resources/0/acls/0/principal", "User:a"),
+    ),
+    (
+        "a quota",
+        (
+            "AlterClientQuotas@1 {entries:[{entity:[{entityType:'user',entityName:'a'}],"
+            "ops:[{key:'producer_byte_rate',value:1000}]}]}",
+            "/entries/0",
+        ),
+        ("DescribeClientQuotas@1 {components:[]}", "/entries/0/values/0/key", "producer_byte_rate"),
+    ),
+    (
+        "a deletion",
+        ("DeleteTopics@6 {topics:[{name:'made'}],timeoutMs:60000}", "/responses/0"),
+        (MADE, "/topics/0/errorCode", 3),
+    ),
+]
+
+
+def run(case: Case) -> None:
+    with mixed.client() as asking, Stage(case, 2, 1, SETTINGS) as stage:
+        ours, kafka, controller = stage.members
+        written: list[str] = []
+        for topic, placed in TOPICS.items():
+            stage.place(topic, placed)
+        exchange(stage, written, "before")
+
+        stage.check(ours)
+        stage.check(controller)
+        stage.stop([ours])
+        check_writes_nothing(stage, ours)
+        stage.start([ours], OTTLA)
+        stage.is_in_sync()
+        exchange(stage, written, "moved")
+        forward(stage, asking)
+        mixed.work(asking, [(ours, kafka), (kafka, ours)], case.report, case.name)
+
+        granted = logged(controller).count(GRANTED)
+        stage.stop([ours])
+        stage.wait("the controller grants no orderly stop", lambda: logged(controller).count(GRANTED) > granted)
+        stage.is_led("led", kafka.id, in_sync=1)
+        case.check("a broker that stops hands its partitions over", stage.read("led") == written)
+        stage.start([ours], KAFKA)
+        stage.is_in_sync()
+        exchange(stage, written, "back")
+        replicas.compare(stage, TOPICS, copies=2)
+
+
+def exchange(stage: Stage, written: list[str], phase: str) -> None:
+    """With min.insync.replicas 2, a record is acknowledged only when the follower has it."""
+    values = [f"{phase}-{number}" for number in range(5)]
+    written += values
+    for topic, placed in TOPICS.items():
+        stage.is_led(topic, int(placed[0]), in_sync=2)
+        stage.write(topic, values)
+        found = stage.read(topic)
+        stage.case.check(f"{phase}: `{topic}` has all records", found == written, found)
+
+
+def check_writes_nothing(stage: Stage, node: nodes.Kafka) -> None:
+    def files() -> dict[Path, tuple[int, int]]:
+        return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in node.directory.rglob("*")}
+
+    before = files()
+    stage.check(node)
+    after = files()
+    stage.case.check("`ottla check` writes nothing", after == before, set(after.items()) ^ set(before.items()))
+
+
+def forward(stage: Stage, asking: mixed.Client) -> None:
+    ours = stage.brokers[0]
+    for what, (change, result), shown in CHANGES:
+        reply = asking.runner.ask(ours, change)
+        stage.case.check(f"{what} is forwarded", replies.at(reply, f"{result}/errorCode") == 0, reply)
+        for node in stage.brokers:
+            asking.expect(node, *shown)
+    first_use = "Metadata@12 {topics:[{name:'automatic'}],allowAutoTopicCreation:true}"
+    asking.expect(ours, first_use, "/topics/0/partitions/0/errorCode", 0)
+    stage.write("automatic", ["first"])
+    stage.case.check("a topic is created at its first use", stage.read("automatic") == ["first"])
