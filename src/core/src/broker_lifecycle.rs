@@ -19,7 +19,7 @@ use crate::metadata::MetadataImage;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 
-/// Until a registration is tried again that an earlier life of this broker is in the way of: its session has not ended yet, perhaps.
+/// Until a refused registration is tried again. The session of an earlier life of this broker may be in its way.
 const REGISTER_AGAIN_MS: u64 = 100;
 /// For how long after a start something that its last life has sent may still arrive.
 const FORMER_LIFE_MS_MAX: u64 = 60_000;
@@ -165,6 +165,8 @@ pub struct BrokerLifecycle {
     leave_until_ms: u64,
     /// The same if nobody answers.
     silent_until_ms: u64,
+    /// How long a broker that is to stop waits for an answer.
+    silence_ms_max: u64,
 }
 
 impl BrokerLifecycle {
@@ -192,6 +194,7 @@ impl BrokerLifecycle {
             directories: Directories::default(),
             leave_until_ms: 0,
             silent_until_ms: 0,
+            silence_ms_max: SILENCE_MS_MAX,
         }
     }
 
@@ -247,6 +250,11 @@ impl BrokerLifecycle {
         self.directories = directories;
     }
 
+    /// The controllers take seconds to elect a leader, as Kafka's do. A stop waits for an answer as long as a session lasts.
+    pub fn expect_slow_elections(&mut self) {
+        self.silence_ms_max = self.limits.session_ms.clamp(SILENCE_MS_MAX, HANDOVER_MS_MAX);
+    }
+
     /// It is to stop.
     pub fn stop(&mut self, now: Now) {
         match self.phase {
@@ -257,7 +265,7 @@ impl BrokerLifecycle {
         self.phase = Phase::PendingControlledShutdown;
         self.has_news = true;
         self.leave_until_ms = now.mono_ms + HANDOVER_MS_MAX;
-        self.silent_until_ms = now.mono_ms + SILENCE_MS_MAX;
+        self.silent_until_ms = now.mono_ms + self.silence_ms_max;
         if let Some(asked) = &mut self.asked {
             asked.until_ms = asked.until_ms.min(self.silent_until_ms);
         }
@@ -330,7 +338,7 @@ impl BrokerLifecycle {
             }
             (Wish::Leave, Ok(Response::BrokerHeartbeat(_))) => {
                 self.due_ms = now_ms + HANDOVER_INTERVAL_MS;
-                self.silent_until_ms = self.due_ms + SILENCE_MS_MAX;
+                self.silent_until_ms = self.due_ms + self.silence_ms_max;
             }
             (Wish::Leave, Err(error)) if error.error == KafkaError::RequestTimedOut => self.end_with(End::NoController),
             (Wish::Leave, result) => self.end_with(End::Refused(result.err().unwrap_or(unexpected))),
@@ -359,11 +367,16 @@ impl BrokerLifecycle {
     fn not_registered(&mut self, error: ApiError, now_ms: u64) {
         let is_starting = matches!(self.phase, Phase::Starting | Phase::Recovery);
         let again_ms = now_ms + REGISTER_AGAIN_MS;
+        // Kafka's brokers try again after these too, but only another configuration helps.
+        let is_final = matches!(
+            error.error,
+            KafkaError::InconsistentClusterId | KafkaError::UnsupportedVersion | KafkaError::InvalidRegistration
+        );
         if !is_starting {
             // The next heartbeat tells whether it has to.
             self.must_register = false;
             self.due_ms = now_ms + self.limits.heartbeat_ms;
-        } else if error.error == KafkaError::DuplicateBrokerRegistration && again_ms < self.register_until_ms {
+        } else if !is_final && again_ms < self.register_until_ms {
             self.due_ms = again_ms;
         } else {
             self.end_with(End::Refused(error));

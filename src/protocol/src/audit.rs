@@ -119,6 +119,21 @@ pub fn body_length(api_key: i16, version: i16, body: &[u8]) -> Result<usize, Aud
     walk(api_key, |api| api.root, version, body, |_| (), |_| ()).map(|(_, end)| end)
 }
 
+/// Which of an API's two messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Request,
+    Response,
+}
+
+/// Where the tagged fields of the body's top level begin. `None` if what is before them is not valid, or the version has none.
+pub(crate) fn tags_position(api_key: i16, version: i16, side: Side, body: &[u8]) -> Option<usize> {
+    let api = Api::of(api_key).filter(|api| api.has_version(version) && api.is_flexible(version))?;
+    let mut audit = Audit { body, at: 0, version, flexible: true, heap: 0, on_length: |_| (), on_error_code: |_| () };
+    audit.fields(&SHAPES[if side == Side::Request { api.root } else { api.response_root }]).ok()?;
+    Some(audit.at)
+}
+
 /// Facts about an API, from the same table.
 pub fn api_info(api_key: i16) -> Option<&'static Api> {
     Api::of(api_key)
@@ -246,12 +261,17 @@ struct Audit<'a, F, E> {
 
 impl<F: FnMut(LengthField), E: FnMut(i16)> Audit<'_, F, E> {
     fn shape(&mut self, shape: &Shape) -> Result<(), AuditError> {
+        self.fields(shape)?;
+        if self.flexible { self.tags(shape) } else { Ok(()) }
+    }
+
+    fn fields(&mut self, shape: &Shape) -> Result<(), AuditError> {
         for field in shape.fields {
             if field.tag.is_none() && contains(field.versions, self.version) {
                 self.value(field)?;
             }
         }
-        if self.flexible { self.tags(shape) } else { Ok(()) }
+        Ok(())
     }
 
     fn value(&mut self, field: &Field) -> Result<(), AuditError> {

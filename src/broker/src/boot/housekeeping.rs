@@ -1,5 +1,5 @@
 //! Periodic work of a node: retention, flushes by time, checkpoints. Each interval is a configuration key of Kafka's.
-//! Also work that follows an event: probing a full disk, reporting directory assignments.
+//! Also work that follows an event: probing a full disk.
 //!
 //! Runs on the control runtime; disk work goes to the blocking pool. Work that has nothing to do until something is
 //! written sleeps until then, so that an idle node does not wake up.
@@ -7,10 +7,6 @@
 use crate::controller::Notice;
 use crate::node::Node;
 use crate::time;
-use ottla_base::ids::Uuid;
-use ottla_core::broker_lifecycle::BrokerLifecycle;
-use ottla_core::controller::requests::{AssignReplicasToDirs, Request};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
@@ -37,51 +33,6 @@ pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
         if let Ok(true) = tokio::task::spawn_blocking(move || replicas.probe_directories()).await {
             // The publisher is gone only when the node stops.
             let _ = publisher.send(Notice::RetryFailedLogs);
-        }
-    }
-}
-
-/// Sends AssignReplicasToDirs for replicas that the controller believes to be elsewhere (KIP-858), once
-/// `metadata.version` supports it. Runs until dropped.
-pub async fn assignments(node: Arc<Node>) {
-    const TIMEOUT_MS: i32 = 10_000;
-    let mut applied = node.metadata.subscribe();
-    loop {
-        let wants_to_know = |_: &i64| {
-            node.metadata.image().metadata_version().is_some_and(|version| version.is_directory_assignment_supported())
-        };
-        if applied.wait_for(wants_to_know).await.is_err() {
-            return;
-        }
-        let taken = node.replicas.take_assignments().await;
-        let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
-        for ((topic, index), directory) in &taken {
-            directories.entry(*directory).or_default().entry(*topic).or_default().push(*index);
-        }
-        // Logs that were recreated after the assignments were taken go with the next request.
-        let recreated: BTreeSet<_> =
-            node.replicas.recreated_logs().into_iter().filter(|key| taken.contains_key(key)).collect();
-        let request = Request::AssignReplicasToDirs(AssignReplicasToDirs {
-            broker_id: node.id,
-            broker_epoch: node.controller.broker_epoch(),
-            directories: directories.into_iter().map(|(id, topics)| (id, topics.into_iter().collect())).collect(),
-            made_anew: Some(recreated.clone()),
-        });
-        // Errors of single partitions are ignored: such a replica has been deleted or moved since.
-        let reported = match node.controller.request(request, TIMEOUT_MS).await {
-            Ok(_) => {
-                node.replicas.assignments_reported(&taken);
-                node.replicas.recreated_logs_reported(&recreated).map_err(|error| error.to_string())
-            }
-            Err(error) => Err(error.to_string()),
-        };
-        if reported.is_ok() && node.replicas.are_losses_reported() {
-            node.lifecycle.notify(BrokerLifecycle::recreated_logs_reported);
-        }
-        if let Err(error) = reported {
-            tracing::warn!(%error, "the controller could not be told in which directories replicas are");
-            node.replicas.requeue_assignments(taken);
-            time::sleep(PROBE_INTERVAL).await;
         }
     }
 }

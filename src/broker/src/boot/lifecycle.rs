@@ -4,11 +4,12 @@
 //!
 //! Runs on the control runtime.
 
+use super::assignments;
 use super::error::{StartError, failed};
-use super::housekeeping;
 use super::registration::Registration;
 use crate::node::Node;
 use crate::node::config::NodeConfig;
+use crate::server::listeners::Bound;
 use crate::time;
 use ottla_core::broker_lifecycle::{Directories, End, Limits, Phase, Question, Step};
 use ottla_core::controller::requests::Request;
@@ -27,6 +28,9 @@ const REDIRECT_PAUSE: Duration = Duration::from_millis(100);
 const REDIRECT_TIME_MAX: Duration = Duration::from_millis(500);
 /// The time between two log lines that say why a start waits.
 const WAITING_LINE_INTERVAL: Duration = Duration::from_secs(10);
+/// How often waiting connections are closed during a start, and how many of a socket each time.
+const TURN_AWAY_INTERVAL: Duration = Duration::from_millis(50);
+const TURNED_AWAY_MAX: usize = 4096;
 
 /// The time-outs and intervals of the lifecycle, from the configuration.
 pub(super) fn limits(config: &NodeConfig) -> Limits {
@@ -61,6 +65,20 @@ async fn log_why_waiting(node: &Node) -> Infallible {
     }
 }
 
+/// Closes the connections that come while a broker waits for Kafka's controllers, after a kill for a whole session. In the
+/// backlog, clients would wait for this broker and ask no other.
+pub(super) async fn turn_clients_away(node: &Node, listeners: &[Bound]) -> Infallible {
+    loop {
+        time::sleep(TURN_AWAY_INTERVAL).await;
+        if node.controller.is_kafka() && node.lifecycle.with(|lifecycle| lifecycle.phase()) == Phase::Starting {
+            for socket in listeners.iter().flat_map(|bound| &bound.sockets) {
+                // The sockets do not block.
+                socket.incoming().take(TURNED_AWAY_MAX).map_while(Result::ok).for_each(drop);
+            }
+        }
+    }
+}
+
 async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), StartError> {
     let id = node.id;
     let timeout_ms = node.config.controller.initial_registration_timeout_ms;
@@ -87,7 +105,7 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
     }
     node.lifecycle.with(|lifecycle| lifecycle.start(node.clock.now()));
     tokio::spawn(run(Arc::clone(node), registration.clone()));
-    tokio::spawn(housekeeping::assignments(Arc::clone(node)));
+    tokio::spawn(assignments::run(Arc::clone(node)));
     node.lifecycle.reaches(Phase::Running).await;
     match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
         Some(End::Refused(error)) => Err(refused("the registration as broker", &error)),
@@ -109,7 +127,15 @@ fn ask(node: &Arc<Node>, registration: &Registration, number: u64, question: Que
         Question::Heartbeat(heartbeat) => Request::BrokerHeartbeat(heartbeat),
     };
     let (node, timeout_ms) = (Arc::clone(node), i32::try_from(within_ms).unwrap_or(i32::MAX));
-    Asked { number, is_heartbeat, answer: Box::pin(async move { node.controller.decide(request, timeout_ms).await }) }
+    // The offset of the decision counts only for the one that unfences a broker that starts.
+    let needs_offset = node.lifecycle.with(|lifecycle| lifecycle.phase()) == Phase::Recovery;
+    let answer = async move {
+        match needs_offset {
+            true => node.controller.decide(request, timeout_ms).await,
+            false => (node.controller.request(request, timeout_ms).await, -1),
+        }
+    };
+    Asked { number, is_heartbeat, answer: Box::pin(answer) }
 }
 
 async fn answer_to(asked: &mut Option<Asked>) -> Decided {
@@ -198,7 +224,12 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided) {
 /// Asks the controller for a controlled shutdown, and waits until this broker's partitions have other leaders. The
 /// broker serves meanwhile.
 pub(super) async fn controlled_shutdown(node: &Node) -> Result<(), String> {
-    node.lifecycle.notify(|lifecycle| lifecycle.stop(node.clock.now()));
+    node.lifecycle.notify(|lifecycle| {
+        if node.controller.is_kafka() {
+            lifecycle.expect_slow_elections();
+        }
+        lifecycle.stop(node.clock.now());
+    });
     node.lifecycle.reaches(Phase::ShuttingDown).await;
     match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
         Some(End::NotTakenOver) => Err("its partitions have no other leaders".into()),

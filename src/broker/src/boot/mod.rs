@@ -2,10 +2,11 @@
 //!
 //! In reading order: [`start`] (the order of a start), [`options`] and [`config`] (what it is given), [`directories`]
 //! and [`ephemeral`] (log directories),
-//! [`binding`] (ports), [`wiring`] (the parts of a node), [`lifecycle`] and [`registration`] (the
+//! [`binding`] (ports), [`wiring`] (the parts of a node), [`lifecycle`], [`registration`] and [`assignments`] (the
 //! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
 //! [`running`] (the order of a stop).
 
+mod assignments;
 mod binding;
 mod config;
 mod directories;

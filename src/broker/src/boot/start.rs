@@ -169,7 +169,13 @@ fn start_with(
             })
             .map_err(failed)?;
     }
-    if let Err(error) = control.block_on(register_in_time(node, &registration)) {
+    let registered = control.block_on(async {
+        tokio::select! {
+            registered = register_in_time(node, &registration) => registered,
+            never = lifecycle::turn_clients_away(node, &of_broker) => match never {},
+        }
+    });
+    if let Err(error) = registered {
         wired.metadata_source.stop();
         return Err(error);
     }

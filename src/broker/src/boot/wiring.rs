@@ -191,6 +191,7 @@ impl Wiring<'_> {
             source.leader(),
             Arc::clone(&metadata),
             Arc::clone(&self.security.controllers),
+            self.security.authorizer_settings(),
         ));
         let host = Host {
             clock: self.skipping_clock(Skipped::after),

@@ -5,7 +5,7 @@ use super::{Connection, fetched};
 use crate::time::Instant;
 use ottla_client::{Node, Session, text};
 use ottla_core::errors::KafkaError;
-use ottla_protocol::messages::{DescribeClusterRequest, FetchRequest};
+use ottla_protocol::messages::{ApiVersionsResponse, DescribeClusterRequest, FetchRequest};
 use ottla_security::Credentials;
 use std::time::Duration;
 
@@ -20,6 +20,11 @@ const ONE_ID: &str = "(INCONSISTENT_CLUSTER_ID): all nodes of a cluster are form
 const OTHER_PROTOCOL: &str = "is closed by the other side: it may be no controller listener, or one with another security protocol \
      (listener.security.protocol.map)";
 
+/// Whether a controller that has answered so is one of Apache Kafka.
+pub fn is_kafka(versions: &ApiVersionsResponse) -> bool {
+    versions.api_keys.iter().any(|api| api.api_key == VOTE)
+}
+
 /// The cause, in words that complete "Connection to host:port …".
 pub(super) async fn of_hang_up(host: &str, port: u16, credentials: &Credentials, cluster_id: &str) -> String {
     let connection = match Connection::open(host, port, "diagnosis", credentials, TIME_MAX).await {
@@ -30,8 +35,8 @@ pub(super) async fn of_hang_up(host: &str, port: u16, credentials: &Credentials,
     let Ok(mut session) = Session::over(node, connection, Instant::now() + TIME_MAX).await else {
         return OTHER_PROTOCOL.to_owned();
     };
-    if session.api_versions.api_keys.iter().any(|api| api.api_key == VOTE) {
-        return "reaches a controller of Apache Kafka, and Ottla's nodes need Ottla's controllers".to_owned();
+    if is_kafka(&session.api_versions) {
+        return "reaches a controller of Apache Kafka, and a quorum is all Kafka's or all Ottla's".to_owned();
     }
     let request = DescribeClusterRequest::default().with_endpoint_type(CONTROLLERS);
     let Ok(described) = session.ask(&request, 1, TIME_MAX).await else { return OTHER_PROTOCOL.to_owned() };

@@ -4,15 +4,19 @@
 //! does not answer, or has been replaced. The request may then have been carried out already, as with Kafka's brokers.
 
 use super::cache::MetadataCache;
+use super::channel::{Channel, Kind};
+use super::envelope::{Body, Sender};
+use super::errand::{Errand, Outcome};
 use super::inbox::ControllerInbox;
 use super::metadata_log::MetadataLogReader;
 use super::observers::Observers;
-use super::peers::Questions;
 use crate::client::{Dialer, is_hang_up};
 use crate::time::{self, Instant};
+use bytes::Bytes;
 use ottla_core::controller::requests::{Request, Response};
 use ottla_core::controller::wire::{Answer, Decided, Question, QuorumDescription, QuorumLeader, VoterRequest};
 use ottla_core::errors::{ApiError, KafkaError};
+use ottla_protocol::messages::api_versions_response::ApiVersion;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -62,14 +66,15 @@ pub struct ControllerHandle {
     own: Option<OwnController>,
     /// The active controller, as far as this node knows.
     leader: watch::Receiver<QuorumLeader>,
-    questions: Questions,
+    channel: Channel,
     dialer: Arc<Dialer>,
     metadata: Arc<MetadataCache>,
     broker_epoch: AtomicI64,
 }
 
 impl ControllerHandle {
-    /// `own` is this node's controller, if it has one. `leader` says which controller is active.
+    /// `own` is this node's controller, if it has one. `leader` says which controller is active. `authorizer` has the
+    /// settings of this node's authorizer, if it has one.
     pub fn new(
         node_id: i32,
         cluster_id: &str,
@@ -77,9 +82,10 @@ impl ControllerHandle {
         leader: watch::Receiver<QuorumLeader>,
         metadata: Arc<MetadataCache>,
         dialer: Arc<Dialer>,
+        authorizer: Option<String>,
     ) -> ControllerHandle {
-        let questions = Questions::new(cluster_id, Arc::clone(&dialer));
-        ControllerHandle { node_id, own, leader, questions, dialer, metadata, broker_epoch: AtomicI64::new(-1) }
+        let channel = Channel::new(cluster_id, Arc::clone(&dialer), authorizer);
+        ControllerHandle { node_id, own, leader, channel, dialer, metadata, broker_epoch: AtomicI64::new(-1) }
     }
 
     /// This node's own controller, active or not.
@@ -111,6 +117,19 @@ impl ControllerHandle {
         self.own.is_some() && self.leader.borrow().id == self.node_id
     }
 
+    /// The APIs of the controller that was reached last, if that is one of Apache Kafka.
+    pub fn apis_of_kafka(&self) -> Option<Arc<[ApiVersion]>> {
+        match self.channel.kind() {
+            Some(Kind::Kafka(apis)) if self.own.is_none() => Some(apis),
+            _ => None,
+        }
+    }
+
+    /// Whether the controller that was reached last is one of Apache Kafka.
+    pub fn is_kafka(&self) -> bool {
+        self.apis_of_kafka().is_some()
+    }
+
     /// Epoch of this broker's registration; −1 before it registered.
     pub fn broker_epoch(&self) -> i64 {
         self.broker_epoch.load(Ordering::Acquire)
@@ -124,15 +143,24 @@ impl ControllerHandle {
 
     /// Asks and waits for the decision to be committed. REQUEST_TIMED_OUT when that takes longer than `timeout_ms`.
     pub async fn request(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
-        self.decide(request, timeout_ms).await.0
+        self.decided(Errand::Decide(&request, None), limit_of(timeout_ms)).await.0
     }
 
     /// As [`ControllerHandle::request`], and waits a limited time for this node to apply the decision, so that a client
     /// finds what it has created.
     pub async fn request_and_apply(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
-        let (result, offset) = self.decide(request, timeout_ms).await;
-        // Applying is this node's own work, and the decision stands: no reason to report a failure.
-        let _ = time::timeout(APPLY_TIME_MAX, self.metadata.wait_applied(offset)).await;
+        self.request_for(None, request, timeout_ms).await
+    }
+
+    /// As [`ControllerHandle::request_and_apply`], in the name of a client whose rights this broker has asked for.
+    pub async fn request_for(
+        &self,
+        sender: Option<&Sender>,
+        request: Request,
+        timeout_ms: i32,
+    ) -> Result<Response, ApiError> {
+        let (result, offset) = self.decided(Errand::Decide(&request, sender), limit_of(timeout_ms)).await;
+        self.apply_briefly(offset).await;
         result
     }
 
@@ -144,69 +172,48 @@ impl ControllerHandle {
         result
     }
 
-    /// The offset up to which a node needs the metadata to know all that has been decided, also for clients of other nodes.
-    pub async fn last_decided(&self, limit: Duration) -> Result<i64, ApiError> {
-        let nothing = Request::CreateTopics(Default::default());
-        let (decided, offset) = self.decide(nothing, i32::try_from(limit.as_millis()).unwrap_or(i32::MAX)).await;
-        decided.map(|_| offset)
-    }
-
     /// As [`ControllerHandle::request`], with the offset of the metadata that the answer depends on.
     pub async fn decide(&self, request: Request, timeout_ms: i32) -> Decided {
-        // Kafka's controller also drops a request whose time is over before it begins.
-        if timeout_ms <= 0 {
-            return (Err(ApiError::bare(KafkaError::RequestTimedOut)), -1);
-        }
-        let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-        match self.ask(|| Question::Decide(request.clone()), timeout).await {
-            Some(Answer::Decided(decided)) => decided,
-            Some(_) => (Err(ApiError::bare(KafkaError::UnknownServerError)), -1),
-            None => (Err(ApiError::bare(KafkaError::RequestTimedOut)), -1),
+        let deadline = Instant::now() + limit_of(timeout_ms);
+        match self.decided(Errand::Decide(&request, None), limit_of(timeout_ms)).await {
+            (result, Some(offset)) => (result, offset),
+            (result, None) => match self.last_decided(deadline.duration_since(Instant::now())).await {
+                Ok(offset) => (result, offset),
+                Err(error) => (Err(error), -1),
+            },
         }
     }
 
-    /// Looks for the active controller until it answers; `None` when that takes longer than `limit`.
-    async fn ask(&self, question: impl Fn() -> Question, limit: Duration) -> Option<Answer> {
-        let deadline = Instant::now() + limit;
-        time::timeout_at(deadline, self.ask_until(question, deadline)).await.ok()
+    /// The offset up to which a node needs the metadata to know all that has been decided, also for clients of other nodes.
+    pub async fn last_decided(&self, limit: Duration) -> Result<i64, ApiError> {
+        let (decided, offset) = self.decided(Errand::LastCommitted, limit).await;
+        decided.map(|_| offset.unwrap_or(-1))
     }
 
-    async fn ask_until(&self, question: impl Fn() -> Question, deadline: Instant) -> Answer {
-        let mut leader = self.leader.clone();
-        let mut pause = RETRY;
-        loop {
-            let active = leader.borrow_and_update().clone();
-            let answer = tokio::select! {
-                biased;
-                answer = self.ask_at(&active, question(), deadline) => answer,
-                () = replaced(leader.clone(), active.id) => Ok(None),
-            };
-            pause = if answer.as_ref().is_err_and(is_hang_up) { (2 * pause).min(RETRY_MAX) } else { RETRY };
-            match answer {
-                Ok(Some(Answer::Decided((Err(error), _)))) if error.error == KafkaError::NotController => {}
-                Ok(Some(Answer::VotersChanged(Err(error)))) if error.error == KafkaError::NotLeaderOrFollower => {}
-                Ok(Some(Answer::NoController) | None) => {}
-                Ok(Some(answer)) => return answer,
-                Err(error) => tracing::debug!(%error, "controller {} does not answer", active.id),
+    /// The body of the active controller's response to a client's request, once this node has applied what it says.
+    /// `None` if the request is not forwarded to that controller; with `is_for_kafka_only` it is to no Ottla.
+    pub async fn forward(
+        &self,
+        sender: &Sender,
+        body: &Body,
+        is_for_kafka_only: bool,
+        limit: Duration,
+    ) -> Option<Result<Bytes, KafkaError>> {
+        match self.ask(Errand::Forward { sender, body, is_for_kafka_only }, limit).await {
+            Some(Outcome::Forwarded(Ok(response), offset)) => {
+                self.apply_briefly(offset).await;
+                Some(Ok(response))
             }
-            // The channel fails only when the node stops.
-            let _ = time::timeout(pause, leader.changed()).await;
+            Some(Outcome::Forwarded(Err(error), _)) => Some(Err(error)),
+            Some(_) => None,
+            None => Some(Err(KafkaError::RequestTimedOut)),
         }
-    }
-
-    async fn ask_at(&self, active: &QuorumLeader, question: Question, deadline: Instant) -> io::Result<Option<Answer>> {
-        if let Some(own) = self.own.as_ref().filter(|_| active.id == self.node_id) {
-            return Ok(own.inbox.answer(question).await);
-        }
-        let Some((_, host, port)) = active.endpoints.first() else { return Ok(None) };
-        self.questions.ask(host, *port, &question, deadline).await.map(Some)
     }
 
     /// Asks the active controller to change the voters.
     pub async fn change_voters(&self, request: VoterRequest) -> Result<(), ApiError> {
-        let question = || Question::ChangeVoters(request.clone());
-        match self.ask(question, CHANGE_VOTERS_TIMEOUT).await {
-            Some(Answer::VotersChanged(result)) => result,
+        match self.ask(Errand::Ask(&Question::ChangeVoters(request)), CHANGE_VOTERS_TIMEOUT).await {
+            Some(Outcome::Answered(Answer::VotersChanged(result))) => result,
             Some(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
             None => Err(ApiError::bare(KafkaError::RequestTimedOut)),
         }
@@ -214,11 +221,83 @@ impl ControllerHandle {
 
     /// The state of the quorum; `None` when no controller answers in time.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
-        match self.ask(|| Question::DescribeQuorum, DESCRIBE_TIMEOUT).await {
-            Some(Answer::Quorum(quorum)) => Some(quorum),
+        match self.ask(Errand::Ask(&Question::DescribeQuorum), DESCRIBE_TIMEOUT).await {
+            Some(Outcome::Answered(Answer::Quorum(quorum))) => Some(quorum),
             _ => None,
         }
     }
+
+    /// Waits a limited time for this node to apply the record at `offset`, or all that is committed now.
+    async fn apply_briefly(&self, offset: Option<i64>) {
+        let applied = async {
+            let offset = match offset {
+                Some(offset) => offset,
+                None => self.last_decided(APPLY_TIME_MAX).await.unwrap_or(-1),
+            };
+            self.metadata.wait_applied(offset).await
+        };
+        // Applying is this node's own work, and the decision stands: no reason to report a failure.
+        let _ = time::timeout(APPLY_TIME_MAX, applied).await;
+    }
+
+    /// The decision, and its offset if the controller tells it.
+    async fn decided(&self, errand: Errand<'_>, limit: Duration) -> (Result<Response, ApiError>, Option<i64>) {
+        match self.ask(errand, limit).await {
+            Some(Outcome::Decided(result, offset)) => (result, offset),
+            Some(_) => (Err(ApiError::bare(KafkaError::UnknownServerError)), Some(-1)),
+            None => (Err(ApiError::bare(KafkaError::RequestTimedOut)), Some(-1)),
+        }
+    }
+
+    /// Looks for the active controller until it answers; `None` when that takes longer than `limit`.
+    async fn ask(&self, errand: Errand<'_>, limit: Duration) -> Option<Outcome> {
+        // Kafka's controller also drops a request whose time is over before it begins.
+        if limit.is_zero() {
+            return None;
+        }
+        let deadline = Instant::now() + limit;
+        // Boxed, or each handler that may ask would be as large as a whole exchange.
+        time::timeout_at(deadline, Box::pin(self.ask_until(errand, deadline))).await.ok()
+    }
+
+    async fn ask_until(&self, errand: Errand<'_>, deadline: Instant) -> Outcome {
+        let mut leader = self.leader.clone();
+        let mut pause = RETRY;
+        loop {
+            let active = leader.borrow_and_update().clone();
+            let outcome = tokio::select! {
+                biased;
+                outcome = self.ask_at(&active, errand, deadline) => outcome,
+                () = replaced(leader.clone(), active.id) => Ok(None),
+            };
+            pause = if outcome.as_ref().is_err_and(is_hang_up) { (2 * pause).min(RETRY_MAX) } else { RETRY };
+            match outcome {
+                Ok(Some(outcome)) if !outcome.is_of_inactive() => return outcome,
+                Ok(_) => {}
+                Err(error) => tracing::debug!(%error, "controller {} does not answer", active.id),
+            }
+            // The channel fails only when the node stops.
+            let _ = time::timeout(pause, leader.changed()).await;
+        }
+    }
+
+    async fn ask_at(
+        &self,
+        active: &QuorumLeader,
+        errand: Errand<'_>,
+        deadline: Instant,
+    ) -> io::Result<Option<Outcome>> {
+        if let Some(own) = self.own.as_ref().filter(|_| active.id == self.node_id) {
+            let Some(question) = errand.question() else { return Ok(Some(Outcome::NotForwarded)) };
+            return Ok(own.inbox.answer(question).await.map(Outcome::of));
+        }
+        let Some((_, host, port)) = active.endpoints.first() else { return Ok(None) };
+        errand.run(&self.channel, (host, *port), active.epoch, deadline).await.map(Some)
+    }
+}
+
+fn limit_of(timeout_ms: i32) -> Duration {
+    Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
 }
 
 #[cfg(test)]
@@ -230,8 +309,15 @@ mod tests {
     #[test]
     fn metadata_that_is_applied_late_does_not_bring_an_old_registration_back() {
         let nobody = QuorumLeader { id: -1, epoch: 0, endpoints: Vec::new() };
-        let handle =
-            ControllerHandle::new(5, "cluster", None, watch::channel(nobody).1, MetadataCache::new(), Arc::default());
+        let handle = ControllerHandle::new(
+            5,
+            "cluster",
+            None,
+            watch::channel(nobody).1,
+            MetadataCache::new(),
+            Arc::default(),
+            None,
+        );
         assert_eq!(handle.broker_epoch(), -1);
         for (epoch, known) in [(7, 7), (9, 9), (7, 9)] {
             handle.set_broker_epoch(epoch);
@@ -249,7 +335,7 @@ mod tests {
             endpoints: vec![("CONTROLLER".into(), "127.0.0.1".into(), listeners[n].local_addr().unwrap().port())],
         };
         let (leader, known) = watch::channel(leads(0));
-        let handle = ControllerHandle::new(5, "cluster", None, known, MetadataCache::new(), Arc::default());
+        let handle = ControllerHandle::new(5, "cluster", None, known, MetadataCache::new(), Arc::default(), None);
         let request = Request::BrokerHeartbeat(BrokerHeartbeat {
             broker_id: 5,
             broker_epoch: 1,

@@ -4,8 +4,8 @@
 //! Owner: a task of the control runtime, for as long as the controller runs. In a static quorum all voters know each
 //! other, and only one that has lost its disk greets.
 
+use super::channel::Channel;
 use super::inbox::ControllerInbox;
-use super::peers::Questions;
 use crate::time::{self, Instant};
 use ottla_core::controller::wire::{Answer, Greeting, Question, QuorumLeader};
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub struct DiscoveryState {
 pub async fn discover_leader(
     greeting: Greeting,
     bootstrap_servers: Vec<(String, u16)>,
-    questions: Questions,
+    questions: Channel,
     limit: Duration,
     mut discovery: watch::Receiver<DiscoveryState>,
     controller: ControllerInbox,

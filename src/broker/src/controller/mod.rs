@@ -1,6 +1,8 @@
 //! The controller, and this node's view of the cluster's metadata.
 //!
 //! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`].
+//! - Below `handle`: `errand` (how each kind of controller is asked), `translation` and [`envelope`] (Kafka's messages),
+//!   [`channel`] (connections).
 //! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
 //!   them), [`syncer`], [`leader_discovery`], [`metadata_log`] and [`observers`] (its log, and who follows it),
 //!   [`performance`].
@@ -13,8 +15,11 @@
 //! Invariant: an image is published after this node does what it asks, so a client that learns of a leader finds it.
 
 pub mod cache;
+pub mod channel;
 mod config;
 pub mod disk_retry;
+pub mod envelope;
+mod errand;
 mod event_loop;
 pub mod failure_detection;
 pub mod handle;
@@ -29,6 +34,7 @@ pub mod performance;
 pub mod producer_ids;
 pub mod syncer;
 pub mod thread;
+mod translation;
 
 pub use cache::MetadataCache;
 pub use handle::ControllerHandle;

@@ -1,23 +1,21 @@
 //! What Ottla's nodes send each other: messages of raft, and questions to the active controller.
 //!
 //! Both travel as requests of Ottla's own API ([`PEER`]) on controller listeners. Messages of raft are not answered,
-//! and one connection to each voter keeps them in order. A question has a connection to itself until it is answered.
+//! and one connection to each voter keeps them in order. `channel` sends the questions.
 //!
 //! Invariant: the controller's thread never waits for a peer. A message that a peer does not take in time is dropped,
 //! and raft is told.
 
 use super::inbox::ControllerInbox;
-use crate::client::connection::left_until;
-use crate::client::{Connection, Dialer, is_hang_up};
+use crate::client::Connection;
 use crate::time::Instant;
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{CLASSIC, Reader, Sink, Source};
-use ottla_core::controller::wire::{Answer, Question};
+use ottla_core::controller::wire::Question;
 use ottla_core::raft::voters::VoterSet;
 use ottla_core::raft::wire::PeerMessage;
 use ottla_protocol::api::PEER;
-use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
@@ -33,12 +31,8 @@ const RECONNECT_MAX: Duration = Duration::from_millis(500);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// A controller that closes a connection this soon after the first message is taken to refuse the messages.
 const HANG_UP_TIME_MAX: Duration = Duration::from_secs(1);
-/// The largest answer of the active controller, such as the results for many topics.
-const ANSWER_BYTES_MAX: usize = 100 << 20;
 /// Controllers whose addresses are remembered, those of former directories included.
 const ADDRESSES_MAX: usize = 256;
-/// Connections that are kept for the next question.
-const IDLE_MAX: usize = 8;
 
 const RAFT: u8 = 0;
 const QUESTION: u8 = 1;
@@ -48,7 +42,7 @@ const QUESTION: u8 = 1;
 pub enum FromPeer {
     /// A message of raft, which is not answered.
     Raft(PeerMessage),
-    /// A question, which is answered with an [`Answer`].
+    /// A question, which is answered with an `Answer`.
     Question(Question),
 }
 
@@ -74,6 +68,13 @@ fn begin(kind: u8, cluster_id: &str) -> io::Result<BytesMut> {
     let mut body = BytesMut::new();
     body.put_u8(kind);
     body.put_text(CLASSIC, cluster_id).map_err(io::Error::other)?;
+    Ok(body)
+}
+
+/// The body of the request with a question.
+pub(super) fn question_body(cluster_id: &str, question: &Question) -> io::Result<BytesMut> {
+    let mut body = begin(QUESTION, cluster_id)?;
+    question.encode(&mut body).map_err(io::Error::other)?;
     Ok(body)
 }
 
@@ -257,60 +258,5 @@ async fn deliver(
                 controller.unreachable(peer);
             }
         }
-    }
-}
-
-/// Sends questions to controllers, and keeps their idle connections.
-#[derive(Debug)]
-pub struct Questions {
-    cluster_id: String,
-    dialer: Arc<Dialer>,
-    idle: Mutex<HashMap<(String, u16), Vec<Connection>>>,
-}
-
-impl Questions {
-    /// Has no connections yet. Controllers of another cluster than `cluster_id` refuse the questions.
-    pub fn new(cluster_id: &str, dialer: Arc<Dialer>) -> Questions {
-        Questions { cluster_id: cluster_id.to_owned(), dialer, idle: Mutex::default() }
-    }
-
-    /// Asks the controller at an address, which has until `deadline`. After an error, the question may have been
-    /// received or not.
-    pub async fn ask(&self, host: &str, port: u16, question: &Question, deadline: Instant) -> io::Result<Answer> {
-        let mut body = begin(QUESTION, &self.cluster_id)?;
-        question.encode(&mut body).map_err(io::Error::other)?;
-        let address = (host.to_owned(), port);
-        let kept = self.idle.lock().get_mut(&address).and_then(Vec::pop);
-        if let Some(mut connection) = kept {
-            // The controller may have closed the idle connection, or ended.
-            match connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await {
-                Ok(answer) => return self.finish(address, connection, &answer),
-                Err(error) if is_hang_up(&error) => {}
-                // A login that was due has failed, so nothing was asked.
-                Err(error) if error.kind() == io::ErrorKind::Other => {}
-                Err(error) => return Err(error),
-            }
-        }
-        let mut connection = self.dialer.open(host, port, "broker", CONNECT_TIMEOUT.min(left_until(deadline))).await?;
-        let answer = connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await;
-        match &answer {
-            Ok(_) => self.dialer.served(host, port),
-            // A listener with TLS answers with an alert, which is no frame.
-            Err(error) if is_hang_up(error) || error.kind() == io::ErrorKind::InvalidData => {
-                self.dialer.hung_up(host, port, &self.cluster_id);
-            }
-            Err(_) => {}
-        }
-        self.finish(address, connection, &answer?)
-    }
-
-    fn finish(&self, address: (String, u16), connection: Connection, answer: &[u8]) -> io::Result<Answer> {
-        let answer = Answer::decode(answer).map_err(io::Error::other)?;
-        let mut idle = self.idle.lock();
-        let kept = idle.entry(address).or_default();
-        if kept.len() < IDLE_MAX {
-            kept.push(connection);
-        }
-        Ok(answer)
     }
 }

@@ -1,5 +1,6 @@
 //! Starts and stops the controller's thread, and formats its directory. What the thread does is in `event_loop`.
 
+use super::channel::Channel;
 use super::config::{
     bootstrap_servers, controller_config, default_listener, deposed_ms, metadata_log_config, raft_params,
     snapshot_config, static_voters,
@@ -11,7 +12,7 @@ use super::leader_discovery::{DiscoveryState, discover_leader};
 use super::metadata_log::MetadataLogReader;
 use super::notice::Notice;
 use super::observers::Observers;
-use super::peers::{Questions, RaftTransport};
+use super::peers::RaftTransport;
 use super::performance::Performance;
 use super::syncer::Syncer;
 use crate::client::Dialer;
@@ -233,7 +234,7 @@ fn start_leader_discovery(
 ) -> watch::Sender<DiscoveryState> {
     let (sender, receiver) = watch::channel(DiscoveryState::default());
     let greeting = Greeting { voter: identity.voter(&quorum.endpoints), joins: config.quorum.auto_join };
-    let questions = Questions::new(&quorum.cluster_id, Arc::clone(inbox.dialer()));
+    let questions = Channel::new(&quorum.cluster_id, Arc::clone(inbox.dialer()), None);
     let limit = Duration::from_millis(quorum.request_timeout_ms);
     runtime.spawn(discover_leader(greeting, bootstrap_servers(config), questions, limit, receiver, inbox.clone()));
     sender

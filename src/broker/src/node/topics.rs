@@ -6,6 +6,7 @@
 use super::Node;
 use super::streams_topics::StreamsTopics;
 use crate::controller::ControllerHandle;
+use crate::controller::envelope::Sender;
 use crate::coordinator::ShareCoordinators;
 use crate::coordinator::persister::Home;
 use crate::time::{self, Instant};
@@ -52,7 +53,7 @@ struct Attempt {
 impl Node {
     /// Makes topics on behalf of a client and waits until they are served here. Returns what each is to be answered with;
     /// NONE means that the image has it now.
-    pub async fn auto_create_topics(&self, names: &[String]) -> Vec<(String, KafkaError)> {
+    pub async fn auto_create_topics(&self, sender: Option<&Sender>, names: &[String]) -> Vec<(String, KafkaError)> {
         let mut results = Vec::new();
         let mut topics = Vec::new();
         for name in names {
@@ -70,7 +71,7 @@ impl Node {
         }
         let asked: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
         let wait_ms = if self.creating.is_unanswered.load(Ordering::Relaxed) { SHORT_WAIT_MS } else { WAIT_MS };
-        match self.creating.create_topics(&self.controller, topics, wait_ms).await {
+        match self.creating.create_topics(&self.controller, sender, topics, wait_ms).await {
             Ok(Response::CreateTopics(created)) => {
                 for topic in created {
                     let error = match topic.error.error {
@@ -225,11 +226,12 @@ impl Creating {
     async fn create_topics(
         &self,
         controller: &ControllerHandle,
+        sender: Option<&Sender>,
         topics: Vec<CreatableTopic>,
         timeout_ms: i32,
     ) -> Result<Response, ApiError> {
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
-        let result = controller.request_and_apply(request, timeout_ms).await;
+        let result = controller.request_for(sender, request, timeout_ms).await;
         let is_unanswered = matches!(&result, Err(error) if error.error == KafkaError::RequestTimedOut);
         self.is_unanswered.store(is_unanswered, Ordering::Relaxed);
         result
@@ -241,7 +243,7 @@ impl Creating {
         topic: CreatableTopic,
     ) -> Result<(), KafkaError> {
         let name = topic.name.clone();
-        match self.create_topics(controller, vec![topic], ATTEMPT_MS).await {
+        match self.create_topics(controller, None, vec![topic], ATTEMPT_MS).await {
             Ok(Response::CreateTopics(created)) => match created.first().map(|t| &t.error) {
                 Some(error) if error.error == KafkaError::None || error.error == KafkaError::TopicAlreadyExists => {
                     Ok(())

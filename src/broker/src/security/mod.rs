@@ -62,6 +62,11 @@ struct Backlog {
 }
 
 impl Security {
+    /// Equal on two nodes that would allow a client the same. `None` without an authorizer.
+    pub fn authorizer_settings(&self) -> Option<String> {
+        self.authorization.as_ref().map(|all| all.with(ottla_core::acl::Authorizer::settings))
+    }
+
     /// Reads all that the configuration names. It blocks.
     pub fn new(config: &BrokerConfig, environment: &[(String, String)]) -> Result<Security, ConfigError> {
         let variable = |name: &str| environment.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());

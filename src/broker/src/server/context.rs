@@ -1,6 +1,7 @@
 //! What a request knows about where it came from. One value per request; dispatch authorises, throttles
 //! and, in tests, injects on it.
 
+use crate::controller::envelope::Sender;
 use crate::limits::connection_limits::Activity;
 use crate::limits::quotas::Client;
 use crate::limits::unauthenticated::Unauthenticated;
@@ -26,6 +27,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicUsize, Ordering}
 use std::sync::{Arc, OnceLock};
 
 use super::output::FrameBuilder;
+use super::own_fields::Exchange;
 use super::registry::{self, ENVELOPE_KEY, Reply};
 use super::request_time::Spent;
 use super::tap::{self, Met, Tap};
@@ -207,6 +209,8 @@ pub struct RequestContext {
     pub forwarded: Option<Arc<Caller>>,
     /// With `--test-controls` or `--ui`, if a client has sent it.
     pub tap: Option<Arc<Tap>>,
+    /// On a controller's listener, if a broker of Ottla has sent it.
+    pub own: Option<Arc<Exchange>>,
 }
 
 impl RequestContext {
@@ -217,7 +221,7 @@ impl RequestContext {
         let is_limited = !matches!(header.api_key, PEER | ENVELOPE_KEY) && connection.caller().is_some();
         let spent = (is_limited && connection.node.quotas.request.is_enabled()).then(Arc::default);
         let connection = Arc::clone(connection);
-        RequestContext { connection, header, received, frame_bytes, spent, forwarded: None, tap: None }
+        RequestContext { connection, header, received, frame_bytes, spent, forwarded: None, tap: None, own: None }
     }
 
     /// The node.
@@ -238,6 +242,13 @@ impl RequestContext {
     /// Who asks. `None` before a login, when only ApiVersions is served.
     pub fn caller(&self) -> Option<&Caller> {
         self.forwarded.as_deref().or(self.connection.caller())
+    }
+
+    /// The client, for a controller that is asked in its name.
+    pub fn sender(&self) -> Option<Sender> {
+        let Caller { principal, address, has_delegation_token } = self.caller()?;
+        let (principal, client_id) = (principal.clone(), self.header.client_id.clone());
+        Some(Sender { principal, address: *address, has_delegation_token: *has_delegation_token, client_id })
     }
 
     /// The one place where a right is asked. The error is the one of the resource's type, and is logged; or

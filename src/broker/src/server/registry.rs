@@ -3,8 +3,10 @@
 //! Deliberately absent: an API that is not in this table is not advertised and closes the connection, as in Kafka.
 
 use super::context::{ConnectionInfo, RequestContext};
-use super::handlers;
 use super::output::Part;
+use super::own_fields::Exchange;
+use super::request_time::Spent;
+use super::{forwarding, handlers};
 use crate::node::as_version::{self, Release};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable};
@@ -17,6 +19,7 @@ use ottla_protocol::messages::ApiVersionsResponse;
 use ottla_protocol::messages::api_versions_response::ApiVersion;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 
 /// Key of Produce.
 pub const PRODUCE_KEY: i16 = 0;
@@ -86,8 +89,22 @@ impl std::fmt::Debug for Api {
 }
 
 impl Api {
-    /// Starts a request.
-    pub fn start(&self, context: RequestContext, body: Bytes) -> HandlerFuture {
+    /// Starts a request, here or at the controller.
+    pub fn start(&self, mut context: RequestContext, body: Bytes) -> HandlerFuture {
+        if let Some(timeout_ms) = forwarding::timeout_ms(&context, self.key, &body) {
+            return Box::pin(forwarding::forward(*self, context, body, timeout_ms));
+        }
+        let own = context.connection.is_controller.then(|| Exchange::of(&context.header, &body)).flatten();
+        let Some(own) = own.map(Arc::new) else { return self.start_here(context, body) };
+        // What nodes ask each other is not limited.
+        context.spent.as_deref().into_iter().for_each(Spent::exempt);
+        context.own = Some(Arc::clone(&own));
+        let (header, answer) = (context.header.clone(), self.start_here(context, body));
+        Box::pin(async move { own.finish(&header, answer.await) })
+    }
+
+    /// Starts a request on this node.
+    pub(super) fn start_here(&self, context: RequestContext, body: Bytes) -> HandlerFuture {
         if let Rights::Cluster(operation, refuse) = self.rights
             && let Err(error) = context.authorize(operation, Resource::Cluster)
         {

@@ -120,6 +120,12 @@ fn place_of_throttle_time(key: i16, version: i16) -> Option<usize> {
     (version >= since).then_some(place)
 }
 
+/// `throttle_time_ms` in the body of such a response; 0 where it has none.
+pub(super) fn throttle_time_in(key: i16, version: i16, body: &[u8]) -> i32 {
+    let field = place_of_throttle_time(key, version).and_then(|at| body.get(at..)?.first_chunk());
+    field.map_or(0, |field| i32::from_be_bytes(*field))
+}
+
 /// Writes `throttle_ms` into a whole frame, unless it says more already.
 fn tell(frame: &mut Bytes, header: &RequestHeader, throttle_ms: i32) {
     let at = if header.api_key == PRODUCE_KEY {

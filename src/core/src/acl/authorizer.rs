@@ -88,6 +88,12 @@ struct Entry {
 }
 
 impl Authorizer {
+    /// What it goes by beside the ACLs, as a text to compare.
+    pub fn settings(&self) -> String {
+        let super_users: Vec<&str> = self.super_users.iter().map(String::as_str).collect();
+        format!("{};{}", self.allows_if_no_acl, super_users.join(";"))
+    }
+
     /// Without entries.
     pub fn new(super_users: impl IntoIterator<Item = Principal>, allows_if_no_acl: bool) -> Authorizer {
         let super_users = super_users.into_iter().map(|user| user.to_string()).collect();

@@ -299,6 +299,17 @@ fn a_broker_that_is_to_stop_serves_until_it_is_let_go() {
 }
 
 #[test]
+fn a_refusal_that_may_pass_does_not_end_a_start() {
+    for error in [KafkaError::ClusterAuthorizationFailed, KafkaError::UnknownServerError] {
+        let mut life = Life::new();
+        let (_, number, ..) = life.ask();
+        life.answer(number, Err(error), -1);
+        let (after_ms, _, question, _) = life.ask();
+        assert_eq!((question, after_ms), (Question::Register, REGISTER_AGAIN_MS));
+    }
+}
+
+#[test]
 fn a_heartbeat_that_is_under_way_is_waited_for_before_a_broker_asks_to_leave() {
     for is_answered in [true, false] {
         let mut life = Life::running();
@@ -316,8 +327,11 @@ fn a_heartbeat_that_is_under_way_is_waited_for_before_a_broker_asks_to_leave() {
 
 #[test]
 fn a_broker_stops_soon_when_no_controller_answers_or_knows_it() {
-    for was_asked in [false, true] {
+    for (was_asked, is_kafka) in [(false, false), (true, false), (false, true)] {
         let mut life = Life::running();
+        if is_kafka {
+            life.broker.expect_slow_elections();
+        }
         if was_asked {
             life.heartbeat();
             life.pass(LIMITS.heartbeat_ms / 2);
@@ -332,7 +346,7 @@ fn a_broker_stops_soon_when_no_controller_answers_or_knows_it() {
             }
         }
         assert_eq!(life.broker.end(), Some(&End::NoController));
-        assert_eq!(life.now.mono_ms - begun_ms, SILENCE_MS_MAX);
+        assert_eq!(life.now.mono_ms - begun_ms, if is_kafka { LIMITS.session_ms } else { SILENCE_MS_MAX });
     }
     let mut life = Life::new();
     life.ask();

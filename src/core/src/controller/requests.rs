@@ -410,7 +410,7 @@ pub struct CreatePartitionsTopic {
     pub assignments: Option<Vec<Vec<i32>>>,
 }
 
-/// `AlterConfigOp.OpType`.
+/// `AlterConfigOp.OpType`, in the order of its numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpType {
     /// Set a value.

@@ -8,9 +8,10 @@ use crate::raft::voters::Voter;
 use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// What a node asks the active controller.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Question {
     /// To decide.
     Decide(Request),
@@ -57,6 +58,36 @@ impl Answer {
 
     /// Reads what [`Self::encode`] has written, here or in another release.
     pub fn decode(bytes: &[u8]) -> Result<Answer, String> {
+        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
+    }
+}
+
+/// What Ottla's brokers and controllers add to Kafka's requests and responses, in a tagged field.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OwnFields {
+    /// In ApiVersions: the settings of the broker's authorizer, if it has one.
+    pub authorizer: Option<String>,
+    /// In its response: the controller has the same.
+    pub has_same_authorizer: bool,
+    /// In BrokerHeartbeat: directories that take no appends until there is room.
+    pub full_log_dirs: Vec<Uuid>,
+    /// In AssignReplicasToDirs: the partitions whose logs were lost.
+    pub made_anew: Option<BTreeSet<(Uuid, i32)>>,
+    /// In a response: the offset of the last record that it depends on.
+    pub offset: Option<i64>,
+    /// In a response: why the request is refused.
+    pub message: Option<String>,
+}
+
+impl OwnFields {
+    pub fn encode(&self) -> Vec<u8> {
+        // Plain data can always be written to memory.
+        rmp_serde::to_vec_named(self).unwrap_or_default()
+    }
+
+    /// Reads what [`Self::encode`] has written, here or in another release.
+    pub fn decode(bytes: &[u8]) -> Result<OwnFields, String> {
         rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
     }
 }

@@ -4,9 +4,10 @@
 use super::{FailedLog, KnownLog};
 use crate::log::StorageError;
 use crate::log_dirs::checkpoints::{self, CheckpointError, Offsets};
+use crate::metadata::partition::PartitionRegistration;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::Storage;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// The file with the list, in the metadata directory. Kafka ignores it.
@@ -20,6 +21,16 @@ pub struct RecreatedLogs {
     names: BTreeSet<(String, i32)>,
     unreported: BTreeSet<(Uuid, i32)>,
     unopened: BTreeSet<(Uuid, i32)>,
+    /// Those of `unreported` that a controller of Apache Kafka does not elect for now, with the names of their topics.
+    passed_over: BTreeMap<(Uuid, i32), String>,
+}
+
+/// Whether Kafka's controllers may elect `replica` without its having caught up in this life, while others may have more.
+pub fn would_lead_unchecked(replica: i32, partition: &PartitionRegistration) -> bool {
+    // A new life of a broker is in the ISR of another leader only after it has caught up.
+    let is_last_in_sync = partition.isr.contains(&replica) && !partition.has_leader();
+    partition.replicas.len() > 1
+        && (is_last_in_sync || partition.elr.contains(&replica) || partition.last_known_elr.contains(&replica))
 }
 
 impl RecreatedLogs {
@@ -39,6 +50,7 @@ impl RecreatedLogs {
             names: names.into_keys().collect(),
             unreported: BTreeSet::new(),
             unopened: BTreeSet::new(),
+            passed_over: BTreeMap::new(),
         })
     }
 
@@ -84,9 +96,14 @@ impl RecreatedLogs {
         }
     }
 
+    /// Notes that the controller does not elect these recreated logs. They stay on the list until they are reported.
+    pub fn passed_over(&mut self, logs: BTreeMap<(Uuid, i32), String>) {
+        self.passed_over.extend(logs);
+    }
+
     /// Whether the controller knows of every log that is lost, or may be.
     pub fn is_all_reported(&self) -> bool {
-        self.unreported.is_empty() && self.unopened.is_empty()
+        self.unreported.iter().all(|key| self.passed_over.contains_key(key)) && self.unopened.is_empty()
     }
 
     /// The recreated logs that the controller has not been told of yet.
@@ -104,10 +121,12 @@ impl RecreatedLogs {
         reported: &BTreeSet<(Uuid, i32)>,
         failed: impl IntoIterator<Item = (&'a (Uuid, i32), &'a FailedLog)>,
     ) -> Result<(), StorageError> {
-        if self.unreported.is_subset(reported) {
+        self.passed_over.retain(|key, _| !reported.contains(key));
+        if self.unreported.iter().all(|key| reported.contains(key) || self.passed_over.contains_key(key)) {
             let out_of_reach = failed.into_iter().filter(|(key, _)| !reported.contains(key));
-            let unreported: BTreeSet<_> =
+            let mut unreported: BTreeSet<_> =
                 out_of_reach.map(|((_, index), failed)| (failed.topic.to_string(), *index)).collect();
+            unreported.extend(self.passed_over.iter().map(|((_, index), topic)| (topic.clone(), *index)));
             self.retain(storage, |partition| unreported.contains(partition))?;
         }
         self.unreported.retain(|key| !reported.contains(key));
@@ -175,6 +194,24 @@ mod tests {
             let known = RecreatedLogs::open(&disk, DIR).unwrap();
             assert!(!known.contains(&a) && !known.contains(&b));
         }
+    }
+
+    #[test]
+    fn a_log_that_is_passed_over_lets_the_broker_serve_and_stays_on_the_list_alone() {
+        let disk = SimStorage::new();
+        disk.create_dir_all(Path::new(DIR)).unwrap();
+        let mut known = RecreatedLogs::open(&disk, DIR).unwrap();
+        let (names, keys) = ([("a".to_owned(), 0), ("b".to_owned(), 0)], [1, 2].map(|id| (Uuid::from_u128(id), 0)));
+        known.add(&disk, names.clone()).unwrap();
+        keys.into_iter().for_each(|key| known.must_report(key));
+        known.passed_over(BTreeMap::from([(keys[0], "a".to_owned())]));
+        assert!(!known.is_all_reported());
+        let on_disk = || names.clone().map(|name| RecreatedLogs::open(&disk, DIR).unwrap().contains(&name));
+        known.reported(&disk, &BTreeSet::from([keys[1]]), []).unwrap();
+        assert!(known.is_all_reported());
+        assert_eq!(on_disk(), [true, false]);
+        known.reported(&disk, &BTreeSet::from([keys[0]]), []).unwrap();
+        assert_eq!(on_disk(), [false, false]);
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Chooses the log directory of a new log, and keeps what the controller must be told of directories (KIP-858, Kafka's
-//! `AssignmentsManager`). `boot/housekeeping.rs` sends it.
+//! `AssignmentsManager`). `boot/assignments.rs` sends it.
 
 use super::{Key, ReplicaManager};
 use ottla_base::ids::Uuid;
@@ -70,9 +70,11 @@ impl ReplicaManager {
         }
     }
 
-    /// Notes that the controller has accepted these assignments.
-    pub fn assignments_reported(&self, reported: &BTreeMap<Key, Uuid>) {
-        self.recreated.lock().assignments_reported(reported.keys());
+    /// Notes that the controller has accepted these assignments, and does not elect the logs in `passed_over`.
+    pub fn assignments_reported(&self, reported: &BTreeMap<Key, Uuid>, passed_over: BTreeMap<Key, String>) {
+        let mut recreated = self.recreated.lock();
+        recreated.assignments_reported(reported.keys());
+        recreated.passed_over(passed_over);
     }
 
     /// Replicas whose logs were missing at the start and have been recreated empty. Until the controller is told, it

@@ -318,7 +318,7 @@ fn a_log_that_cannot_be_opened_may_be_lost_until_the_controller_knows() {
     assert!(life.lead_for(&[1, 2], "t", 7, 1, 1).is_none());
     assert!(life.manager.recreated_logs().is_empty());
     assert!(!life.manager.are_losses_reported());
-    life.manager.assignments_reported(&life.runtime.block_on(life.manager.take_assignments()));
+    life.manager.assignments_reported(&life.runtime.block_on(life.manager.take_assignments()), Default::default());
     assert!(life.manager.are_losses_reported());
 }
 

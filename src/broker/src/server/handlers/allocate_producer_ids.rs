@@ -1,6 +1,6 @@
 //! AllocateProducerIds (key 67), version 0: a block of producer ids for a broker of another process (KIP-730).
 
-use super::typed_api;
+use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::controller::requests::{Request, Response};
 use ottla_core::errors::KafkaError;
@@ -13,7 +13,7 @@ const TIMEOUT_MS: i32 = 10_000;
 async fn handle(context: RequestContext, request: AllocateProducerIdsRequest) -> AllocateProducerIdsResponse {
     let asked = Request::AllocateProducerIds { broker_id: request.broker_id.0, broker_epoch: request.broker_epoch };
     let mut response = AllocateProducerIdsResponse::default();
-    match context.node().controller.request(asked, TIMEOUT_MS).await {
+    match decide_for_broker(&context, asked, TIMEOUT_MS).await {
         Ok(Response::ProducerIds { first_producer_id, count }) => {
             response.producer_id_start = ProducerId(first_producer_id);
             response.producer_id_len = count;

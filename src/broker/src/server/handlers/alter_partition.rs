@@ -3,7 +3,7 @@
 //! Versions
 //! - 3: with the epochs of the brokers in it (KIP-903).
 
-use super::{broker_ids, typed_api};
+use super::{broker_ids, decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::controller::requests::{AlterPartition, AlterPartitionData, Request, Response};
 use ottla_core::errors::KafkaError;
@@ -37,7 +37,7 @@ async fn handle(context: RequestContext, request: AlterPartitionRequest) -> Alte
         }));
     }
     let mut response = AlterPartitionResponse::default();
-    let results = match context.node().controller.request(Request::AlterPartition(asked), TIMEOUT_MS).await {
+    let results = match decide_for_broker(&context, Request::AlterPartition(asked), TIMEOUT_MS).await {
         Ok(Response::AlterPartition(results)) => results,
         Ok(_) => {
             response.error_code = KafkaError::UnknownServerError.code();

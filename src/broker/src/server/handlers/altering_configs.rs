@@ -87,7 +87,8 @@ async fn alter_at_controller(
             Form::Whole => answered.push((resource.clone(), invalid("Unexpected resource type BROKER_LOGGER."))),
         }
     }
-    let decided = match request(form, &asked, validate_only, Via::ControllerListener) {
+    let via = if context.forwarded.is_some() { Via::Broker } else { Via::ControllerListener };
+    let decided = match request(form, &asked, validate_only, via) {
         Ok(change) => node.controller.request_and_apply(change, TIMEOUT_MS).await,
         Err(error) => Err(error),
     };
@@ -141,7 +142,7 @@ async fn alter_at_broker(
     if !asked.is_empty() {
         match request(form, &asked, validate_only, Via::Broker) {
             Err(error) => results.extend(asked.iter().map(|a| (&a.resource, error.clone()))),
-            Ok(change) => match node.controller.request_and_apply(change, TIMEOUT_MS).await {
+            Ok(change) => match node.controller.request_for(context.sender().as_ref(), change, TIMEOUT_MS).await {
                 Ok(Response::IncrementalAlterConfigs(done)) => {
                     let mut done: BTreeMap<ConfigResource, ApiError> = done.into_iter().collect();
                     results.extend(asked.iter().filter_map(|a| Some((&a.resource, done.remove(&a.resource)?))));

@@ -2,6 +2,7 @@
 //!
 //! Behaviour
 //! - Lists what the registry has for this kind of listener. Features are those that the image holds (finalized) and the binary implements (supported).
+//! - Under Kafka's controllers, of the APIs that are forwarded only the versions that they have too.
 //! - With `--as-version`, only what that release of Kafka has too.
 //! - A version above 5 is answered in version 0 with error 35 and this API's own range (KIP-511; see the registry).
 //! - Version 3+: a client software name or version that does not match Kafka's pattern is INVALID_REQUEST.
@@ -14,6 +15,7 @@
 use super::{text, typed_api};
 use crate::node::as_version;
 use crate::server::context::RequestContext;
+use crate::server::forwarding::FORWARDABLE_KEYS;
 use crate::server::registry;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::VersionRange;
@@ -43,11 +45,19 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
         return refused(KafkaError::RebootstrapRequired);
     }
     let (listener, release) = (context.connection.listener_type(), context.connection.as_version(&context.header));
+    if let Some(own) = context.own.as_ref().filter(|_| context.caller().is_some()) {
+        own.told.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
+    }
+    let of_kafka = node.controller.apis_of_kafka();
     let api_keys = registry::APIS
         .iter()
         .filter(|api| api.is_served_on(listener))
         .filter_map(|api| Some((api.key, api.advertised(release)?)))
         .map(|(api_key, (min_version, max_version))| ApiVersion { api_key, min_version, max_version })
+        .filter_map(|api| match &of_kafka {
+            Some(theirs) if FORWARDABLE_KEYS.contains(&api.api_key) => common_versions(&api, theirs),
+            _ => Some(api),
+        })
         .collect();
     let mut response = ApiVersionsResponse { api_keys, ..Default::default() };
     if version >= 3 {
@@ -80,6 +90,13 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
             .collect();
     }
     response
+}
+
+fn common_versions(ours: &ApiVersion, theirs: &[ApiVersion]) -> Option<ApiVersion> {
+    let theirs = theirs.iter().find(|api| api.api_key == ours.api_key)?;
+    let (min_version, max_version) =
+        (ours.min_version.max(theirs.min_version), ours.max_version.min(theirs.max_version));
+    (min_version <= max_version).then_some(ApiVersion { api_key: ours.api_key, min_version, max_version })
 }
 
 /// `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`

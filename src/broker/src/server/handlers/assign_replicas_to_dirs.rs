@@ -1,6 +1,6 @@
 //! AssignReplicasToDirs (key 73), version 0: a broker of another process tells in which directories its replicas are (KIP-858).
 
-use super::typed_api;
+use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::controller::requests::{AssignReplicasToDirs, Request, Response};
 use ottla_core::errors::KafkaError;
@@ -19,10 +19,10 @@ async fn handle(context: RequestContext, request: AssignReplicasToDirsRequest) -
         broker_id: request.broker_id.0,
         broker_epoch: request.broker_epoch,
         directories: request.directories.iter().map(|d| (d.id, topics(&d.topics))).collect(),
-        made_anew: None,
+        made_anew: context.own.as_ref().and_then(|own| own.asked.made_anew.clone()),
     });
     let mut response = AssignReplicasToDirsResponse::default();
-    match context.node().controller.request(asked, TIMEOUT_MS).await {
+    match decide_for_broker(&context, asked, TIMEOUT_MS).await {
         Ok(Response::AssignReplicasToDirs(directories)) => {
             for (id, topics) in directories {
                 let mut directory = DirectoryData::default();

@@ -3,7 +3,7 @@
 //! Versions
 //! - 1: directories that have failed. 2: directories that take no new replicas.
 
-use super::typed_api;
+use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::controller::requests::{BrokerHeartbeat, Request, Response};
 use ottla_core::errors::KafkaError;
@@ -22,11 +22,11 @@ async fn handle(context: RequestContext, request: BrokerHeartbeatRequest) -> Bro
         want_fence: request.want_fence,
         want_shut_down: request.want_shut_down,
         offline_log_dirs: request.offline_log_dirs,
-        full_log_dirs: Vec::new(),
+        full_log_dirs: context.own.as_ref().map(|own| own.asked.full_log_dirs.clone()).unwrap_or_default(),
         cordoned_log_dirs: request.cordoned_log_dirs,
     });
     let mut response = BrokerHeartbeatResponse::default();
-    match context.node().controller.request(asked, TIMEOUT_MS).await {
+    match decide_for_broker(&context, asked, TIMEOUT_MS).await {
         Ok(Response::BrokerHeartbeat(reply)) => {
             response.is_caught_up = reply.is_caught_up;
             response.is_fenced = reply.is_fenced;

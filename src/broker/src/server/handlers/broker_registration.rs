@@ -5,7 +5,7 @@
 //! Versions
 //! - 1: ZooKeeper migration, which is over. 2: log directories. 3: the epoch of the life before. 4: features whose lowest level is 0.
 
-use super::typed_api;
+use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::controller::requests::{RegisterBroker, Request, Response};
 use ottla_core::errors::KafkaError;
@@ -36,7 +36,7 @@ async fn handle(context: RequestContext, request: BrokerRegistrationRequest) -> 
         same_process: false,
     });
     let mut response = BrokerRegistrationResponse::default();
-    match context.node().controller.request(asked, TIMEOUT_MS).await {
+    match decide_for_broker(&context, asked, TIMEOUT_MS).await {
         Ok(Response::BrokerRegistered { broker_epoch }) => response.broker_epoch = broker_epoch,
         Ok(_) => response.error_code = KafkaError::UnknownServerError.code(),
         Err(error) => {

@@ -7,7 +7,7 @@
 //! - 4: −1 means the broker's defaults. 5: counts and effective configurations in the response. 7: topic id.
 
 use super::mutations::Mutations;
-use super::{take_denied, text, topic_name, typed_api};
+use super::{refusals, take_denied, text, topic_name, typed_api};
 use crate::node::configs::topic_entries;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
@@ -86,8 +86,8 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     }
     let results = match node.controller.request_and_apply(Request::CreateTopics(asked), request.timeout_ms).await {
         Ok(Response::CreateTopics(results)) => results,
-        Ok(_) => return failed(&request, ApiError::bare(KafkaError::UnknownServerError)),
-        Err(error) => return failed(&request, error),
+        Ok(_) => return refusals::create_topics(&request, &ApiError::bare(KafkaError::UnknownServerError)),
+        Err(error) => return refusals::create_topics(&request, &error),
     };
     let image = node.metadata.image();
     response.topics = results
@@ -141,18 +141,4 @@ fn result(name: &str, error: &ApiError) -> CreatableTopicResult {
     out.num_partitions = -1;
     out.replication_factor = -1;
     out
-}
-
-fn failed(request: &CreateTopicsRequest, error: ApiError) -> CreateTopicsResponse {
-    let mut response = CreateTopicsResponse::default();
-    response.topics = request
-        .topics
-        .iter()
-        .map(|t| {
-            let mut out = result(&t.name, &error);
-            out.configs = Some(Vec::new());
-            out
-        })
-        .collect();
-    response
 }

@@ -36,7 +36,7 @@ typed_api!(DESCRIBE: "DescribeDelegationToken", 41, 1..=3, DescribeDelegationTok
 const TIMEOUT_MS: i32 = 60_000;
 
 /// Who asks, if it may deal with tokens.
-fn requester(context: &RequestContext) -> Result<&Principal, KafkaError> {
+pub fn requester(context: &RequestContext) -> Result<&Principal, KafkaError> {
     let caller = context.caller().filter(|caller| {
         let is_known = match context.connection.guard.protocol {
             // Its broker has looked at that.
@@ -54,26 +54,35 @@ fn parts(principal: &Principal) -> (StrBytes, StrBytes) {
     (text(principal.kind()), text(principal.name()))
 }
 
-async fn create(context: RequestContext, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
+/// Who asks for a token, its owner and its renewers.
+fn parties(context: &RequestContext, request: &CreateDelegationTokenRequest) -> (Principal, Principal, Vec<Principal>) {
     let caller = context.caller().map_or_else(Principal::anonymous, |caller| caller.principal.clone());
     let owner = match request.owner_principal_name.as_deref() {
         None | Some("") => caller.clone(),
         Some(name) => Principal::new(request.owner_principal_type.as_deref().unwrap_or_default(), name),
     };
-    let renewers: Vec<_> =
-        request.renewers.iter().map(|it| Principal::new(&it.principal_type, &it.principal_name)).collect();
-    let checked = requester(&context).and_then(|_| {
-        if owner != caller {
-            context.authorize(Operation::CreateTokens, Resource::User(owner.as_str()))?;
-        }
-        if renewers.iter().all(Principal::is_user) { Ok(()) } else { Err(KafkaError::InvalidPrincipalType) }
-    });
+    let renewers = request.renewers.iter().map(|it| Principal::new(&it.principal_type, &it.principal_name));
+    (caller, owner, renewers.collect())
+}
+
+/// What a broker checks before it asks the controller for a token.
+pub fn check_creation(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Result<(), KafkaError> {
+    let (caller, owner, renewers) = parties(context, request);
+    requester(context)?;
+    if owner != caller {
+        context.authorize(Operation::CreateTokens, Resource::User(owner.as_str()))?;
+    }
+    if renewers.iter().all(Principal::is_user) { Ok(()) } else { Err(KafkaError::InvalidPrincipalType) }
+}
+
+async fn create(context: RequestContext, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
+    let (caller, owner, renewers) = parties(&context, &request);
     let mut response = CreateDelegationTokenResponse::default();
     (response.principal_type, response.principal_name) = parts(&owner);
     if context.version() >= 3 {
         (response.token_requester_principal_type, response.token_requester_principal_name) = parts(&caller);
     }
-    if let Err(error) = checked {
+    if let Err(error) = check_creation(&context, &request) {
         let none = if context.connection.is_controller && error == KafkaError::InvalidPrincipalType { 0 } else { -1 };
         let response = response.with_error_code(error.code()).with_issue_timestamp_ms(none);
         return response.with_expiry_timestamp_ms(none).with_max_timestamp_ms(none);

@@ -11,6 +11,7 @@ use crate::limits::budget::Reservation;
 use crate::security::authorization::Caller;
 use crate::server::connection::memory_to_handle;
 use crate::server::context::RequestContext;
+use crate::server::forwarding::FORWARDABLE_KEYS;
 use crate::server::registry::{self, Found, Reply};
 use crate::time;
 use bytes::{Bytes, BytesMut};
@@ -26,19 +27,25 @@ use std::time::Duration;
 
 typed_api!("Envelope", 58, 0..=0, EnvelopeRequest, handle; ClusterAction Cluster else envelope);
 
-/// `ApiKeys.forwardable`.
-const FORWARDABLE_KEYS: [i16; 22] =
-    [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67, 80, 81, 94];
-
 /// How long a request waits for the memory that it takes when decoded.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 async fn handle(context: RequestContext, request: EnvelopeRequest) -> EnvelopeResponse {
     let mut response = EnvelopeResponse::default();
-    let answered = async { answer(&context, caller(&request)?, request.request_data.clone()).await };
+    let answered = async {
+        // An Ottla looks for the active controller itself, and must not be passed on behind its back.
+        if context.own.is_some() && !context.node().controller.is_own_active() {
+            return Err(KafkaError::NotController);
+        }
+        answer(&context, caller(&request)?, request.request_data.clone()).await
+    };
     match answered.await {
         Ok(answer) => response.response_data = Some(answer),
         Err(error) => response.error_code = error.code(),
+    }
+    if let Some(own) = &context.own {
+        // Handlers wait until this node has applied what they have decided.
+        own.told.lock().offset = Some(context.node().metadata.applied());
     }
     response
 }
@@ -71,12 +78,18 @@ async fn answer(context: &RequestContext, caller: Caller, frame: Bytes) -> Resul
     let decoded_bytes = ottla_protocol::audit::audit_request(header.api_key, header.api_version, &body)
         .map_err(|_| KafkaError::InvalidRequest)?;
     let wanted = memory_to_handle(&context.connection, decoded_bytes).ok_or(KafkaError::InvalidRequest)?;
-    let mut reservation = Reservation::new(&context.node().peer_budget);
-    // Not for ever: what is missing may be held by other envelopes.
+    // Of the clients' budget: the Envelope itself holds a part of that of peers, and would wait for itself.
+    let mut reservation = Reservation::new(&context.node().budget);
+    // Not for ever: what is missing may be held by other requests.
     time::timeout(MEMORY_WAIT_MAX, reservation.grow(wanted)).await.map_err(|_| KafkaError::RequestTimedOut)?;
-    let inner =
-        RequestContext { header, frame_bytes: frame.len(), forwarded: Some(Arc::new(caller)), ..context.clone() };
-    let reply = api.start(inner, body).await;
+    let inner = RequestContext {
+        header,
+        frame_bytes: frame.len(),
+        forwarded: Some(Arc::new(caller)),
+        own: None,
+        ..context.clone()
+    };
+    let reply = api.start_here(inner, body).await;
     context.connection.throttle_ms.store(0, Ordering::Relaxed);
     // The size in front of a frame is the connection's.
     match reply {

@@ -83,7 +83,7 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
                 names.remove(&name);
                 response.topics.push(error_topic(KafkaError::UnknownTopicOrPartition, Some(&name), ZERO_UUID));
             }
-            for (name, error) in node.auto_create_topics(&missing).await {
+            for (name, error) in node.auto_create_topics(context.sender().as_ref(), &missing).await {
                 if error != KafkaError::None {
                     names.remove(&name);
                     response.topics.push(error_topic(error, Some(&name), ZERO_UUID));

@@ -66,7 +66,9 @@ impl<'a> Mutations<'a> {
 
     /// Counts such topics, and names those that the quota does not allow.
     pub async fn unaffordable(context: &RequestContext, topics: Vec<CreatableTopic>) -> BTreeSet<String> {
-        let Some(mut quota) = Mutations::of(context, 0) else { return BTreeSet::new() };
+        // Kafka's controllers count such topics themselves.
+        let quota = Mutations::of(context, 0).filter(|_| !context.node().controller.is_kafka());
+        let Some(mut quota) = quota else { return BTreeSet::new() };
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: true });
         let mut refused = BTreeSet::new();
         if let Ok(Response::CreateTopics(results)) = context.node().controller.request(request, WAIT_MS).await {

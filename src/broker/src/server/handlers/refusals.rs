@@ -1,4 +1,5 @@
-//! The answers to whom lacks the right on the cluster that an API needs as a whole (Kafka's `getErrorResponse` of each request).
+//! The answers to requests that fail as a whole: the client lacks the right on the cluster that the API needs, or no controller
+//! answers (Kafka's `getErrorResponse` of each request).
 //!
 //! Some have the text of the refusal, some the text of its code, and some none: that is as in Kafka.
 
@@ -51,6 +52,27 @@ plain! {
 
 pub fn envelope(_: &RequestContext, _: EnvelopeRequest, error: ApiError) -> EnvelopeResponse {
     EnvelopeResponse::default().with_error_code(error.error.code()).with_response_data(None)
+}
+
+pub fn create_topics(request: &CreateTopicsRequest, error: &ApiError) -> CreateTopicsResponse {
+    let each = create_topics_response::CreatableTopicResult::default()
+        .with_error_code(error.error.code())
+        .with_error_message(said(error));
+    let topics = request.topics.iter().map(|topic| each.clone().with_name(topic.name.clone()));
+    CreateTopicsResponse::default().with_topics(topics.collect())
+}
+
+pub fn delete_topics(request: DeleteTopicsRequest, code: i16) -> DeleteTopicsResponse {
+    let each = delete_topics_response::DeletableTopicResult::default().with_error_code(code);
+    let by_name = request.topic_names.into_iter().map(|name| each.clone().with_name(Some(name)));
+    let by_state = request.topics.into_iter().map(|it| each.clone().with_name(it.name).with_topic_id(it.topic_id));
+    DeleteTopicsResponse::default().with_responses(by_name.chain(by_state).collect())
+}
+
+pub fn create_partitions(request: CreatePartitionsRequest, code: i16) -> CreatePartitionsResponse {
+    let each = create_partitions_response::CreatePartitionsTopicResult::default().with_error_code(code);
+    let topics = request.topics.into_iter().map(|topic| each.clone().with_name(topic.name));
+    CreatePartitionsResponse::default().with_results(topics.collect())
 }
 
 pub fn describe_log_dirs(

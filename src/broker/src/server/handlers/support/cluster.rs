@@ -3,7 +3,8 @@
 use crate::coordinator::Unsupported;
 use crate::node::Node;
 use crate::server::context::RequestContext;
-use ottla_core::controller::wire::VoterRequest;
+use ottla_core::controller::requests::{Request, Response};
+use ottla_core::controller::wire::{Answer, Question, VoterRequest};
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::MetadataImage;
 use ottla_protocol::messages::BrokerId;
@@ -30,6 +31,26 @@ pub fn any_controller(context: &RequestContext, image: &MetadataImage) -> Broker
     let reachable = || image.alive_brokers().filter(|b| b.listeners.contains_key(&*context.connection.listener));
     let chosen = context.node().rng.lock().below(reachable().count() as u64);
     BrokerId(reachable().nth(chosen as usize).map_or(-1, |broker| broker.id))
+}
+
+/// Decides what a broker of another process asks. One of Kafka's is passed on to the active controller. An Ottla looks for
+/// that itself, so that no request arrives after it has given it up; it also learns the offset of the decision.
+pub async fn decide_for_broker(
+    context: &RequestContext,
+    request: Request,
+    timeout_ms: i32,
+) -> Result<Response, ApiError> {
+    let controller = &context.node().controller;
+    let Some((exchange, own)) = context.own.as_ref().zip(controller.own()) else {
+        return controller.request(request, timeout_ms).await;
+    };
+    let Some(Answer::Decided((result, offset))) = own.inbox.answer(Question::Decide(request)).await else {
+        return Err(ApiError::bare(KafkaError::NotController));
+    };
+    let mut told = exchange.told.lock();
+    told.offset = Some(offset);
+    told.message = result.as_ref().err().and_then(|error| error.message.clone());
+    result
 }
 
 /// Changes the voters. A broker asks the active controller; a controller answers by itself.

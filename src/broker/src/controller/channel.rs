@@ -1,0 +1,190 @@
+//! Connections to controllers, and what kind each controller is (`NodeToControllerChannelManager`).
+//!
+//! Runs in the task that asks. A request has a connection to itself until it is answered.
+//!
+//! Invariant: a connection begins with ApiVersions, and is spoken to as that has shown. So the controllers can be
+//! exchanged for another kind while a broker runs.
+
+use super::envelope::Body;
+use super::{peers, translation};
+use crate::client::connection::left_until;
+use crate::client::{Connection, Dialer, diagnosis, is_hang_up};
+use crate::time::Instant;
+use bytes::Bytes;
+use ottla_client::text;
+use ottla_core::controller::wire::{Answer, OwnFields, Question};
+use ottla_protocol::api::PEER;
+use ottla_protocol::audit::Side;
+use ottla_protocol::messages::api_versions_response::ApiVersion;
+use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use ottla_protocol::own_tag;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The largest answer of a controller, such as the results for many topics.
+const ANSWER_BYTES_MAX: usize = 100 << 20;
+/// Connections that are kept for the next request.
+const IDLE_MAX: usize = 8;
+/// The first version of ApiVersions with tagged fields.
+const GREETING_VERSION: i16 = 3;
+
+/// Who is at the other end.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Kind {
+    /// Apache Kafka, with the APIs that it has.
+    Kafka(Arc<[ApiVersion]>),
+    /// Ottla. `has_same_authorizer`: it would allow a client exactly what this node allows.
+    Ottla { has_same_authorizer: bool },
+    /// A release of Ottla that knows no [`OwnFields`]. It is asked by [`PEER`] only.
+    EarlierOttla,
+}
+
+/// A connection to a controller.
+#[derive(Debug)]
+pub(super) struct Link {
+    pub kind: Kind,
+    pub connection: Connection,
+    address: (String, u16),
+    /// It has served before. The controller may have closed it since, or ended.
+    is_kept: bool,
+}
+
+impl Link {
+    /// The body of the response, and what an Ottla has added to it. Only an Ottla gets `own`.
+    pub async fn call(&mut self, body: &Body, own: &OwnFields, deadline: Instant) -> io::Result<(Bytes, OwnFields)> {
+        let own = Some(own).filter(|_| matches!(self.kind, Kind::Ottla { .. }));
+        let (response, told) = call(&mut self.connection, body, own, deadline).await?;
+        Ok((response, told.unwrap_or_default()))
+    }
+}
+
+async fn call(
+    connection: &mut Connection,
+    Body { api_key, version, bytes }: &Body,
+    own: Option<&OwnFields>,
+    deadline: Instant,
+) -> io::Result<(Bytes, Option<OwnFields>)> {
+    let tagged = own.and_then(|own| own_tag::with(*api_key, *version, Side::Request, bytes, &own.encode()));
+    let bytes = tagged.as_deref().unwrap_or(bytes);
+    let response = connection.call(*api_key, *version, bytes, ANSWER_BYTES_MAX, left_until(deadline)).await?;
+    let told = own_tag::find(*api_key, *version, Side::Response, &response).map(OwnFields::decode);
+    let told = told.transpose().map_err(io::Error::other)?;
+    Ok((response, told))
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Channel {
+    cluster_id: String,
+    /// The settings of this node's authorizer, as [`OwnFields::authorizer`] has them.
+    authorizer: Option<String>,
+    dialer: Arc<Dialer>,
+    idle: Mutex<HashMap<(String, u16), Vec<Link>>>,
+    /// Of the controller that was greeted last.
+    latest: Mutex<Option<Kind>>,
+}
+
+impl Channel {
+    /// Has no connections yet. Controllers of another cluster than `cluster_id` refuse the questions.
+    pub fn new(cluster_id: &str, dialer: Arc<Dialer>, authorizer: Option<String>) -> Channel {
+        let cluster_id = cluster_id.to_owned();
+        Channel { cluster_id, authorizer, dialer, idle: Mutex::default(), latest: Mutex::default() }
+    }
+
+    pub(super) fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// The kind of the controller that was greeted last.
+    pub(super) fn kind(&self) -> Option<Kind> {
+        self.latest.lock().clone()
+    }
+
+    /// Asks an Ottla by [`PEER`]. After an error, the question may have been received or not.
+    pub async fn ask(&self, host: &str, port: u16, question: &Question, deadline: Instant) -> io::Result<Answer> {
+        loop {
+            let mut link = self.link(host, port, deadline).await?;
+            let answer = self.ask_on(&mut link, question, deadline).await;
+            if self.settle(link, answer.as_ref().err()) {
+                return answer;
+            }
+        }
+    }
+
+    pub(super) async fn ask_on(&self, link: &mut Link, question: &Question, deadline: Instant) -> io::Result<Answer> {
+        let body = peers::question_body(&self.cluster_id, question)?;
+        let answer = link.connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await?;
+        Answer::decode(&answer).map_err(io::Error::other)
+    }
+
+    /// A connection that was kept, or a new one. It is to be given to [`Channel::settle`].
+    pub(super) async fn link(&self, host: &str, port: u16, deadline: Instant) -> io::Result<Link> {
+        let address = (host.to_owned(), port);
+        if let Some(kept) = self.idle.lock().get_mut(&address).and_then(Vec::pop) {
+            return Ok(kept);
+        }
+        let mut connection = self.dialer.open(host, port, "broker", CONNECT_TIMEOUT.min(left_until(deadline))).await?;
+        let kind = self.greet(&mut connection, deadline).await.inspect_err(|error| self.failed(&address, error))?;
+        let is_new = self.latest.lock().replace(kind.clone()).as_ref() != Some(&kind);
+        match kind {
+            Kind::Kafka(_) if is_new => tracing::info!("The controller at {host}:{port} is one of Apache Kafka"),
+            Kind::Ottla { has_same_authorizer: false } if is_new && self.authorizer.is_some() => tracing::warn!(
+                "The controller at {host}:{port} has other values of authorizer.class.name, super.users or \
+                 allow.everyone.if.no.acl.found. This broker goes by its own; in Apache Kafka the controller's would count"
+            ),
+            _ => {}
+        }
+        Ok(Link { kind, connection, address, is_kept: false })
+    }
+
+    async fn greet(&self, connection: &mut Connection, deadline: Instant) -> io::Result<Kind> {
+        let request = ApiVersionsRequest {
+            client_software_name: text("ottla"),
+            client_software_version: text(env!("CARGO_PKG_VERSION")),
+            ..Default::default()
+        };
+        let body = translation::body(&request, GREETING_VERSION)?;
+        let own = OwnFields { authorizer: self.authorizer.clone(), ..Default::default() };
+        let (response, told) = call(connection, &body, Some(&own), deadline).await?;
+        let response: ApiVersionsResponse = translation::read(&body, response)?;
+        Ok(match told {
+            _ if response.error_code != 0 => return Err(io::ErrorKind::InvalidData.into()),
+            Some(told) => Kind::Ottla { has_same_authorizer: told.has_same_authorizer },
+            None if diagnosis::is_kafka(&response) => Kind::Kafka(response.api_keys.into()),
+            None => Kind::EarlierOttla,
+        })
+    }
+
+    /// Keeps a connection that has served, and drops one that has failed. False if the request is to be sent again,
+    /// because the connection had ended before.
+    pub(super) fn settle(&self, link: Link, error: Option<&io::Error>) -> bool {
+        let Some(error) = error else {
+            self.dialer.served(&link.address.0, link.address.1);
+            let mut idle = self.idle.lock();
+            let kept = idle.entry(link.address.clone()).or_default();
+            if kept.len() < IDLE_MAX {
+                kept.push(Link { is_kept: true, ..link });
+            }
+            return true;
+        };
+        if link.is_kept {
+            // The others are as old. `Other` is a login that was due and has failed, so nothing was asked.
+            self.idle.lock().remove(&link.address);
+            return !is_hang_up(error) && error.kind() != io::ErrorKind::Other;
+        }
+        self.failed(&link.address, error);
+        true
+    }
+
+    /// A new connection has failed.
+    fn failed(&self, (host, port): &(String, u16), error: &io::Error) {
+        // A listener with TLS answers with an alert, which is no frame.
+        if is_hang_up(error) || error.kind() == io::ErrorKind::InvalidData {
+            self.dialer.hung_up(host, *port, &self.cluster_id);
+        }
+    }
+}

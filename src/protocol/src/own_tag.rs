@@ -1,0 +1,70 @@
+//! The one tagged field that Ottla's nodes add to Kafka's messages, at their top level. Kafka skips it.
+//!
+//! Pure functions on encoded bodies, so no codec needs to know of it. What it holds is the broker's matter.
+
+use crate::audit::{Side, tags_position};
+use bytes::{BufMut, BytesMut};
+use ottla_base::wire::{Reader, Sink, Source};
+
+/// Above every tag that Kafka may come to use, so it is the last one.
+const TAG: u32 = 0x4f74;
+
+/// The body with `value` in Ottla's tag. `None` if it is not valid, or of a version without tagged fields.
+pub fn with(api_key: i16, version: i16, side: Side, body: &[u8], value: &[u8]) -> Option<BytesMut> {
+    let (fields, tags) = body.split_at(tags_position(api_key, version, side, body)?);
+    let tags = &mut Reader::new(tags);
+    let mut out = BytesMut::with_capacity(body.len() + value.len() + 16);
+    out.put_slice(fields);
+    out.put_uvarint(tags.get_uvarint().ok()?.checked_add(1)?);
+    out.put_slice(tags.take(tags.remaining()).ok()?);
+    out.put_uvarint(TAG);
+    out.put_uvarint(u32::try_from(value.len()).ok()?);
+    out.put_slice(value);
+    Some(out)
+}
+
+/// The value of Ottla's tag, if the body has one.
+pub fn find(api_key: i16, version: i16, side: Side, body: &[u8]) -> Option<&[u8]> {
+    let tags = &mut Reader::new(&body[tags_position(api_key, version, side, body)?..]);
+    for _ in 0..tags.get_uvarint().ok()? {
+        let (tag, size) = (tags.get_uvarint().ok()?, tags.get_uvarint().ok()?);
+        let value = tags.take(size as usize).ok()?;
+        if tag == TAG {
+            return Some(value);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::audit_request;
+    use crate::messages::{ApiVersionsRequest, BrokerHeartbeatRequest};
+    use ottla_base::ids::Uuid;
+
+    const HEARTBEAT: i16 = BrokerHeartbeatRequest::API_KEY;
+
+    #[test]
+    fn the_tag_is_found_behind_kafkas_own_and_who_does_not_know_it_reads_the_rest() {
+        for offline_log_dirs in [Vec::new(), vec![Uuid::from_u128(7)]] {
+            let request = BrokerHeartbeatRequest { broker_id: 3, offline_log_dirs, ..Default::default() };
+            let mut body = BytesMut::new();
+            request.encode(&mut body, 2).unwrap();
+            assert_eq!(find(HEARTBEAT, 2, Side::Request, &body), None);
+            let tagged = with(HEARTBEAT, 2, Side::Request, &body, &[9; 200]).unwrap().freeze();
+            assert_eq!(find(HEARTBEAT, 2, Side::Request, &tagged), Some(&[9; 200][..]));
+            assert!(audit_request(HEARTBEAT, 2, &tagged).is_ok());
+            assert_eq!(BrokerHeartbeatRequest::decode(&mut tagged.clone(), 2).unwrap(), request);
+            for length in 0..tagged.len() {
+                assert_eq!(find(HEARTBEAT, 2, Side::Request, &tagged[..length]), None, "{length}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_version_without_tagged_fields_takes_none() {
+        assert_eq!(with(ApiVersionsRequest::API_KEY, 2, Side::Request, &[], &[1]), None);
+        assert_eq!(find(ApiVersionsRequest::API_KEY, 2, Side::Request, &[1, 0xf4, 0x9e, 1, 0]), None);
+    }
+}
