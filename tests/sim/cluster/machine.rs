@@ -270,7 +270,6 @@ impl World {
         if !self.machine(id).is_broker {
             return Ok(());
         }
-        self.learn(id)?;
         self.due(id, 1, 5, Task::LookOut);
         self.with_life(id, BrokerLifecycle::start)
     }

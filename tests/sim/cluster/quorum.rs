@@ -20,12 +20,13 @@ use ottla_core::errors::KafkaError;
 use ottla_core::metadata::features::{KRAFT_VERSION, METADATA_VERSION};
 use ottla_core::metadata::{MetadataVersion, VersionedRecord};
 use ottla_core::raft::checkpoint::SnapshotId;
-use ottla_core::raft::following::{Address, FetchedMetadata, Following, Limits, Step};
+use ottla_core::raft::following::{Address, Controllers, FetchedMetadata, Following, Limits, Step};
 use ottla_core::raft::format::{metadata_partition_dir, write_bootstrap};
 use ottla_core::raft::metadata_log::MetadataLogConfig;
 use ottla_core::raft::node::{NodeSync, RaftParams};
 use ottla_core::raft::observer::{Observer, ObserverError};
 use ottla_core::raft::served_log::{ObserverFetch, ObserverFetchResult, ServedLog};
+use ottla_core::raft::upkeep::{Upkeep, UpkeepConfig};
 use ottla_core::raft::wire::{PeerMessage, Standing};
 use ottla_core::raft::{Voter, VoterSet};
 use ottla_core::storage_tool::features::effective_levels;
@@ -357,8 +358,14 @@ impl World {
 
     pub fn open_observer(&mut self, id: i32, now: Now) -> Run<Following> {
         let disk = Arc::new(self.machine(id).disk.clone());
-        let observer = Observer::open(disk, Path::new(LOG_DIR), MetadataLogConfig::default(), now)?;
-        Ok(Following::new(observer, vec![address_of(1), address_of(2), address_of(3)], LIMITS))
+        let observer = Observer::open(disk.clone(), Path::new(LOG_DIR), MetadataLogConfig::default(), now)?;
+        let config = UpkeepConfig {
+            snapshots: SnapshotConfig { bytes_max: 7_000, interval_ms: 0 },
+            log: MetadataLogConfig { retention_bytes: 20_000, ..MetadataLogConfig::default() },
+            static_voters: vec![1, 2, 3],
+        };
+        let controllers = Controllers { addresses: (1..=3).map(address_of).collect(), listener: "CONTROLLER".into() };
+        Ok(Following::new(observer, Upkeep::new(disk, Path::new(LOG_DIR), config, now), controllers, LIMITS))
     }
 
     /// Does what following the quorum asks for now.
@@ -437,14 +444,15 @@ impl World {
         let now = self.clock(id);
         let followed = self.patiently(id, |world| -> Run<Result<(), ObserverError>> {
             let Some(following) = &mut world.process(id)?.following else { return Ok(Ok(())) };
-            Ok(match reply {
+            let followed = match reply {
                 Reply::Metadata(answer) => following.answered(answer, now),
                 Reply::Snapshot(snapshot, bytes) => following.took_snapshot(snapshot, &bytes, now),
                 _ => {
                     following.failed(now);
                     Ok(())
                 }
-            })
+            };
+            Ok(followed.and_then(|()| following.keep_up(now)))
         })?;
         self.due(id, 0, 2, Task::Observe);
         match followed {

@@ -1,4 +1,4 @@
-//! One Fetch in version 17 and its answer, for followers of partitions and of the metadata log alike.
+//! One Fetch and its answer, for followers of partitions and of the metadata log alike.
 //!
 //! The answer is read by hand: within bounds, and so that records stay slices of the frame.
 
@@ -22,11 +22,21 @@ pub type Key = (Uuid, i32);
 
 /// Fetches once, within `limit`.
 pub async fn fetch(connection: &mut Connection, request: &FetchRequest, limit: Duration) -> io::Result<Response> {
+    fetch_in(VERSION, connection, request, limit).await
+}
+
+/// As [`fetch`], in version 17 or 18. Their answers are alike.
+pub async fn fetch_in(
+    version: i16,
+    connection: &mut Connection,
+    request: &FetchRequest,
+    limit: Duration,
+) -> io::Result<Response> {
     let mut body = BytesMut::new();
-    request.encode(&mut body, VERSION).map_err(io::Error::other)?;
+    request.encode(&mut body, version).map_err(io::Error::other)?;
     // One batch may come above the limit, and whatever stands around the records.
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).saturating_mul(2) + (128 << 20);
-    let answer = connection.call(FETCH, VERSION, &body, bytes_max, limit).await?;
+    let answer = connection.call(FETCH, version, &body, bytes_max, limit).await?;
     Response::decode(&answer).map_err(io::Error::other)
 }
 

@@ -1,4 +1,4 @@
-//! What an observer asks the active controller: Fetch of the metadata log in version 17, and FetchSnapshot.
+//! What an observer asks the active controller: Fetch of the metadata log, and FetchSnapshot.
 
 use super::Connection;
 use super::fetched::{self, FetchedPartition, Response};
@@ -16,6 +16,8 @@ use ottla_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, Top
 use std::io;
 use std::time::Duration;
 
+/// Tells the leader which high watermark is known (KIP-1166). Kafka has it since 4.1, and Ottla always had.
+const FETCH_VERSION: i16 = 18;
 const FETCH_SNAPSHOT: i16 = 59;
 const FETCH_SNAPSHOT_VERSION: i16 = 1;
 /// `controller.quorum.fetch.max.bytes`' default; a single batch may be larger.
@@ -50,6 +52,7 @@ pub async fn fetch(
     partition.current_leader_epoch = question.leader_epoch;
     partition.fetch_offset = question.offset;
     partition.last_fetched_epoch = question.last_epoch;
+    partition.high_watermark = question.high_watermark;
     partition.partition_max_bytes = BYTES_MAX;
     partition.replica_directory_id = who.directory_id;
     let mut topic = FetchTopic::default();
@@ -61,7 +64,7 @@ pub async fn fetch(
     request.max_wait_ms = i32::try_from(WAIT_MS_MAX).unwrap_or(i32::MAX);
     request.max_bytes = BYTES_MAX;
     request.topics = vec![topic];
-    fetched::fetch(connection, &request, limit).await.map(answer)
+    fetched::fetch_in(FETCH_VERSION, connection, &request, limit).await.map(answer)
 }
 
 fn answer(mut response: Response) -> FetchedMetadata {

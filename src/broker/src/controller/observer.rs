@@ -3,7 +3,7 @@
 //! Owner: one thread, which carries out what [`Following`] decides and hands images to the publisher. The thread has
 //! its own runtime, so it goes on when the node's runtimes have stopped.
 
-use super::config::{bootstrap_servers, deposed_ms, metadata_log_config};
+use super::config::{bootstrap_servers, deposed_ms, metadata_log_config, snapshot_config};
 use super::disk_retry::{DiskRetry, RetryingStorage};
 use super::notice::{Notice, Published};
 use crate::client::Connection;
@@ -15,8 +15,9 @@ use ottla_base::ids::Uuid;
 use ottla_base::storage::Storage;
 use ottla_core::controller::wire::QuorumLeader;
 use ottla_core::errors::KafkaError;
-use ottla_core::raft::following::{Address, FetchedMetadata, Following, Leader, Limits, Step};
+use ottla_core::raft::following::{Address, Controllers, FetchedMetadata, Following, Leader, Limits, Step};
 use ottla_core::raft::observer::{Observer, ObserverError};
+use ottla_core::raft::upkeep::{Upkeep, UpkeepConfig};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -52,13 +53,20 @@ impl ObserverThread {
         on_thread_start: impl Fn() + Send + 'static,
     ) -> Result<ObserverThread, ObserverError> {
         let disk_retry = DiskRetry::default();
-        let storage = Arc::new(RetryingStorage::new(storage, disk_retry.clone()));
         let log_dir = Path::new(&config.metadata_log_dir);
+        let upkeep = UpkeepConfig {
+            snapshots: snapshot_config(config),
+            log: metadata_log_config(config),
+            static_voters: config.quorum.voters.iter().map(|voter| voter.node_id).collect(),
+        };
+        let upkeep = Upkeep::new(Arc::clone(&storage), log_dir, upkeep, clock.now());
+        let storage = Arc::new(RetryingStorage::new(storage, disk_retry.clone()));
         let observer = Observer::open(storage, log_dir, metadata_log_config(config), clock.now())?;
         let (leader, leader_of_others) = watch::channel(QuorumLeader { id: -1, epoch: 0, endpoints: Vec::new() });
         let (stop, stopped) = watch::channel(false);
-        let controllers = bootstrap_servers(config);
-        if controllers.is_empty() {
+        let listener = config.controller_listener_names.first().cloned().unwrap_or_default();
+        let controllers = Controllers { addresses: bootstrap_servers(config), listener: listener.clone() };
+        if controllers.addresses.is_empty() {
             tracing::error!("controller.quorum.voters and controller.quorum.bootstrap.servers name no controller");
         }
         let limits = Limits {
@@ -67,8 +75,8 @@ impl ObserverThread {
         };
         let follower = Follower {
             who: metadata::Who { node_id: config.node_id, directory_id, cluster_id: cluster_id.to_owned() },
-            listener: config.controller_listener_names.first().cloned().unwrap_or_default(),
-            following: Following::new(observer, controllers, limits),
+            listener,
+            following: Following::new(observer, upkeep, controllers, limits),
             connection: None,
             dialer,
             leader,
@@ -119,13 +127,16 @@ struct Follower {
 
 impl Follower {
     async fn run(mut self, mut stopped: watch::Receiver<bool>) {
-        // The local log may have an image already.
-        self.publish();
         while !*stopped.borrow() {
             let followed = tokio::select! {
                 followed = self.follow() => followed,
                 _ = stopped.wait_for(|stopped| *stopped) => break,
             };
+            let followed = followed.and_then(|()| {
+                self.publish_leader();
+                self.publish();
+                self.following.keep_up(self.clock.now())
+            });
             if let Err(error) = followed {
                 if *stopped.borrow() {
                     // The thread was waiting for disk space when the node was stopped.
@@ -134,10 +145,8 @@ impl Follower {
                 tracing::error!(target: "org.apache.kafka.raft.KafkaRaftClient", "The metadata log cannot be followed: {error}");
                 crate::telemetry::lines::exit(1);
             }
-            self.publish_leader();
-            self.publish();
         }
-        if let Err(error) = self.following.observer().close(self.clock.now()) {
+        if let Err(error) = self.following.close(self.clock.now()) {
             tracing::warn!(%error, "the metadata log cannot be closed cleanly");
         }
     }

@@ -172,8 +172,9 @@ impl MetadataImage {
             | MetadataRecord::ZkMigrationState(_)
             | MetadataRecord::BeginTransaction(_)
             | MetadataRecord::EndTransaction(_)
-            | MetadataRecord::AbortTransaction(_) => {}
+            | MetadataRecord::AbortTransaction(_) => return Ok(()),
         }
+        self.last_change_offset = offset;
         Ok(())
     }
 

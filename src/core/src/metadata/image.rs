@@ -106,10 +106,11 @@ impl TopicImage {
 
 /// All metadata of a cluster at one offset.
 ///
-/// Two images are equal when their snapshots and provenance are; the offsets of registrations do not count.
+/// Two images are equal when their snapshots and provenance are; the offsets of registrations and of the last change do not count.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataImage {
     pub(crate) provenance: Provenance,
+    pub(crate) last_change_offset: i64,
     pub(crate) metadata_version: Option<MetadataVersion>,
     pub(crate) features: OrdMap<String, i16>,
     pub(crate) brokers: OrdMap<i32, Arc<BrokerRegistration>>,
@@ -145,6 +146,12 @@ impl MetadataImage {
     /// How far it has replayed.
     pub fn provenance(&self) -> Provenance {
         self.provenance
+    }
+
+    /// Offset of the last record that has changed the state. What is derived from an image holds as long as this stays: Apache Kafka's
+    /// controllers move [`MetadataImage::last_offset`] twice a second with empty records.
+    pub fn last_change_offset(&self) -> i64 {
+        self.last_change_offset
     }
 
     /// Offset of the last record it contains, -1 when empty.

@@ -5,6 +5,7 @@
 //!
 //! Invariants
 //! - Whoever does not answer in time, or says that it does not lead, is left alone until others have been asked.
+//! - Those of the configuration are asked, and the voters in the log: a dynamic quorum may have replaced all that the configuration names.
 //! - Epochs do not go back for what one controller says: it may have led, been held up, and not have heard yet that others have elected a new
 //!   leader. Only when nobody has known a later epoch for long enough, the quorum must have begun anew.
 
@@ -13,6 +14,7 @@ use crate::metadata::{Changes, MetadataImage};
 use crate::raft::checkpoint::SnapshotId;
 use crate::raft::observer::{Observer, ObserverError};
 use crate::raft::served_log::{ObserverFetch, ObserverFetchResult};
+use crate::raft::upkeep::Upkeep;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use std::sync::Arc;
@@ -32,6 +34,15 @@ pub struct Limits {
     pub answer_ms: u64,
     /// For a leader to find out that it leads no more: two election timeouts, generously.
     pub deposed_ms: u64,
+}
+
+/// What the configuration says of the controllers.
+#[derive(Clone, Debug)]
+pub struct Controllers {
+    /// `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
+    pub addresses: Vec<Address>,
+    /// The first of `controller.listener.names`, at which the voters in the log are reached.
+    pub listener: String,
 }
 
 /// Who leads the quorum, as far as this broker knows.
@@ -87,9 +98,9 @@ pub enum Step {
 #[derive(Debug)]
 pub struct Following {
     observer: Observer,
+    upkeep: Upkeep,
     limits: Limits,
-    /// Whom to ask as long as nobody is known to lead.
-    controllers: Vec<Address>,
+    controllers: Controllers,
     /// Counts those who were of no use.
     given_up: usize,
     leader: Leader,
@@ -99,14 +110,17 @@ pub struct Following {
     pause_until_ms: u64,
     /// Since when all who know a leader know only of an older epoch.
     outdated_since_ms: Option<u64>,
+    /// Since when the leader refuses, and still names itself.
+    refused_since_ms: Option<u64>,
 }
 
 impl Following {
-    /// Goes on from what an observer has. `controllers` are those of the configuration.
-    pub fn new(observer: Observer, controllers: Vec<Address>, limits: Limits) -> Following {
+    /// Goes on from what an observer has.
+    pub fn new(observer: Observer, upkeep: Upkeep, controllers: Controllers, limits: Limits) -> Following {
         let epoch = observer.position().1.unwrap_or(0);
         Following {
             observer,
+            upkeep,
             limits,
             controllers,
             given_up: 0,
@@ -114,6 +128,7 @@ impl Following {
             snapshot: None,
             pause_until_ms: 0,
             outdated_since_ms: None,
+            refused_since_ms: None,
         }
     }
 
@@ -127,16 +142,26 @@ impl Following {
         &mut self.observer
     }
 
-    /// Whom to ask now. None if the configuration names nobody.
-    fn address(&self) -> Option<&Address> {
-        let anybody = || self.controllers.get(self.given_up % self.controllers.len().max(1));
-        self.leader.address.as_ref().or_else(anybody)
+    /// Whom to ask now. None if neither the configuration nor the log names anybody.
+    fn address(&self) -> Option<Address> {
+        self.leader.address.clone().or_else(|| {
+            let configured = &self.controllers.addresses;
+            let voters = self.observer.voters().iter().filter_map(|voter| self.address_of_voter(voter.id));
+            let all: Vec<_> = configured.iter().cloned().chain(voters.filter(|it| !configured.contains(it))).collect();
+            all.get(self.given_up % all.len().max(1)).cloned()
+        })
+    }
+
+    fn address_of_voter(&self, id: i32) -> Option<Address> {
+        let mut endpoints = self.observer.voters().get(id)?.endpoints.iter();
+        let (_, host, port) = endpoints.find(|(name, ..)| name.eq_ignore_ascii_case(&self.controllers.listener))?;
+        Some((host.clone(), *port))
     }
 
     /// What is to be done.
     pub fn next(&self, now: Now) -> Step {
         let pause_ms = self.pause_until_ms.saturating_sub(now.mono_ms);
-        let Some(address) = self.address().filter(|_| pause_ms == 0).cloned() else {
+        let Some(address) = self.address().filter(|_| pause_ms == 0) else {
             return Step::Wait { ms: pause_ms.max(1) };
         };
         let (leader_epoch, within_ms) = (self.leader.epoch, self.limits.answer_ms);
@@ -160,22 +185,26 @@ impl Following {
         let (id, epoch) = answer.leader;
         // Whoever serves the log leads, at the address that was asked.
         let is_asked = answer.content.is_ok() || id == self.leader.id;
-        let address = answer.address.or_else(|| self.address().filter(|_| is_asked).cloned());
+        let address = answer.address.or_else(|| self.address().filter(|_| is_asked));
+        let address = address.or_else(|| self.address_of_voter(id));
         if id < 0 || address.is_none() || self.is_outdated(epoch, now) {
             self.failed(now);
             return Ok(());
         }
         let is_news = (id, epoch) != (self.leader.id, self.leader.epoch);
         self.leader = Leader { id, epoch, address };
+        let refused_since_ms = self.refused_since_ms.take().unwrap_or(now.mono_ms);
         match answer.content {
             Ok(ObserverFetchResult::Records { records, high_watermark }) => {
-                self.observer.on_fetched(&records, high_watermark, now)?;
+                self.observer.on_fetched(epoch, &records, high_watermark, now)?;
             }
-            Ok(ObserverFetchResult::Diverging(end)) => self.observer.on_diverging(end, now)?,
+            Ok(ObserverFetchResult::Diverging(end)) => self.observer.on_diverging(epoch, end, now)?,
             Ok(ObserverFetchResult::Snapshot(id)) => self.snapshot = Some(id),
             Err(_) if is_news => self.observer.doubt(),
+            // A leader of Apache Kafka's that has resigned names itself until it hears of another one, which it may never do.
+            Err(_) if now.mono_ms.saturating_sub(refused_since_ms) > self.limits.answer_ms => self.failed(now),
             // It has been elected, say, and has nothing of its own epoch yet.
-            Err(_) => self.pause_until_ms = now.mono_ms + RETRY_MS,
+            Err(_) => (self.pause_until_ms, self.refused_since_ms) = (now.mono_ms + RETRY_MS, Some(refused_since_ms)),
         }
         Ok(())
     }
@@ -199,5 +228,16 @@ impl Following {
     /// The metadata and what has changed in it, if it has since the last call.
     pub fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
         self.observer.publish()
+    }
+
+    /// Writes the files beside the log that are due. To be called after each step, when its metadata has been published.
+    pub fn keep_up(&mut self, now: Now) -> Result<(), ObserverError> {
+        self.upkeep.run(&mut self.observer, &self.leader, now)
+    }
+
+    /// Leaves the directory as a clean stop does.
+    pub fn close(&mut self, now: Now) -> Result<(), ObserverError> {
+        self.upkeep.close(&self.observer, now);
+        self.observer.close(now)
     }
 }

@@ -123,6 +123,14 @@ impl KafkaMetadataLog {
         self.log.epochs().epoch_for_offset(offset)
     }
 
+    /// Lets the log start at `offset`, where a snapshot ends, and deletes the segments in front of it.
+    pub fn trim_to(&mut self, offset: i64, now: Now) -> Result<(), MetadataLogError> {
+        self.log.set_high_watermark(self.log.log_end_offset());
+        self.log.increment_log_start_offset(offset).map_err(failed)?;
+        self.log.delete_old_segments(now).map_err(failed)?;
+        self.run_effects(now)
+    }
+
     /// Nobody else knows this log, so what it asks for is done at once.
     fn run_effects(&mut self, now: Now) -> Result<(), MetadataLogError> {
         for effect in self.log.take_effects() {
@@ -201,10 +209,7 @@ impl MetadataLog for KafkaMetadataLog {
         let age_ms_max = self.config.retention_ms;
         let too_old = age_ms_max >= 0 && last_ms.is_some_and(|ms| now.wall_ms.saturating_sub(ms) > age_ms_max);
         if too_large || too_old {
-            self.log.set_high_watermark(self.log.log_end_offset());
-            self.log.increment_log_start_offset(offset).map_err(failed)?;
-            self.log.delete_old_segments(now).map_err(failed)?;
-            self.run_effects(now)?;
+            self.trim_to(offset, now)?;
         }
         Ok(())
     }

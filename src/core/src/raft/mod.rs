@@ -5,7 +5,7 @@
 //! for raft-rs), [`metadata_log`] (where committed batches go), [`recovery`] (what a directory says at start), [`wire`]
 //! (what voters tell each other), [`snapshot`] (state in place of entries), [`node`] (one voter), [`format`] (what a
 //! new directory needs). For brokers without a controller: [`served_log`] (what controllers answer them), [`observer`]
-//! (their copy of the log), [`following`] (which controller they ask).
+//! (their copy of the log), [`upkeep`] (the files beside it), [`following`] (which controller they ask).
 //!
 //! Run by: the controller thread, which owns the [`node::RaftNode`]. It carries out its disk work inline, but for the entry log's syncs where
 //! there are other voters.
@@ -33,6 +33,7 @@ pub mod snapshot;
 pub mod store;
 #[cfg(test)]
 mod tests;
+pub mod upkeep;
 pub mod voters;
 pub mod wire;
 

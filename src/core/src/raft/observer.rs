@@ -4,31 +4,35 @@
 //! leader answers.
 //!
 //! Invariants
-//! - The state is that of the log up to the leader's high watermark.
+//! - The state is that of the newest snapshot, and of the log up to a high watermark that a leader has told in this life. Apache Kafka's
+//!   controllers also send what is not committed, so the log may go on behind that, also in a directory that is found at the start.
+//! - Nothing is published before the state has reached the leader's high watermark once.
 //! - The log lies in the broker's own directory, as on a controller, so that a restart goes on from there.
 //! - What a leader has called committed in this life is never taken back: records of topics would go with it. A quorum that no longer
 //!   has it ends the observer.
 //! - Offsets and epochs do not tell one history from another that a quorum has begun since with empty disks. So a leader is first asked for
-//!   the last batch once more. If it has another one there, a new life begins anew, and what there was is kept as a stray: it may be the last
-//!   copy.
+//!   the last batch once more. An end that was never committed is cut. If more differs, a new life begins anew, and what there was is kept
+//!   as a stray: it may be the last copy.
 //!
-//! Deliberately absent: snapshots of its own. It keeps those that it gets.
+//! Snapshots of its own and the other files beside the log are written by [`upkeep`](crate::raft::upkeep).
 
 use crate::log::{LogError, OffsetAndEpoch};
 use crate::log_dirs::names::{DirKind, suffixed_dir_name};
 use crate::metadata::{Changes, MetadataImage};
-use crate::raft::batches;
+use crate::raft::batches::{self, BatchCodecError};
 use crate::raft::checkpoint::{self, CheckpointError, SnapshotId, Sync};
 use crate::raft::format::metadata_partition_dir;
 use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLog, MetadataLogConfig, MetadataLogError};
-use crate::raft::recovery::{self, RecoveryError, Replayed};
+use crate::raft::recovery::{RecoveryError, Replayed};
 use crate::raft::served_log::ObserverFetch;
-use crate::raft::voters::VoterSet;
+use crate::raft::upkeep;
+use crate::raft::voters::{ControlState, VoterSet};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
+use ottla_record::batch::BatchHeader;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -74,14 +78,25 @@ pub struct Observer {
     storage: Arc<dyn Storage>,
     dir: PathBuf,
     config: MetadataLogConfig,
-    log: KafkaMetadataLog,
-    replayed: Replayed,
-    /// The snapshot that the log goes on from.
-    snapshot: Option<SnapshotId>,
-    /// Where the batch begins that the leader has to show first.
-    doubted: Option<i64>,
+    pub(super) log: KafkaMetadataLog,
+    /// What is committed.
+    pub(super) replayed: Replayed,
+    /// The quorum at the end of the log. As in KRaft, voters count before they are committed.
+    control: ControlState,
+    /// The newest snapshot.
+    pub(super) snapshot: Option<SnapshotId>,
+    /// Of the batches that were replayed behind it.
+    pub(super) bytes_since_snapshot: u64,
+    /// Where the last batch of the log begins.
+    last_batch: Option<i64>,
+    /// The leader has to show that batch first.
+    is_doubted: bool,
     /// Everything below was told to be committed in this life.
     high_watermark: i64,
+    /// Everything below is known to have been committed, from a former life too. Only tells a lost history from an end that may be cut.
+    pub(super) committed_end: i64,
+    /// The state has reached a leader's high watermark.
+    has_caught_up: bool,
     /// All of the state is new to whoever gets it next.
     is_new: bool,
     /// The state that was given out last.
@@ -99,37 +114,72 @@ impl Observer {
         let dir = metadata_partition_dir(log_dir);
         storage.create_dir_all(&dir)?;
         let mut log = KafkaMetadataLog::open(storage.clone(), &dir, config.clone(), 0, now)?;
-        recovery::finish_install(&*storage, &dir, &mut log, None, now)?;
-        let (replayed, snapshot) = recovery::replay(&*storage, &dir, &mut log)?;
-        let doubted = replayed.last_batch;
-        let published = Arc::new(MetadataImage::empty());
-        Ok(Observer {
+        let ids = checkpoint::list(&*storage, &dir)?;
+        if let Some(id) = ids.last().filter(|id| is_ahead(**id, &log)) {
+            log.start_at(id.end_offset, now)?;
+        }
+        let (replayed, snapshot) = newest_snapshot(&*storage, &dir, ids, log.start_offset())?;
+        let noted_end = upkeep::read_committed_end(&*storage, &dir).min(log.end_offset());
+        let mut observer = Observer {
             storage,
             dir,
             config,
             log,
+            control: ControlState::default(),
             replayed,
             snapshot,
-            doubted,
+            bytes_since_snapshot: 0,
+            last_batch: None,
+            is_doubted: true,
             high_watermark: 0,
+            committed_end: noted_end.max(snapshot.map_or(0, |id| id.end_offset)),
+            has_caught_up: false,
             is_new: true,
-            published,
-        })
+            published: Arc::default(),
+        };
+        observer.look_at_end()?;
+        Ok(observer)
+    }
+
+    /// Finds the voters and the last batch in what is not replayed yet.
+    fn look_at_end(&mut self) -> Result<(), ObserverError> {
+        (self.control, self.last_batch) = (self.replayed.control.clone(), None);
+        // The last batch may have been replayed, or be in the snapshot too.
+        let mut next = self.replayed_end().min(self.log.end_offset() - 1).max(self.log.start_offset());
+        while next < self.log.end_offset() {
+            let bytes = self.log.read(next, READ_BYTES)?;
+            next = self.look_at(&bytes)?.filter(|end| *end > next).ok_or_else(|| missing(next))?;
+        }
+        Ok(())
+    }
+
+    /// Notes what the last batches of the log say, and returns where they end.
+    fn look_at(&mut self, bytes: &[u8]) -> Result<Option<i64>, RecoveryError> {
+        let (mut end, log_end) = (None, self.log.end_offset());
+        for (header, batch) in whole_batches(bytes).take_while(|(header, _)| header.base_offset < log_end) {
+            let offset = header.base_offset;
+            self.control.replay_batch(batch).map_err(|error| RecoveryError::Batch { offset, error })?;
+            (self.last_batch, end) = (Some(offset), Some(header.next_offset()));
+        }
+        Ok(end)
     }
 
     /// Another controller leads, or the same one may have begun anew.
     pub fn doubt(&mut self) {
-        self.doubted = self.replayed.last_batch;
+        self.is_doubted = true;
     }
 
     /// What to ask the leader of an epoch.
     pub fn question(&self, leader_epoch: i32) -> ObserverFetch {
-        let Some(offset) = self.doubted else {
-            let (offset, last_epoch) = self.position();
-            return ObserverFetch { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0) };
+        let (offset, last_epoch) = match self.last_batch.filter(|_| self.is_doubted) {
+            None => self.position(),
+            Some(0) => (0, None),
+            Some(offset) => {
+                let of_snapshot = self.snapshot.filter(|id| id.end_offset == offset).map(|id| id.epoch);
+                (offset, of_snapshot.or(self.log.epoch_at(offset - 1)).or(self.log.epoch_at(offset)))
+            }
         };
-        let before = self.log.epoch_at(offset - 1).or(self.snapshot.map(|id| id.epoch));
-        ObserverFetch { leader_epoch, offset, last_epoch: before.unwrap_or(0) }
+        ObserverFetch { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0), high_watermark: self.high_watermark }
     }
 
     /// The next offset that it needs, and the epoch of its last batch; `None` when it has none.
@@ -142,7 +192,7 @@ impl Observer {
 
     /// The voters, where they are in the log.
     pub fn voters(&self) -> &VoterSet {
-        &self.replayed.control.voters
+        &self.control.voters
     }
 
     /// `kraft.version`.
@@ -150,57 +200,92 @@ impl Observer {
         self.replayed.control.kraft_version
     }
 
-    /// Takes over batches that follow its own, and everything that is committed by now.
-    pub fn on_fetched(&mut self, records: &Bytes, high_watermark: i64, now: Now) -> Result<(), ObserverError> {
-        if let Some(offset) = self.doubted.take() {
+    /// Takes over batches that follow its own, and everything that is committed by now. `high_watermark` is −1 from a leader that
+    /// has committed nothing yet.
+    pub fn on_fetched(
+        &mut self,
+        leader_epoch: i32,
+        records: &Bytes,
+        high_watermark: i64,
+        now: Now,
+    ) -> Result<(), ObserverError> {
+        let mut records = records.clone();
+        if let (true, Some(offset)) = (std::mem::take(&mut self.is_doubted), self.last_batch) {
             let own = self.log.read(offset, 1)?;
-            return if records.starts_with(&own) { Ok(()) } else { self.part_at(offset, now) };
+            if !records.starts_with(&own) {
+                let epoch_of = |bytes| BatchHeader::parse(bytes).ok().map(|header| header.partition_leader_epoch);
+                // No leader writes two batches to one offset.
+                let is_rewritten = epoch_of(&records) == epoch_of(&own);
+                return self.part_at(offset, !is_rewritten && self.is_later(leader_epoch), now);
+            }
+            records = records.slice(own.len()..);
         }
         if !records.is_empty() {
-            self.log.append(records, now)?;
+            self.log.append(&records, now)?;
+            self.look_at(&records)?;
         }
-        let committed = high_watermark.min(self.log.end_offset());
-        self.high_watermark = self.high_watermark.max(committed);
-        self.replay_to(committed)
+        self.replay_to(high_watermark.min(self.log.end_offset()))?;
+        self.has_caught_up |= (0..=self.replayed_end()).contains(&high_watermark);
+        Ok(())
+    }
+
+    /// The first offset that the state does not contain.
+    fn replayed_end(&self) -> i64 {
+        self.replayed.loader.image().last_offset() + 1
     }
 
     fn replay_to(&mut self, end: i64) -> Result<(), ObserverError> {
-        while self.replayed.loader.image().last_offset() + 1 < end {
-            let next = self.replayed.loader.image().last_offset() + 1;
-            let bytes = self.log.read(next, READ_BYTES)?;
-            let mut rest = &bytes[..];
-            while let Ok((batch, size)) = batches::decode_batch(rest)
-                && batch.last_offset < end
-            {
-                if batch.last_offset >= next {
-                    self.replayed.batch(&batch)?;
+        self.high_watermark = self.high_watermark.max(end);
+        self.committed_end = self.committed_end.max(end);
+        while self.replayed_end() < end {
+            let next = self.replayed_end();
+            for (header, bytes) in whole_batches(&self.log.read(next, READ_BYTES)?) {
+                let offset = self.replayed_end();
+                if header.next_offset() > end {
+                    return Ok(());
                 }
-                rest = rest.get(size..).unwrap_or_default();
+                if header.base_offset > offset {
+                    return Err(missing(offset).into());
+                }
+                let (batch, size) =
+                    batches::decode_batch(bytes).map_err(|error| RecoveryError::Batch { offset, error })?;
+                self.replayed.batch(&batch)?;
+                self.bytes_since_snapshot += size as u64;
             }
-            if self.replayed.loader.image().last_offset() + 1 == next {
-                // A batch that is not committed as a whole.
-                break;
+            if self.replayed_end() == next {
+                return Err(missing(next).into());
             }
         }
         Ok(())
     }
 
     /// The leader's log parts from this one: its end of the epoch that was asked for.
-    pub fn on_diverging(&mut self, theirs: OffsetAndEpoch, now: Now) -> Result<(), ObserverError> {
+    pub fn on_diverging(&mut self, leader_epoch: i32, theirs: OffsetAndEpoch, now: Now) -> Result<(), ObserverError> {
         let ours = self.log.log().end_offset_for_epoch(theirs.epoch);
         let end = ours.map_or(theirs.offset, |ours| ours.offset.min(theirs.offset));
-        self.part_at(end, now)
+        // The last record differs at least, also if only a snapshot has it.
+        self.part_at(end.min(self.log.end_offset() - 1).max(0), self.is_later(leader_epoch), now)
     }
 
-    fn part_at(&mut self, end: i64, now: Now) -> Result<(), ObserverError> {
+    /// Whether a leader was elected after the last batch was written. Only such a one can lack what was not committed.
+    fn is_later(&self, leader_epoch: i32) -> bool {
+        self.position().1.is_none_or(|last_epoch| leader_epoch > last_epoch)
+    }
+
+    fn part_at(&mut self, end: i64, may_be_uncommitted: bool, now: Now) -> Result<(), ObserverError> {
         self.may_go_back_to(end)?;
-        if self.replayed.loader.image().last_offset() < end {
-            // Apache Kafka's controllers also show what is not committed yet.
-            self.log.log().truncate_to(end, now)?;
-            self.log.log().sync_truncation().map_err(LogError::from)?;
-            return Ok(());
+        // What a leader of this life has confirmed is of one history.
+        if end < self.committed_end || !may_be_uncommitted && self.high_watermark == 0 {
+            return self.set_aside(end, now);
         }
-        // Of a former life, in which the quorum had another history.
+        self.log.log().truncate_to(end, now)?;
+        self.log.log().sync_truncation().map_err(LogError::from)?;
+        self.doubt();
+        self.look_at_end()
+    }
+
+    /// The directory is of a former life, in which the quorum had another history from `end` on.
+    fn set_aside(&mut self, end: i64, now: Now) -> Result<(), ObserverError> {
         let name =
             suffixed_dir_name(CLUSTER_METADATA_TOPIC, 0, DirKind::Stray, &mut Rng::from_seed(now.wall_ms as u64));
         tracing::warn!(
@@ -220,15 +305,18 @@ impl Observer {
         let failed = |error| ObserverError::Snapshot { name: name.clone(), error };
         let content = checkpoint::decode(bytes).map_err(failed)?;
         let replayed = Replayed::of_checkpoint(id, &content)?;
+        if id.end_offset < self.committed_end {
+            self.set_aside(id.end_offset, now)?;
+        }
         checkpoint::write(&*self.storage, &self.dir, &name, bytes, Sync::FileAndName).map_err(failed)?;
         self.log.start_at(id.end_offset, now)?;
         for old in checkpoint::list(&*self.storage, &self.dir)?.into_iter().filter(|old| *old != id) {
             self.storage.remove_file(&self.dir.join(old.file_name()))?;
         }
-        self.high_watermark = self.high_watermark.max(id.end_offset);
-        (self.snapshot, self.doubted) = (Some(id), None);
+        (self.high_watermark, self.committed_end) = (id.end_offset, id.end_offset);
+        (self.snapshot, self.bytes_since_snapshot) = (Some(id), 0);
         (self.replayed, self.is_new) = (replayed, true);
-        Ok(())
+        self.look_at_end()
     }
 
     fn may_go_back_to(&self, end: i64) -> Result<(), ObserverError> {
@@ -238,8 +326,7 @@ impl Observer {
 
     /// The state and what has changed in it, if it has since the last call.
     pub fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
-        let last_offset = self.replayed.loader.image().last_offset();
-        if !self.is_new && last_offset == self.published.last_offset() {
+        if !self.has_caught_up || !self.is_new && self.replayed_end() == self.published.last_offset() + 1 {
             return None;
         }
         let (image, mut changes) = self.replayed.loader.publish()?;
@@ -250,8 +337,54 @@ impl Observer {
         Some((image, changes))
     }
 
-    /// Leaves the directory as a clean stop does.
+    /// Leaves the log as a clean stop does.
     pub fn close(&mut self, now: Now) -> Result<(), ObserverError> {
         Ok(self.log.close(now)?)
     }
+}
+
+/// Whether a stop has come between a snapshot and the log that goes on from it: the log ends before it, or with batches that the
+/// leader's snapshot has replaced (`KafkaRaftLog.truncateToLatestSnapshot`).
+fn is_ahead(id: SnapshotId, log: &KafkaMetadataLog) -> bool {
+    id.end_offset > log.end_offset()
+        || id.end_offset > log.start_offset() && log.epoch_at(id.end_offset - 1).is_some_and(|epoch| epoch != id.epoch)
+}
+
+/// The state in the newest of `ids`. One that is damaged is passed over if the log, which begins at `log_start`, says the same.
+fn newest_snapshot(
+    storage: &dyn Storage,
+    dir: &Path,
+    mut ids: Vec<SnapshotId>,
+    log_start: i64,
+) -> Result<(Replayed, Option<SnapshotId>), RecoveryError> {
+    let end_of_newest = |ids: &[SnapshotId]| ids.last().map_or(0, |id| id.end_offset);
+    if log_start > end_of_newest(&ids) {
+        return Err(RecoveryError::Gap { log_start, snapshot_end: end_of_newest(&ids) });
+    }
+    while let Some(id) = ids.pop() {
+        let name = id.file_name();
+        match checkpoint::read(storage, dir, &name) {
+            Ok(content) => return Ok((Replayed::of_checkpoint(id, &content)?, Some(id))),
+            Err(error) if !matches!(error, CheckpointError::Io(_)) && log_start <= end_of_newest(&ids) => {
+                tracing::error!("The snapshot {name} is damaged, and what came before it is read instead: {error}");
+            }
+            Err(error) => return Err(RecoveryError::Checkpoint { name, error }),
+        }
+    }
+    Ok((Replayed::default(), None))
+}
+
+/// The batches at the start of `bytes`, without one that is cut.
+pub(crate) fn whole_batches(mut bytes: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+    std::iter::from_fn(move || {
+        let header = BatchHeader::parse(bytes).ok()?;
+        let (batch, rest) = bytes.split_at_checked(header.size_in_bytes())?;
+        bytes = rest;
+        Some((header, batch))
+    })
+}
+
+/// The log has no batch that begins at `offset`.
+pub(crate) fn missing(offset: i64) -> RecoveryError {
+    RecoveryError::Batch { offset, error: BatchCodecError::Build(io::ErrorKind::UnexpectedEof.into()) }
 }

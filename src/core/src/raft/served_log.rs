@@ -58,6 +58,8 @@ pub struct ObserverFetch {
     pub offset: i64,
     /// The epoch of the observer's last batch.
     pub last_epoch: i32,
+    /// The high watermark that the observer knows. A leader with a higher one answers at once (KIP-1166).
+    pub high_watermark: i64,
 }
 
 /// The answer to an [`ObserverFetch`].

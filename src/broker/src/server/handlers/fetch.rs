@@ -136,7 +136,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
 }
 
 fn moment(node: &Node, image: &MetadataImage) -> Moment {
-    Moment { now: node.clock.now(), metadata_offset: image.last_offset() }
+    Moment { now: node.clock.now(), metadata_offset: image.last_change_offset() }
 }
 
 /// What Kafka answers when it throws: the error for each partition, as long as topics are named.

@@ -1,13 +1,16 @@
 //! A broker without a controller, and controllers that fall silent, are replaced, or have lost what they knew.
 
+mod under_kafka;
+
 use crate::controller::activation::bootstrap_records;
 use crate::errors::KafkaError;
 use crate::raft::batches;
 use crate::raft::checkpoint::{self, NewCheckpoint, SnapshotId};
-use crate::raft::following::{Address, FetchedMetadata, Following, Limits, Step};
+use crate::raft::following::{Address, Controllers, FetchedMetadata, Following, Limits, Step};
 use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLog, MetadataLogConfig};
 use crate::raft::observer::{Observer, ObserverError};
 use crate::raft::served_log::{LastPoll, ObserverFetchResult, ServedLog};
+use crate::raft::upkeep::{Upkeep, UpkeepConfig};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
@@ -33,15 +36,23 @@ fn shown(id: i32, epoch: i32, batches_of: &[(i32, usize)]) -> ServedLog {
 
 /// As [`shown`], of a quorum that was founded at that time.
 fn shown_since(ms: i64, id: i32, epoch: i32, batches_of: &[(i32, usize)]) -> ServedLog {
-    let disk: Arc<dyn Storage> = Arc::new(SimStorage::new());
-    disk.create_dir_all(Path::new(DIR)).unwrap();
-    let mut log = KafkaMetadataLog::open(disk, Path::new(DIR), MetadataLogConfig::default(), 0, at(0)).unwrap();
+    let mut log = empty_log();
     for (epoch, count) in batches_of {
         for _ in 0..*count {
             let batch = batches::data_batch(log.end_offset(), *epoch, ms, &bootstrap_records()).unwrap();
             log.append(&batch, at(0)).unwrap();
         }
     }
+    served(&mut log, id, epoch)
+}
+
+fn empty_log() -> KafkaMetadataLog {
+    let disk: Arc<dyn Storage> = Arc::new(SimStorage::new());
+    disk.create_dir_all(Path::new(DIR)).unwrap();
+    KafkaMetadataLog::open(disk, Path::new(DIR), MetadataLogConfig::default(), 0, at(0)).unwrap()
+}
+
+fn served(log: &mut KafkaMetadataLog, id: i32, epoch: i32) -> ServedLog {
     ServedLog {
         log: log.snapshot(),
         snapshot: None,
@@ -58,11 +69,23 @@ fn open(disk: &SimStorage) -> Result<Observer, ObserverError> {
 }
 
 fn following(disk: &SimStorage) -> Following {
-    Following::new(open(disk).unwrap(), vec![address(1), address(2), address(3)], LIMITS)
+    following_with(disk, UpkeepConfig::default())
+}
+
+fn following_with(disk: &SimStorage, config: UpkeepConfig) -> Following {
+    let disk: Arc<dyn Storage> = Arc::new(disk.clone());
+    let observer = Observer::open(disk.clone(), Path::new(DIR), config.log.clone(), at(0)).unwrap();
+    let controllers = Controllers { addresses: (1..=3).map(address).collect(), listener: "controller".into() };
+    Following::new(observer, Upkeep::new(disk, Path::new(DIR), config, at(0)), controllers, LIMITS)
 }
 
 /// Asks until there is nothing new, while whoever is asked answers as `shown` says.
 fn follow(broker: &mut Following, shown: &ServedLog, ms: u64) -> Result<(), ObserverError> {
+    follow_up_to(broker, shown, shown.log.log_end_offset, ms)
+}
+
+/// As [`follow`], where the leader also shows what is not committed, as Apache Kafka's does.
+fn follow_up_to(broker: &mut Following, shown: &ServedLog, committed: i64, ms: u64) -> Result<(), ObserverError> {
     for turn in 0..20 {
         let now = at(ms + 50 * turn);
         let question = match broker.next(now) {
@@ -71,11 +94,15 @@ fn follow(broker: &mut Following, shown: &ServedLog, ms: u64) -> Result<(), Obse
             step => panic!("{step:?}"),
         };
         let leader = shown.leader_id(now.mono_ms);
-        let content = shown.read(&question, 1 << 20, now.mono_ms);
+        let mut content = shown.read(&question, 1 << 20, now.mono_ms);
+        if let Ok(ObserverFetchResult::Records { high_watermark, .. }) = &mut content {
+            *high_watermark = committed;
+        }
         broker.answered(
             FetchedMetadata { leader: (leader, shown.epoch), address: Some(address(leader)), content },
             now,
         )?;
+        broker.keep_up(now)?;
     }
     Ok(())
 }
@@ -214,7 +241,7 @@ fn a_broker_that_stops_while_it_takes_over_a_snapshot_starts_again() {
                 disk.sync_dir(Path::new("/")).unwrap();
                 disk.stop_at(disk.ops() + op);
                 let result = match goes_back {
-                    true => observer.on_diverging(ends_early.end_offset_for_epoch(1).unwrap(), at(2)),
+                    true => observer.on_diverging(1, ends_early.end_offset_for_epoch(1).unwrap(), at(2)),
                     false => observer.on_snapshot(id, &bytes, at(2)),
                 };
                 let is_stopped = disk.is_stopped();

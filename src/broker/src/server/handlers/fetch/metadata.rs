@@ -10,7 +10,7 @@
 //!
 //! Versions
 //! - Up to 12 topics have names, and Kafka's controllers know their log by its id only: INVALID_REQUEST.
-//! - 17: endpoints of the leader.
+//! - 17: endpoints of the leader. 18: a reader that knows a lower high watermark is answered at once (KIP-1166).
 
 use super::encode::{Partition, Response, Topic};
 use super::respond::encoded;
@@ -62,6 +62,7 @@ pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         }
         let is_empty = partition.error == 0
             && partition.records.is_empty()
+            && partition.high_watermark <= asked.high_watermark
             && partition.diverging_epoch.is_none()
             && partition.snapshot_id.is_none();
         if !is_empty || time::timeout_at(deadline, log.changed()).await.is_err() {
@@ -75,6 +76,7 @@ fn read(view: &MetadataLogView, asked: &FetchPartition, max_bytes: i32, mono_ms:
         leader_epoch: asked.current_leader_epoch,
         offset: asked.fetch_offset,
         last_epoch: asked.last_fetched_epoch,
+        high_watermark: asked.high_watermark,
     };
     let limit = u32::try_from(asked.partition_max_bytes.min(max_bytes)).unwrap_or(0);
     let content = view.shown.read(&question, limit, mono_ms);

@@ -187,7 +187,7 @@ impl<K: GroupKind> ModernGroup<K> {
 
     /// Whether the metadata hash is known to be that of the group's topics as they are now.
     pub(crate) fn is_hashed_with(&self, topics: &Topics) -> bool {
-        self.transient.hashed_at == Some(topics.image.last_offset())
+        self.transient.hashed_at == Some(topics.image.last_change_offset())
     }
 
     /// Whether the target assignment is of an earlier epoch, and the assignment interval has passed.

@@ -210,7 +210,7 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
     /// Bumps the group epoch if that `is_needed`, or if `metadata_hash` differs from the group's. Says whether it has.
     pub(crate) fn maybe_bump_epoch(&mut self, is_needed: bool, metadata_hash: i64, details: K::Details) -> bool {
         if !is_needed && metadata_hash == self.group.metadata_hash {
-            self.group.transient.hashed_at = Some(self.topics.image.last_offset());
+            self.group.transient.hashed_at = Some(self.topics.image.last_change_offset());
             return false;
         }
         self.bump_epoch(metadata_hash, details);
