@@ -1,7 +1,8 @@
 //! `ottla`: the broker's command line.
 //!
 //! `ottla [server.properties] [--override key=value]… [--port N] [--ready-file PATH] [--ephemeral]` runs a node until
-//! SIGTERM or SIGINT. `ottla config` takes the same configuration and prints it. `ottla format` and its like take the arguments
+//! SIGTERM or SIGINT. `ottla config` takes the same configuration and prints it, and `ottla check` says whether a node of Kafka's can move to Ottla with it.
+//! `ottla format` and its like take the arguments
 //! of `kafka-storage`. `ottla cluster` runs several nodes for development, and `ottla run` a broker for the time of one command.
 //! Exit code 1, with one sentence on standard error, when a node cannot start or its configuration is not
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
@@ -99,6 +100,8 @@ enum Command {
     Run(run::RunArguments),
     /// Prints every value that a node with this configuration would use, and where it was set.
     Config(Configuration),
+    /// Says whether Ottla can take the place of the Kafka node with this configuration. Writes nothing.
+    Check(Configuration),
     /// Runs several nodes on this machine, for development.
     Cluster(cluster::ClusterArguments),
     /// Serves the schema registry of a broker in a process of its own, as a compose file's service does.
@@ -191,6 +194,7 @@ fn main() -> ExitCode {
         Some(Command::Run(given)) => run::run(&given),
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::Config(configuration)) => print_config(&configuration.options()),
+        Some(Command::Check(configuration)) => print_verdict(&configuration.options()),
         None => {
             if arguments.stop_with_parent && !stop_with_parent() {
                 return ExitCode::FAILURE;
@@ -304,6 +308,13 @@ fn run(for_tests: &ForTests, mut options: Options) -> ExitCode {
         eprintln!("ottla: {reason}");
     }
     ExitCode::FAILURE
+}
+
+fn print_verdict(options: &Options) -> ExitCode {
+    let verdict = ottla_broker::boot::check(options);
+    // The exit code says the same to whoever has stopped reading.
+    let _ = writeln!(io::stdout(), "{verdict}");
+    if verdict.can_move() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn print_config(options: &Options) -> ExitCode {

@@ -123,7 +123,7 @@ fn metadata_dir_failed(config: &NodeConfig, reason: &str) -> StartError {
 }
 
 /// Refuses to start a controller on a directory that a Kafka with ZooKeeper has written.
-fn refuse_zookeeper(
+pub(super) fn refuse_zookeeper(
     config: &NodeConfig,
     storage: &dyn Storage,
     ensemble: &MetaPropertiesEnsemble,

@@ -4,10 +4,11 @@
 //! and [`ephemeral`] (log directories),
 //! [`binding`] (ports), [`wiring`] (the parts of a node), [`lifecycle`], [`registration`] and [`assignments`] (the
 //! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
-//! [`running`] (the order of a stop).
+//! [`running`] (the order of a stop). [`check`] says beforehand what a start would meet.
 
 mod assignments;
 mod binding;
+mod check;
 mod config;
 mod directories;
 pub mod ephemeral;
@@ -27,6 +28,7 @@ mod start;
 mod volume;
 mod wiring;
 
+pub use check::{Verdict, check};
 pub use config::{configuration, explain_config};
 pub use error::StartError;
 pub use options::Options;

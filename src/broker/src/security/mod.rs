@@ -171,6 +171,12 @@ impl Security {
         }
     }
 
+    /// Why stored values of the last [`Security::reconfigure`] are not in force.
+    pub fn faults(&self) -> Vec<String> {
+        let told = |fault: &Fault| format!("Listener {}: {}", fault.listener, fault.reason.for_log);
+        self.backlog.lock().faults.iter().map(told).collect()
+    }
+
     fn take_over(&self, config: Box<BrokerConfig>, moment: Moment, backlog: &mut Backlog) {
         let (guards, faults) = self.guards.load_full().next(&Wanted::new(&config, &self.around), moment);
         self.put_in_force(guards);

@@ -374,14 +374,8 @@ impl MetaPropertiesEnsemble {
         Ok(())
     }
 
-    /// What a node does before it opens its logs: check, and give an id to directories that have none.
-    pub fn initialize(
-        &mut self,
-        storage: &dyn Storage,
-        node_id: i32,
-        now: Now,
-        rng: &mut Rng,
-    ) -> Result<(), MetaPropertiesError> {
+    /// Whether a node starts on these directories. Changes nothing.
+    pub fn check(&self, storage: &dyn Storage, node_id: i32) -> Result<(), MetaPropertiesError> {
         self.verify(None, node_id)?;
         let metadata_log = format!("{CLUSTER_METADATA_TOPIC}-0");
         for dir in self.dirs.keys().filter(|dir| **dir != self.metadata_dir) {
@@ -393,25 +387,40 @@ impl MetaPropertiesEnsemble {
                 });
             }
         }
-        for (dir, state) in &mut self.dirs {
-            let name = || dir.display().to_string();
+        for (dir, state) in &self.dirs {
+            let dir = dir.display().to_string();
             match state {
-                MetaState::Empty => return Err(MetaPropertiesError::NotFormatted { dir: name() }),
-                MetaState::Error(_) => {}
-                MetaState::Formatted(properties) => {
-                    if properties.node_id.is_none() {
-                        return Err(MetaPropertiesError::Missing { what: "node ID", dir: name() });
-                    }
-                    if properties.cluster_id.is_none() {
-                        return Err(MetaPropertiesError::Missing { what: "cluster ID", dir: name() });
-                    }
-                    if properties.directory_id.is_none() {
-                        properties.directory_id = Some(random_uuid(rng));
-                        properties
-                            .write(storage, dir, now)
-                            .map_err(|e| MetaPropertiesError::Write { dir: name(), reason: e.to_string() })?;
-                    }
+                MetaState::Empty => return Err(MetaPropertiesError::NotFormatted { dir }),
+                MetaState::Formatted(MetaProperties { node_id: None, .. }) => {
+                    return Err(MetaPropertiesError::Missing { what: "node ID", dir });
                 }
+                MetaState::Formatted(MetaProperties { cluster_id: None, .. }) => {
+                    return Err(MetaPropertiesError::Missing { what: "cluster ID", dir });
+                }
+                MetaState::Formatted(_) | MetaState::Error(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// What a node does before it opens its logs: check, and give an id to directories that have none.
+    pub fn initialize(
+        &mut self,
+        storage: &dyn Storage,
+        node_id: i32,
+        now: Now,
+        rng: &mut Rng,
+    ) -> Result<(), MetaPropertiesError> {
+        self.check(storage, node_id)?;
+        for (dir, state) in &mut self.dirs {
+            if let MetaState::Formatted(properties) = state
+                && properties.directory_id.is_none()
+            {
+                properties.directory_id = Some(random_uuid(rng));
+                properties.write(storage, dir, now).map_err(|e| MetaPropertiesError::Write {
+                    dir: dir.display().to_string(),
+                    reason: e.to_string(),
+                })?;
             }
         }
         Ok(())

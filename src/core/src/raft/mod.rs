@@ -6,6 +6,7 @@
 //! (what voters tell each other), [`snapshot`] (state in place of entries), [`node`] (one voter), [`format`] (what a
 //! new directory needs). For brokers without a controller: [`served_log`] (what controllers answer them), [`observer`]
 //! (their copy of the log), [`upkeep`] (the files beside it), [`following`] (which controller they ask).
+//! [`inspection`] reads a directory on which another process runs.
 //!
 //! Run by: the controller thread, which owns the [`node::RaftNode`]. It carries out its disk work inline, but for the entry log's syncs where
 //! there are other voters.
@@ -23,6 +24,7 @@ pub mod checkpoint;
 pub mod entry_log;
 pub mod following;
 pub mod format;
+pub mod inspection;
 pub mod metadata_log;
 pub mod node;
 pub mod observer;

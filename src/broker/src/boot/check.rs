@@ -1,0 +1,242 @@
+//! `ottla check`: whether Ottla can take the place of the Apache Kafka node with this configuration, and what would differ.
+//!
+//! It asks the parts that a start asks, so the two do not drift apart.
+//!
+//! Invariant: nothing is written or locked, and no port is bound. Kafka may be running on the directories.
+
+use super::config::configuration;
+use super::directories::refuse_zookeeper;
+use super::options::Options;
+use crate::node::config::NodeConfig;
+use crate::node::configs::DynamicMaps;
+use crate::security::Security;
+use ottla_base::clock::{Clock, Now};
+use ottla_base::config::effect::{Effect, REFUSAL};
+use ottla_base::config::{Scope, dynamic, keys, table};
+use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_core::log_dirs::meta_properties::{MetaState, check_duplicates};
+use ottla_core::log_dirs::scan::check_duplicate_logs;
+use ottla_core::log_dirs::{MetaPropertiesEnsemble, ScanError, scan_log_dir};
+use ottla_core::metadata::features::{METADATA_VERSION, MetadataVersion, supported_features};
+use ottla_core::metadata::image::{ConfigResource, MetadataImage, TopicImage};
+use ottla_core::raft::inspection::Inspection;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A leader of Kafka's resigns within this time if a majority does not follow. A log that goes on for longer has its voters committed.
+const VOTERS_SETTLE_MS: i64 = 5_000;
+/// A log that still ends with a change after so long is of a quorum that has stopped, or that writes no empty records.
+const VOTERS_RECENT_MS: i64 = 60_000;
+/// The newest `metadata.version` of Kafka 4.3.
+const KAFKA_4_3: MetadataVersion = MetadataVersion(30);
+/// Of a list in one line.
+const NAMES_MAX: usize = 5;
+
+/// What [`check`] has found. It prints as lines, of which the last one is the answer.
+#[derive(Debug, Default)]
+pub struct Verdict {
+    facts: Vec<String>,
+    differences: Vec<String>,
+    obstacles: Vec<String>,
+}
+
+impl Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (label, lines) in [("", &self.facts), ("differs: ", &self.differences), ("obstacle: ", &self.obstacles)] {
+            lines.iter().try_for_each(|line| writeln!(f, "{label}{}", line.replace('\n', " ")))?;
+        }
+        match self.obstacles.len() {
+            0 => f.write_str("this node can move to Ottla"),
+            1 => f.write_str("this node cannot move to Ottla: 1 obstacle"),
+            count => write!(f, "this node cannot move to Ottla: {count} obstacles"),
+        }
+    }
+}
+
+/// Looks at the configuration of `options`, and at the directories that it names. It blocks.
+pub fn check(options: &Options) -> Verdict {
+    let mut verdict = Verdict::default();
+    let Some(config) = verdict.passes(configuration(options)).map(NodeConfig::new) else { return verdict };
+    verdict.role(&config);
+    let is_supported = verdict.passes(config.check_supported()).is_some();
+    verdict.differences.extend(config.notices().iter().map(ToString::to_string));
+    let security = Security::new(&config, &options.environment);
+    // A refused authorizer would be told twice.
+    let security = if is_supported { verdict.passes(security) } else { security.ok() };
+    let storage = DiskStorage::new(SyncMode::Durable);
+    verdict.directories(&config, options.variable("CLUSTER_ID"), &storage);
+    let Some(found) = verdict.passes(Inspection::of(&storage, Path::new(&config.metadata_log_dir))) else {
+        return verdict;
+    };
+    verdict.features(&config, found.image());
+    verdict.tiered_topics(&config, found.image());
+    verdict.dynamic_configs(&config, found.image(), security.map(Arc::new));
+    if config.roles.controller {
+        let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
+        verdict.voters(&config, &found, clock.now());
+    }
+    verdict
+}
+
+impl Verdict {
+    /// Whether nothing stands in the way.
+    pub fn can_move(&self) -> bool {
+        self.obstacles.is_empty()
+    }
+
+    /// Notes an error as an obstacle.
+    fn passes<T>(&mut self, result: Result<T, impl Display>) -> Option<T> {
+        result.map_err(|error| self.obstacles.push(error.to_string())).ok()
+    }
+
+    fn role(&mut self, config: &NodeConfig) {
+        let role = match (config.roles.broker, config.roles.controller) {
+            (_, false) => "a broker: it moves alone, while the other nodes run",
+            (false, true) => "a controller: all controllers of the quorum move together, after the brokers",
+            (true, true) => "a broker and a controller: all nodes with a controller stop and move together",
+        };
+        self.facts.push(format!("node {} is {role}", config.node_id));
+    }
+
+    fn directories(&mut self, config: &NodeConfig, cluster_id: Option<&str>, storage: &dyn Storage) {
+        let paths: Vec<PathBuf> = config.log_dirs.iter().map(PathBuf::from).collect();
+        let metadata_dir = Path::new(&config.metadata_log_dir);
+        self.passes(check_duplicates(&paths));
+        let ensemble = MetaPropertiesEnsemble::load(storage, &paths, metadata_dir);
+        if ensemble.is_empty() {
+            let dirs = config.log_dirs.join(", ");
+            return self.obstacles.push(format!("there is no meta.properties in {dirs}: no node has run there"));
+        }
+        self.passes(refuse_zookeeper(config, storage, &ensemble, metadata_dir));
+        let node_id = config.node_id;
+        self.passes(ensemble.verify_formatted(cluster_id, node_id).and_then(|()| ensemble.check(storage, node_id)));
+        let mut scans = Vec::new();
+        for path in &paths {
+            let why = match (ensemble.dirs.get(path), scan_log_dir(storage, path)) {
+                (Some(MetaState::Error(why)), _) => why.clone(),
+                (_, Err(error @ ScanError::Io { .. })) if path != metadata_dir => error.to_string(),
+                (_, scan) => {
+                    scans.extend(self.passes(scan));
+                    continue;
+                }
+            };
+            // A start would go on without it, and its replicas would be offline.
+            self.obstacles.push(format!("{} cannot be read: {why}", path.display()));
+        }
+        self.passes(check_duplicate_logs(&scans));
+        let logs: usize = scans.iter().map(|scan| scan.logs.len()).sum();
+        let (cluster, dirs) = (ensemble.cluster_id().unwrap_or("unknown"), config.log_dirs.join(", "));
+        self.facts.push(format!("cluster {cluster}, {logs} logs in {dirs}"));
+    }
+
+    fn features(&mut self, config: &NodeConfig, image: &MetadataImage) {
+        let Some(version) = image.metadata_version() else {
+            return self.facts.push("no metadata yet: features, topics and dynamic values are not checked".to_owned());
+        };
+        let (offset, topics) = (image.last_offset(), image.topic_count());
+        self.facts.push(format!("metadata up to offset {offset}: metadata.version {version}, {topics} topics"));
+        let supported = supported_features();
+        for (name, level) in image.finalized_features() {
+            let max = supported.iter().find(|(known, _)| known == name).map_or(0, |(_, range)| range.max);
+            if level > max {
+                self.obstacles.push(format!("the feature {name} has level {level}, and Ottla supports it up to {max}"));
+            }
+        }
+        // A registration outlives its controller, so this may be one that is gone.
+        for controller in image.controllers().filter(|_| !config.roles.controller) {
+            if controller.supported_features.get(METADATA_VERSION).is_some_and(|range| range.max < KAFKA_4_3.0) {
+                let id = controller.id;
+                self.differences.push(format!("controller {id} last ran a Kafka before 4.3: upgrade it first"));
+            }
+        }
+    }
+
+    fn tiered_topics(&mut self, config: &NodeConfig, image: &MetadataImage) {
+        let is_tiered = |topic: &&Arc<TopicImage>| {
+            let value = image.topic_configs(&topic.name).and_then(|set| set.get(keys::topic::REMOTE_STORAGE_ENABLE));
+            value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        };
+        let (mut here, mut elsewhere) = (Vec::new(), Vec::new());
+        for topic in image.topics().filter(is_tiered) {
+            let is_here = topic.partitions.values().any(|partition| partition.replicas.contains(&config.node_id));
+            if is_here { &mut here } else { &mut elsewhere }.push(topic.name.to_string());
+        }
+        if !here.is_empty() {
+            let names = listed(&here);
+            self.obstacles.push(format!("Ottla has no tiered storage, and replicas of these topics are here: {names}"));
+        }
+        if !elsewhere.is_empty() {
+            let names = listed(&elsewhere);
+            self.differences.push(format!("these topics are tiered, and must stay on Kafka's brokers: {names}"));
+        }
+    }
+
+    /// Names keys only: values may be secret.
+    fn dynamic_configs(&mut self, config: &NodeConfig, image: &MetadataImage, security: Option<Arc<Security>>) {
+        let maps = DynamicMaps::of(config.node_id, image);
+        for left in dynamic::effective_config(config, maps.configs()).1 {
+            self.differences.push(format!("the dynamic value of {} would not be in force: {}", left.key, left.why));
+        }
+        if let Some(security) = security {
+            security.reconfigure(config, maps.configs());
+            self.obstacles.extend(security.faults().iter().map(|why| format!("with its dynamic values, {why}")));
+        }
+        let mut without_effect: BTreeMap<(&str, &str), Vec<String>> = BTreeMap::new();
+        for (resource, set) in image.config_resources() {
+            let name = &resource.name;
+            let (scope, whose) = match resource.resource_type {
+                ConfigResource::TOPIC => (Scope::Topic, format!("topic {name}")),
+                ConfigResource::GROUP => (Scope::Group, format!("group {name}")),
+                ConfigResource::CLIENT_METRICS => (Scope::ClientMetrics, format!("client metrics {name}")),
+                _ if *resource == ConfigResource::cluster() => (Scope::Broker, "all brokers".to_owned()),
+                _ if *resource == ConfigResource::broker(config.node_id) => (Scope::Broker, "this node".to_owned()),
+                _ => continue,
+            };
+            for key in set.keys().filter(|key| *key != keys::topic::REMOTE_STORAGE_ENABLE) {
+                let reason = match table::find(scope, key).map(|def| def.effect()) {
+                    Some(Effect::NoEffectYet(reason) | Effect::NoMeaning(reason)) => reason,
+                    Some(Effect::Refused(_)) => REFUSAL,
+                    Some(Effect::Effective) | None => continue,
+                };
+                without_effect.entry((key, reason)).or_default().push(whose.clone());
+            }
+        }
+        for ((key, reason), whose) in without_effect {
+            self.differences.push(format!("{key} (set for {}) has no effect: {reason}.", listed(&whose)));
+        }
+    }
+
+    fn voters(&mut self, config: &NodeConfig, found: &Inspection, now: Now) {
+        let (kind, ids): (_, Vec<_>) = match found.voters().is_empty() {
+            true => ("static", config.quorum.voters.iter().map(|voter| voter.node_id.to_string()).collect()),
+            false => ("dynamic", found.voters().iter().map(|voter| voter.id.to_string()).collect()),
+        };
+        if !ids.is_empty() {
+            self.facts.push(format!("{kind} quorum with the voters {}", ids.join(", ")));
+        }
+        let last_ms = found.image().provenance().last_contained_log_time_ms;
+        let Some(changed_ms) = found.voters_changed_ms.filter(|ms| last_ms.saturating_sub(*ms) < VOTERS_SETTLE_MS)
+        else {
+            return;
+        };
+        if now.wall_ms.saturating_sub(changed_ms) < VOTERS_RECENT_MS {
+            self.obstacles.push("a change of the voters may be under way: check again in a minute".to_owned());
+        } else {
+            let advice = "see that kafka-metadata-quorum describe --status names the same before the move";
+            self.facts.push(format!("the log ends with a change of the voters: {advice}"));
+        }
+    }
+}
+
+/// `a, b, c, d, e and 7 more`.
+fn listed(names: &[String]) -> String {
+    match names.split_at_checked(NAMES_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
+#[cfg(test)]
+mod tests;
