@@ -52,5 +52,4 @@ def ask(runner: replies.Runner, node: nodes.Node) -> list[replies.Reply]:
 def normal(rules: replies.Rules, reply: replies.Reply, stage: Stage) -> str:
     text = json.dumps(rules.normal(reply, stage.node(1)))
     text = re.sub(r'(?<="resourceType": 8, "resourceName": ")\d', "<the broker>", text)
-    # Kafka prints its request object, with the ports and times of the connection.
-    return re.sub(r"Request Request\(processor=.*?\) needs ", "Request needs ", text)
+    return rights.REQUEST_OBJECT.sub(f"Request {reply.api} needs ", text)
