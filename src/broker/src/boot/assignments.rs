@@ -1,8 +1,9 @@
 //! Tells the controller in which directories this broker's replicas are (KIP-858, `AssignmentsManager`), and which of
 //! their logs were lost and made anew.
 //!
-//! Kafka's controllers have no word for a lost log. They pass over a replica in the directory LOST, so it is assigned to
-//! that for as long as they would trust it with records that it no longer has.
+//! Kafka's controllers have no word for a lost log or a full disk. They pass over a replica in the directory LOST. So a
+//! recreated log is assigned to that for as long as they would trust it with records that it no longer has, and a log
+//! on a full disk for a moment.
 //!
 //! Runs on the control runtime.
 
@@ -38,13 +39,13 @@ pub async fn run(node: Arc<Node>) {
         }
         let mut taken = tokio::select! {
             taken = node.replicas.take_assignments() => taken,
-            _ = applied.changed(), if !passed_over.is_empty() => Assignments::new(),
+            // Not only new metadata ends the reason: other controllers do too.
+            () = time::sleep(RETRY), if !passed_over.is_empty() => Assignments::new(),
         };
         let is_kafka = node.controller.is_kafka();
         for (key, directory) in std::mem::take(&mut passed_over) {
             let directory = *taken.entry(key).or_insert(directory);
-            let is_known = node.metadata.latest().partition(key.0, key.1).and_then(|it| it.directory(node.id));
-            if is_kafka && is_known == Some(DIRECTORY_LOST) && must_be_passed_over(&node, key).is_some() {
+            if is_kafka && is_believed_lost(&node, key) && must_be_passed_over(&node, key).is_some() {
                 passed_over.insert(key, directory);
                 taken.remove(&key);
             }
@@ -70,8 +71,46 @@ pub async fn run(node: Arc<Node>) {
 fn must_be_passed_over(node: &Node, (topic_id, index): (Uuid, i32)) -> Option<String> {
     let image = node.metadata.latest();
     let (name, partition) = (image.topic_name(topic_id)?, image.partition(topic_id, index)?);
-    let is_loss_allowed = || node.replicas.settings(name, &image).unclean_leader_election_enable;
-    (would_lead_unchecked(node.id, partition) && !is_loss_allowed()).then(|| name.to_string())
+    // Even an unclean election would take this replica first, and the others would delete what they have.
+    let can_lead = |id: &i32| {
+        let broker = image.broker(*id).filter(|broker| *id != node.id && !broker.fenced);
+        broker.zip(partition.directory(*id)).is_some_and(|(broker, directory)| broker.has_online_dir(directory))
+    };
+    let is_last_resort = || {
+        !partition.replicas.iter().any(can_lead) && node.replicas.settings(name, &image).unclean_leader_election_enable
+    };
+    (would_lead_unchecked(node.id, partition) && !is_last_resort()).then(|| name.to_string())
+}
+
+fn is_believed_lost(node: &Node, (topic_id, index): (Uuid, i32)) -> bool {
+    node.metadata.latest().partition(topic_id, index).is_some_and(|it| it.directory(node.id) == Some(DIRECTORY_LOST))
+}
+
+/// Under Kafka's controllers, takes replicas on a full disk out of the ISR where others can go on. The metadata then shows
+/// them in LOST, which `ReplicaManager::ensure` corrects. Runs until dropped.
+pub async fn step_aside_when_full(node: Arc<Node>) {
+    let directories = node.replicas.directories();
+    let mut changes = directories.subscribe();
+    loop {
+        let full = directories.stalled_ids();
+        if full.is_empty() {
+            // The sender lives as long as the node.
+            let _ = changes.changed().await;
+            continue;
+        }
+        // While the metadata log waits, the whole broker is fenced.
+        if node.controller.is_kafka() && !directories.metadata_waits() {
+            let image = node.metadata.image_full();
+            let is_other = |id: &i32| *id != node.id && image.broker(*id).is_some_and(|broker| broker.is_active());
+            for replica in node.replicas.all().iter().filter(|replica| full.contains(&replica.directory())) {
+                let partition = image.partition(replica.topic_id, replica.index);
+                if partition.is_some_and(|it| it.isr.contains(&node.id) && it.isr.iter().any(is_other)) {
+                    node.replicas.queue_assignment((replica.topic_id, replica.index), DIRECTORY_LOST);
+                }
+            }
+        }
+        time::sleep(2 * RETRY).await;
+    }
 }
 
 /// Returns those of `taken` that were assigned to LOST instead.
@@ -82,6 +121,10 @@ async fn report(node: &Node, taken: &Assignments, is_kafka: bool) -> Result<Assi
     let held = recreated.iter().filter(|_| is_kafka).filter_map(|key| Some((*key, must_be_passed_over(node, *key)?)));
     let held: BTreeMap<_, _> = held.collect();
     recreated.retain(|key| !held.contains_key(key));
+    let is_back = |(key, directory): &(&(Uuid, i32), &Uuid)| {
+        is_kafka && **directory != DIRECTORY_LOST && !held.contains_key(key) && is_believed_lost(node, **key)
+    };
+    let mut back: Assignments = taken.iter().filter(is_back).map(|(key, directory)| (*key, *directory)).collect();
     let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
     for (key, directory) in taken {
         let directory = if held.contains_key(key) { DIRECTORY_LOST } else { *directory };
@@ -98,6 +141,12 @@ async fn report(node: &Node, taken: &Assignments, is_kafka: bool) -> Result<Assi
     if node.controller.is_kafka() != is_kafka {
         return Err("the controllers were exchanged meanwhile".to_owned());
     }
+    // Kafka elects by the directory that a replica was in before a request, so only a second one makes it lead.
+    let image = node.metadata.image_full();
+    back.retain(|key, _| {
+        image.partition(key.0, key.1).is_some_and(|it| !it.has_leader()) && !is_believed_lost(node, *key)
+    });
+    node.replicas.requeue_assignments(back);
     if let Some(((_, index), topic)) = held.first_key_value() {
         tracing::warn!(
             "This broker has lost {} logs, {topic}-{index} is one of them. It does not lead these partitions before it \

@@ -106,6 +106,7 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
     node.lifecycle.with(|lifecycle| lifecycle.start(node.clock.now()));
     tokio::spawn(run(Arc::clone(node), registration.clone()));
     tokio::spawn(assignments::run(Arc::clone(node)));
+    tokio::spawn(assignments::step_aside_when_full(Arc::clone(node)));
     node.lifecycle.reaches(Phase::Running).await;
     match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
         Some(End::Refused(error)) => Err(refused("the registration as broker", &error)),
@@ -124,7 +125,11 @@ fn ask(node: &Arc<Node>, registration: &Registration, number: u64, question: Que
     let is_heartbeat = matches!(question, Question::Heartbeat(_));
     let request = match question {
         Question::Register => registration.of_broker(node),
-        Question::Heartbeat(heartbeat) => Request::BrokerHeartbeat(heartbeat),
+        Question::Heartbeat(mut heartbeat) => {
+            // Kafka's controllers know nothing of full disks, and would elect a broker that cannot learn of it.
+            heartbeat.want_fence |= node.controller.is_kafka() && node.replicas.directories().metadata_waits();
+            Request::BrokerHeartbeat(heartbeat)
+        }
     };
     let (node, timeout_ms) = (Arc::clone(node), i32::try_from(within_ms).unwrap_or(i32::MAX));
     // The offset of the decision counts only for the one that unfences a broker that starts.

@@ -35,9 +35,6 @@ pub(super) async fn of_hang_up(host: &str, port: u16, credentials: &Credentials,
     let Ok(mut session) = Session::over(node, connection, Instant::now() + TIME_MAX).await else {
         return OTHER_PROTOCOL.to_owned();
     };
-    if is_kafka(&session.api_versions) {
-        return "reaches a controller of Apache Kafka, and a quorum is all Kafka's or all Ottla's".to_owned();
-    }
     let request = DescribeClusterRequest::default().with_endpoint_type(CONTROLLERS);
     let Ok(described) = session.ask(&request, 1, TIME_MAX).await else { return OTHER_PROTOCOL.to_owned() };
     match KafkaError::from_code(described.error_code) {
@@ -57,7 +54,9 @@ pub(super) async fn of_hang_up(host: &str, port: u16, credentials: &Credentials,
     let request = FetchRequest::default().with_cluster_id(Some(text(cluster_id)));
     let fetched = fetched::fetch(&mut session.connection, &request, TIME_MAX).await;
     let cause = fetched.ok().and_then(|fetched| of_refused_fetch(KafkaError::from_code(fetched.error)?, cluster_id));
-    cause.unwrap_or_else(|| "is closed by the other side, whose log may say why".to_owned())
+    let of_kafka = ". It is a controller of Apache Kafka: these serve Ottla's brokers, and form no quorum with Ottla's controllers";
+    let hint = if is_kafka(&session.api_versions) { of_kafka } else { "" };
+    cause.unwrap_or_else(|| format!("is closed by the other side, whose log may say why{hint}"))
 }
 
 /// The cause, if this error of a Fetch of the metadata log says that the two nodes cannot work together.

@@ -126,7 +126,9 @@ fn only_of_ottla() -> Outcome {
 
 async fn decide(link: &mut Link, request: &Request, sender: Option<&Sender>, deadline: Instant) -> io::Result<Outcome> {
     let timeout_ms = i32::try_from(left_until(deadline).as_millis()).unwrap_or(i32::MAX);
-    let Some((body, own)) = translation::encode(request, timeout_ms).transpose()? else { return Ok(only_of_ottla()) };
+    let Some((body, own)) = translation::encode(request, timeout_ms, &link.kind).transpose()? else {
+        return Ok(only_of_ottla());
+    };
     let (response, told) = match sender {
         Some(sender) => in_envelope(link, sender, &body, deadline).await?,
         None => link.call(&body, &own, deadline).await.map(|(response, told)| (Ok(response), told))?,

@@ -21,7 +21,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 /// How long the answer to a client waits for this node to apply what was decided.
 const APPLY_TIME_MAX: Duration = Duration::from_secs(5);
@@ -37,6 +37,9 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long an answer is still awaited once another controller leads. Sending the request again could carry it out
 /// twice.
 const GRACE: Duration = Duration::from_millis(200);
+/// Requests in the name of clients that are at another node's controller at once. Each takes a connection, and no right
+/// has been asked for yet.
+const FOR_CLIENTS_MAX: usize = 16;
 
 /// Returns when the controller `asked` has been replaced as leader, and has had [`GRACE`] to answer.
 async fn replaced(mut leader: watch::Receiver<QuorumLeader>, asked: i32) {
@@ -67,6 +70,7 @@ pub struct ControllerHandle {
     /// The active controller, as far as this node knows.
     leader: watch::Receiver<QuorumLeader>,
     channel: Channel,
+    for_clients: Semaphore,
     dialer: Arc<Dialer>,
     metadata: Arc<MetadataCache>,
     broker_epoch: AtomicI64,
@@ -85,7 +89,17 @@ impl ControllerHandle {
         authorizer: Option<String>,
     ) -> ControllerHandle {
         let channel = Channel::new(cluster_id, Arc::clone(&dialer), authorizer);
-        ControllerHandle { node_id, own, leader, channel, dialer, metadata, broker_epoch: AtomicI64::new(-1) }
+        let for_clients = Semaphore::new(FOR_CLIENTS_MAX);
+        ControllerHandle {
+            node_id,
+            own,
+            leader,
+            channel,
+            for_clients,
+            dialer,
+            metadata,
+            broker_epoch: AtomicI64::new(-1),
+        }
     }
 
     /// This node's own controller, active or not.
@@ -292,6 +306,10 @@ impl ControllerHandle {
             return Ok(own.inbox.answer(question).await.map(Outcome::of));
         }
         let Some((_, host, port)) = active.endpoints.first() else { return Ok(None) };
+        let _turn = match errand {
+            Errand::Forward { .. } | Errand::Decide(_, Some(_)) => self.for_clients.acquire().await.ok(),
+            _ => None,
+        };
         errand.run(&self.channel, (host, *port), active.epoch, deadline).await.map(Some)
     }
 }

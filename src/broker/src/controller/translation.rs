@@ -1,7 +1,8 @@
 //! What a broker asks its controller, as Kafka's messages, and their responses as decisions.
 //!
-//! Pure functions. The versions are the newest of Kafka 4.3. The handlers of these APIs in `server/handlers/` do the reverse.
+//! Pure functions. The versions are the newest of Kafka 4.3; only the heartbeat is older for older controllers. The handlers of these APIs in `server/handlers/` do the reverse.
 
+use super::channel::Kind;
 use super::envelope::Body;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, StrBytes};
@@ -11,6 +12,7 @@ use ottla_core::controller::wire::OwnFields;
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::metadata::ConfigResource;
 use ottla_protocol::audit::audit_response;
+use ottla_protocol::messages::api_versions_response::ApiVersion;
 use ottla_protocol::messages::{self as m, BrokerId, TopicName};
 use std::io;
 
@@ -28,13 +30,19 @@ pub(super) fn is_of_broker(request: &Request) -> bool {
 }
 
 /// Kafka's request, and what it has no field for. `None` for what no broker of Kafka would put together.
-pub(super) fn encode(request: &Request, timeout_ms: i32) -> Option<io::Result<(Body, OwnFields)>> {
+pub(super) fn encode(request: &Request, timeout_ms: i32, kind: &Kind) -> Option<io::Result<(Body, OwnFields)>> {
     let mut own = OwnFields::default();
     let encoded = match request {
         Request::RegisterBroker(asked) => body(&registration(asked), 4),
         Request::BrokerHeartbeat(asked) => {
             own.full_log_dirs.clone_from(&asked.full_log_dirs);
-            body(&heartbeat(asked), 2)
+            let lacks_2 = |api: &ApiVersion| api.api_key == m::BrokerHeartbeatRequest::API_KEY && api.max_version < 2;
+            match kind {
+                Kind::Kafka(apis) if apis.iter().any(lacks_2) => {
+                    body(&m::BrokerHeartbeatRequest { cordoned_log_dirs: None, ..heartbeat(asked) }, 1)
+                }
+                _ => body(&heartbeat(asked), 2),
+            }
         }
         Request::AlterPartition(asked) => body(&alter_partition(asked), 3),
         Request::AllocateProducerIds { broker_id, broker_epoch } => {

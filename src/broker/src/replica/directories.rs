@@ -95,6 +95,11 @@ impl Directories {
         self.state.lock().stalled_ids()
     }
 
+    /// Whether the metadata log waits for room.
+    pub fn metadata_waits(&self) -> bool {
+        self.state.lock().metadata_waits()
+    }
+
     /// The metadata log begins or ends to wait for room.
     pub fn set_metadata_waits(&self, waits: bool) {
         if self.state.lock().set_metadata_waits(waits) {

@@ -45,7 +45,7 @@ impl ReplicaManager {
     }
 
     /// Queues the assignment of a replica to `directory` for the controller.
-    pub(in crate::replica) fn queue_assignment(&self, key: Key, directory: Uuid) {
+    pub fn queue_assignment(&self, key: Key, directory: Uuid) {
         self.assignments.lock().insert(key, directory);
         self.assigned.notify_one();
     }
