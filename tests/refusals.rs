@@ -62,7 +62,7 @@ fn a_tiered_topic_is_served_whole_once_tiering_is_switched_off() {
 }
 
 #[test]
-fn a_controller_of_kafkas_quorum_is_told_to_remove_nothing() {
+fn a_controller_of_kafkas_quorum_serves_nothing_alone_and_keeps_its_log() {
     let dir = released_directories();
     // Kafka has written since Ottla has, or Ottla never has.
     for (id, has_raft_file) in [(1, true), (2, false)] {
@@ -76,8 +76,10 @@ fn a_controller_of_kafkas_quorum_is_told_to_remove_nothing() {
         }
         let segment = metadata.join(format!("{:020}.log", 0));
         let before = std::fs::read(&segment).unwrap();
-        let refusal = start(options(&home, &of_cluster(id, free_ports()))).unwrap_err().message;
-        assert!(refusal.contains("written by Apache Kafka") && refusal.contains("and remove nothing"), "{refusal}");
+        let mut settings = of_cluster(id, free_ports());
+        settings.push("initial.broker.registration.timeout.ms=300".to_owned());
+        let refusal = start(options(&home, &settings)).unwrap_err().message;
+        assert!(refusal.contains("could not register within"), "{refusal}");
         assert_eq!(std::fs::read(&segment).unwrap(), before);
     }
 }

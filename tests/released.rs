@@ -377,6 +377,26 @@ fn a_cluster_of_every_release_opens_whole() {
     }
 }
 
+/// Without raft's files the directories are what Kafka leaves.
+#[test]
+fn a_quorum_with_metadata_logs_alone_is_taken_over() {
+    if std::env::var_os("OTTLA_ORACLE").is_some() {
+        return;
+    }
+    let dir = unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(LAST_WITH_TIERED_TOPICS));
+    let homes = NODES.map(|id| dir.path().join(format!("cluster-stopped/{id}")));
+    for home in &homes {
+        let files = std::fs::read_dir(data(home, "__cluster_metadata-0")).unwrap().map(|entry| entry.unwrap().path());
+        for file in files.filter(|file| file.extension().is_some_and(|ending| ending == "raft")) {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    let brokers = start_cluster(homes);
+    check_cluster(&brokers);
+    let stopping: Vec<_> = brokers.into_iter().map(|b| std::thread::spawn(move || b.stop())).collect();
+    stopping.into_iter().for_each(|thread| thread.join().unwrap());
+}
+
 /// A node of the release's binary.
 struct Released {
     process: Child,

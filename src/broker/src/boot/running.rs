@@ -1,7 +1,8 @@
 //! A node that serves: announces it, waits for a reason to end, and stops.
 //!
-//! Order at stop: ready file removed → the controller takes this broker's leaderships → connections ended, coordinators
-//! unloaded, runtimes stopped → metadata log closed, publisher ended → logs closed, checkpoints and markers written.
+//! Order at stop: ready file removed → the controller takes this broker's leaderships → the voters learn what is committed →
+//! connections ended, coordinators unloaded, runtimes stopped → metadata log closed, publisher ended → logs closed,
+//! checkpoints and markers written.
 
 use super::error::StartError;
 use super::lifecycle;
@@ -144,6 +145,9 @@ impl RunningNode {
                     () = hurry => {}
                 }
             });
+        }
+        if let MetadataSource::Own(controller) = &self.metadata_source {
+            controller.begin_stop();
         }
         self.listeners.close_all();
         self.node.coordinators.iter().for_each(|coordinators| coordinators.unload_all());

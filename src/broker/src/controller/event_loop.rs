@@ -29,7 +29,7 @@ use ottla_core::raft::wire::Standing;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
@@ -66,6 +66,8 @@ pub(super) struct EventLoop {
     pub voter_changes: VoterChanges,
     /// The way to answer the change of the voters that is under way.
     pub voter_change_waiter: Option<oneshot::Sender<VoterChanged>>,
+    /// Who waits until the controller may stop.
+    pub stop_waiter: Option<SyncSender<()>>,
     pub discovery: watch::Sender<DiscoveryState>,
     pub identity: Identity,
     pub observers: Arc<Observers>,
@@ -145,9 +147,31 @@ impl EventLoop {
                 let _ = sender.send(self.describe(now));
             }
             if stop {
-                return self.core.close(now);
+                return self.close(now);
             }
         }
+    }
+
+    /// Closes the directory, and tells the operator whether Kafka could go on with it.
+    fn close(&mut self, now: Now) -> Result<(), ControllerError> {
+        self.core.close(now)?;
+        let (id, node) = (self.node_id, self.core.node());
+        let end = node.log().end_offset();
+        if node.is_ready_for_kafka() {
+            tracing::info!(
+                target: "kafka.server.ControllerServer",
+                "[ControllerServer id={id}] The metadata log ends at offset {end} and is ready for Apache Kafka, if every other voter \
+                 says the same."
+            );
+        } else {
+            tracing::info!(
+                target: "kafka.server.ControllerServer",
+                "[ControllerServer id={id}] The metadata log ends at offset {end}, and the quorum may have committed more. Ottla can go \
+                 on with it, Kafka must not. To go back to Kafka, start Ottla again on all voters, wait for a leader, and stop it \
+                 again on all at once."
+            );
+        }
+        Ok(())
     }
 
     /// Hands one message to the core. A DescribeQuorum is put into `describe`, to be answered after the next write.
@@ -181,6 +205,10 @@ impl EventLoop {
             Message::Gone(id) => self.core.gone(id),
             Message::SnapshotSent(id) => self.core.snapshot_sent(id, true),
             Message::Synced(result) => self.core.synced(&result?, now)?,
+            Message::BeginStop(sender) => {
+                self.core.node().begin_stop();
+                self.stop_waiter = Some(sender);
+            }
             // The loop ends after this group of messages.
             Message::Stop => {}
         }
@@ -194,7 +222,8 @@ impl EventLoop {
             self.syncer.run(sync)?;
         }
         let is_changed = self.publish_leader();
-        if is_changed || !outputs.committed.is_empty() {
+        // An inherited log that is replaced may have named other voters.
+        if is_changed || !outputs.committed.is_empty() || outputs.is_replaced {
             self.transport.set_voters(self.core.node().voters());
             self.publish_log();
             self.publish_discovery();
@@ -208,6 +237,9 @@ impl EventLoop {
             }
         }
         self.finish_voter_change(now);
+        if let Some(sender) = self.stop_waiter.take_if(|_| self.core.node().may_stop(now)) {
+            let _ = sender.try_send(());
+        }
         if let Some((image, changes)) = outputs.image {
             let kraft_version = self.core.node().kraft_version();
             // The publisher is gone only when the node stops.

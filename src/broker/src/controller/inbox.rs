@@ -39,6 +39,8 @@ pub(super) enum Message {
     SnapshotSent(i32),
     /// The result of a sync that `syncer` has run.
     Synced(io::Result<NodeSync>),
+    /// The node is about to stop. Answered when the controller no longer needs the other voters.
+    BeginStop(SyncSender<()>),
     Stop,
 }
 
@@ -55,6 +57,7 @@ impl std::fmt::Debug for Message {
             Message::Gone(id) => write!(f, "Gone({id})"),
             Message::SnapshotSent(id) => write!(f, "SnapshotSent({id})"),
             Message::Synced(result) => write!(f, "Synced({result:?})"),
+            Message::BeginStop(_) => f.write_str("BeginStop"),
             Message::Stop => f.write_str("Stop"),
         }
     }
@@ -176,6 +179,14 @@ impl ControllerInbox {
     /// Reports that a snapshot was delivered to `peer`.
     pub fn snapshot_sent(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::SnapshotSent(peer)));
+    }
+
+    /// Has the controller decide nothing more, and waits up to `limit` until it no longer needs the other voters.
+    pub(super) fn begin_stop(&self, limit: Duration) {
+        let (sender, receiver) = sync_channel(1);
+        if self.sender.try_send(Box::new(Message::BeginStop(sender))).is_ok() {
+            let _ = receiver.recv_timeout(limit);
+        }
     }
 
     /// Asks the controller's thread to stop, unless it has ended already.

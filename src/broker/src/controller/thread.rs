@@ -40,6 +40,9 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+/// How long a controller that stops waits for the other voters at most. It usually takes one round trip, or none.
+const STOP_WAIT_MAX: Duration = Duration::from_secs(1);
+
 const NO_LEADER: QuorumLeader = QuorumLeader { id: -1, epoch: 0, endpoints: Vec::new() };
 
 /// What a controller needs to start.
@@ -179,6 +182,7 @@ impl ControllerThread {
             quorum,
             voter_changes: VoterChanges::default(),
             voter_change_waiter: None,
+            stop_waiter: None,
             discovery,
             identity,
             observers: Arc::clone(&observers),
@@ -212,6 +216,11 @@ impl ControllerThread {
     /// A channel that says whether the metadata log is waiting for disk space.
     pub fn is_disk_full(&self) -> watch::Receiver<bool> {
         self.disk_retry.is_disk_full()
+    }
+
+    /// Ends decisions, and waits until the voters know what is committed. To be called while they can still be reached.
+    pub fn begin_stop(&self) {
+        self.inbox.begin_stop(STOP_WAIT_MAX);
     }
 
     /// Stops the thread and closes the metadata log.

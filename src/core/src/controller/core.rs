@@ -9,6 +9,7 @@
 //! - The active controller decides on a speculative image: what is committed and everything proposed. It is thrown away
 //!   when leadership is lost; nobody else ever sees it.
 //! - An answer leaves only after every record that it depends on is committed and in the metadata log.
+//! - No image leaves while the metadata log is one of Apache Kafka's that the voters have not agreed on.
 //! - Committed and speculative image come out of the same replay, record by record.
 
 use crate::controller::activation::activation_records;
@@ -39,6 +40,8 @@ use thiserror::Error;
 
 /// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`.
 const BATCH_SIZE_MAX: usize = 8 << 20;
+/// Behind the name of a snapshot that is kept for people only. Kafka ignores it too.
+const REPLACED_SUFFIX: &str = ".replaced";
 
 /// Why a controller cannot start or go on. Fatal for the node.
 #[derive(Debug, Error)]
@@ -128,6 +131,8 @@ pub struct Outputs {
     /// Batches that were appended to the metadata log, for whoever serves observers. The log jumps when a snapshot of the
     /// leader's takes the place of what was in it.
     pub committed: Vec<CommittedBatch>,
+    /// That has happened.
+    pub is_replaced: bool,
     /// To be run, wherever that keeps nobody waiting, and told to [`ControllerCore::synced`]. There is no other until then.
     pub sync: Option<NodeSync>,
 }
@@ -205,6 +210,13 @@ impl ControllerCore {
             recovery,
             raft_params,
         )?;
+        if node.is_inheriting() {
+            tracing::info!(
+                "Taking over from Apache Kafka, with a metadata log that ends at offset {}. Nothing of it counts until a majority of the \
+                 voters runs Ottla and has elected a leader.",
+                node.log().end_offset()
+            );
+        }
         node.tick(now)?;
         if node.is_sole_voter() {
             node.campaign()?;
@@ -233,8 +245,9 @@ impl ControllerCore {
     /// Asks for something. The answer comes out of a later `drive` under `token`.
     pub fn request(&mut self, token: u64, request: &Request, now: Now) -> Result<(), ControllerError> {
         self.follow_leadership(now)?;
-        let Some(active) = &self.active else {
-            self.completed.push(Completed { token, result: Err(not_controller(self.node.leader_id())) });
+        let Some(active) = self.active.as_ref().filter(|_| !self.node.is_stopping()) else {
+            let leader = self.node.leader_id().filter(|_| self.active.is_none());
+            self.completed.push(Completed { token, result: Err(not_controller(leader)) });
             return Ok(());
         };
         let basis = Basis {
@@ -254,8 +267,22 @@ impl ControllerCore {
 
     /// Takes a message of another voter. One that does not fit is dropped.
     pub fn step(&mut self, message: PeerMessage, now: Now) -> Result<(), ControllerError> {
+        if message.snapshot.is_some() && self.node.is_inheriting() {
+            self.keep_inherited_state(now)?;
+        }
         self.node.step(message, now)?;
         self.follow_leadership(now)
+    }
+
+    /// Keeps what Apache Kafka's log adds up to, before the leader's snapshot replaces it. If the other voters were started on the wrong
+    /// directories, it may be the last copy.
+    fn keep_inherited_state(&mut self, now: Now) -> Result<(), ControllerError> {
+        let log = self.node.log();
+        if log.start_offset() == log.end_offset() {
+            return Ok(());
+        }
+        let (id, bytes) = self.encode_checkpoint(now)?;
+        Ok(self.storage.write_atomically(&self.dir.join(format!("{}{REPLACED_SUFFIX}", id.file_name())), &bytes)?)
     }
 
     /// The connection to a voter was lost, or messages for it were dropped.
@@ -278,7 +305,7 @@ impl ControllerCore {
     pub fn tick(&mut self, now: Now) -> Result<(), ControllerError> {
         self.node.tick(now)?;
         self.follow_leadership(now)?;
-        while let Some(active) = &self.active {
+        while let Some(active) = self.active.as_ref().filter(|_| !self.node.is_stopping()) {
             let basis = Basis {
                 image: active.loader.image(),
                 kraft_version: self.node.proposed_kraft_version(),
@@ -299,7 +326,8 @@ impl ControllerCore {
 
     /// When `tick` has to be called again, on the monotonic clock.
     pub fn next_deadline_ms(&self) -> Option<u64> {
-        let sessions = if self.active.is_some() { self.controller.next_deadline_ms() } else { None };
+        let decides = self.active.is_some() && !self.node.is_stopping();
+        let sessions = if decides { self.controller.next_deadline_ms() } else { None };
         let snapshot =
             (self.snapshots.interval_ms > 0 && self.bytes_since_snapshot > 0).then_some(self.next_snapshot_ms);
         [self.node.next_deadline_ms(), sessions, snapshot].into_iter().flatten().min()
@@ -320,6 +348,7 @@ impl ControllerCore {
             let idle = progress.committed.is_empty() && progress.installed.is_none();
             if let Some(received) = progress.installed {
                 self.install(received, now);
+                outputs.is_replaced = true;
             }
             for batch in progress.committed {
                 self.bytes_since_snapshot += batch.bytes.len() as u64;
@@ -342,7 +371,7 @@ impl ControllerCore {
 
     fn publish(&mut self, has_changed: bool) -> Option<(Arc<MetadataImage>, Changes)> {
         // A new voter that has heard of nothing yet has nothing to say.
-        if !(has_changed || self.jumped) || self.image().last_offset() < 0 {
+        if !(has_changed || self.jumped) || self.image().last_offset() < 0 || self.node.is_inheriting() {
             return None;
         }
         let (image, mut changes) = self.committed.loader.publish()?;
@@ -372,7 +401,7 @@ impl ControllerCore {
         Ok(())
     }
 
-    /// The committed state, even inside a metadata transaction.
+    /// The committed state, even inside a metadata transaction; while [`RaftNode::is_inheriting`], what this node's log adds up to.
     pub fn image(&self) -> &MetadataImage {
         self.committed.loader.image()
     }

@@ -2,9 +2,10 @@
 //!
 //! In reading order: [`batches`] (records ↔ KRaft batches), [`checkpoint`] (snapshot files), [`voters`],
 //! [`quorum_state`] (KRaft's own election file), [`entry_log`] (raft's entries and votes on disk), [`store`] (the same
-//! for raft-rs), [`metadata_log`] (where committed batches go), [`recovery`] (what a directory says at start), [`wire`]
-//! (what voters tell each other), [`snapshot`] (state in place of entries), [`node`] (one voter), [`format`] (what a
-//! new directory needs). For brokers without a controller: [`served_log`] (what controllers answer them), [`observer`]
+//! for raft-rs), [`metadata_log`] (where committed batches go), [`recovery`] (what a directory says at start),
+//! [`inheritance`] (how raft begins behind Apache Kafka's logs), [`wire`] (what voters tell each other), [`snapshot`]
+//! (state in place of entries), [`node`] (one voter), [`format`] (what a new directory needs).
+//! For brokers without a controller: [`served_log`] (what controllers answer them), [`observer`]
 //! (their copy of the log), [`upkeep`] (the files beside it), [`following`] (which controller they ask).
 //! [`inspection`] reads a directory on which another process runs.
 //!
@@ -17,6 +18,7 @@
 //! - One sync per group of proposals: the entry log's. The entry log is cut only below what the metadata log has on the
 //!   medium.
 //! - The metadata log holds committed batches only, so it is never truncated. It begins anew behind a snapshot of the leader's.
+//!   Only a log of Apache Kafka's may end otherwise, and nothing of it is shown until the quorum has agreed on one.
 //! - What a peer says is checked against what the log holds before raft-rs sees it: raft-rs panics otherwise.
 
 pub mod batches;
@@ -24,6 +26,7 @@ pub mod checkpoint;
 pub mod entry_log;
 pub mod following;
 pub mod format;
+pub mod inheritance;
 pub mod inspection;
 pub mod metadata_log;
 pub mod node;

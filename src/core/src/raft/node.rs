@@ -4,14 +4,16 @@
 //! carries out what they led to (writes, appends to the metadata log) and returns committed batches and messages to send. What has to be
 //! synced for it is in `syncs`. A disk error makes the node unusable for good. Messages in and out are in `messages`, what is known of
 //! others in `replica`, snapshots between them in `snapshots`, voters with an empty disk in `joining`, changes of the voters in
-//! `membership`. A node without a vote is one too: it follows.
+//! `membership`, a start behind Apache Kafka's log in `inheriting`, an orderly stop in `stopping`. A node without a vote is one too: it follows.
 
+mod inheriting;
 mod invariants;
 mod joining;
 mod membership;
 mod messages;
 mod replica;
 mod snapshots;
+mod stopping;
 mod syncs;
 
 use crate::invariant::Violation;
@@ -128,6 +130,10 @@ pub(crate) enum Bug {
     LogNotFlushed,
     /// That new voters are committed is not on the medium when others are told.
     ForgetsVoters,
+    /// A voter takes the log that Apache Kafka has left it for committed.
+    TrustsInheritance,
+    /// A voter that stops calls its directory ready for Apache Kafka, whatever raft's file holds.
+    AlwaysReady,
 }
 
 impl Default for RaftParams {
@@ -236,7 +242,9 @@ pub struct RaftNode {
     identity: Identity,
     /// The quorum, as the metadata log has it.
     control: ControlState,
-    /// Its voters, with the directories that they speak for where the log does not name any.
+    /// Those of the configuration.
+    static_voters: VoterSet,
+    /// The voters, with the directories that they speak for where the log does not name any.
     known_voters: VoterSet,
     /// Others that were heard of, by raft's id.
     replicas: BTreeMap<u64, ReplicaState>,
@@ -261,6 +269,11 @@ pub struct RaftNode {
     joining: bool,
     /// An entry was applied that lets it in.
     admitted: bool,
+    /// The leader's state, which has replaced an inherited log, until `process` hands it out.
+    inherited: Option<Received>,
+    /// Terms that this process has led, as far as entries of them may not be applied.
+    led_terms: Vec<u64>,
+    is_stopping: bool,
     written_state: Option<QuorumState>,
     failed: bool,
 }
@@ -288,20 +301,7 @@ impl RaftNode {
         recovery: Recovery,
         params: RaftParams,
     ) -> Result<RaftNode, RaftError> {
-        let config = Config {
-            id: recovery.store.marker().self_id,
-            election_tick: params.election_ticks,
-            max_election_tick: 2 * params.election_ticks * params.election_backoff_max(),
-            heartbeat_tick: 1,
-            applied: recovery.applied,
-            max_size_per_msg: 1 << 20,
-            max_inflight_msgs: 256,
-            check_quorum: true,
-            pre_vote: true,
-            max_uncommitted_size: 64 << 20,
-            max_committed_size_per_ready: 16 << 20,
-            ..Config::default()
-        };
+        let config = raft_config(recovery.store.marker().self_id, recovery.applied, &params);
         let raw = RawNode::new(&config, recovery.store, &params.logger)?;
         let mut node = RaftNode {
             led_term: raw.raft.term,
@@ -313,6 +313,7 @@ impl RaftNode {
             dir,
             identity,
             control: recovery.control,
+            static_voters: recovery.static_voters,
             known_voters: VoterSet::default(),
             replicas: BTreeMap::new(),
             votes: (0, Vec::new()),
@@ -327,6 +328,9 @@ impl RaftNode {
             applied: recovery.applied,
             joining: recovery.joining,
             admitted: false,
+            inherited: None,
+            led_terms: Vec::new(),
+            is_stopping: false,
             written_state: None,
             failed: false,
         };
@@ -541,6 +545,7 @@ impl RaftNode {
         for replica in self.replicas.values_mut() {
             *replica = ReplicaState::new(replica.directory_id, replica.incarnation, now);
         }
+        self.note_led_term();
         self.proposed_control = self.control.clone();
         self.proposed_end = self.log.end_offset();
         for batch in self.unapplied()? {
@@ -621,7 +626,7 @@ impl RaftNode {
     /// [`RaftNode::begin_sync`].
     pub fn process(&mut self, now: Now) -> Result<Progress, RaftError> {
         self.check()?;
-        let mut progress = Progress::default();
+        let mut progress = Progress { installed: self.inherited.take(), ..Progress::default() };
         let mut messages = Vec::new();
         let processed = self.process_ready(now, &mut progress, &mut messages);
         if let Err(error) = processed.and_then(|()| self.check_after_change()) {
@@ -802,7 +807,8 @@ impl RaftNode {
 
     fn maybe_replace_entry_log(&mut self, now: Now) -> Result<(), RaftError> {
         let bytes_max = self.params.entry_log_bytes_max;
-        if !self.entry_log.is_large(bytes_max) {
+        // The file's beginning says that the log is inherited.
+        if !self.entry_log.is_large(bytes_max) || self.is_inheriting() {
             return Ok(());
         }
         let store = self.raw.store();
@@ -826,7 +832,14 @@ impl RaftNode {
         }
         self.log.close(now)?;
         let path = self.dir.join(quorum_state::FILE_NAME);
-        let state = self.quorum_state();
+        let mut state = self.quorum_state();
+        if state.leader_id < 0 {
+            // Kafka must not elect a second leader in this epoch.
+            let Vote { term, vote, .. } = self.raw.store().vote();
+            let own = self.identity.node_id;
+            state.leader_id = if self.led_terms.contains(&term) { own } else { -1 };
+            state.voted_id = node_id(vote).filter(|id| *id != own).unwrap_or(-1);
+        }
         if state.leader_epoch > 0 {
             self.storage.write_atomically(&path, state.to_json(self.kraft_version().min(1)).as_bytes())?;
         }
@@ -887,6 +900,23 @@ impl RaftNode {
     fn fail(&mut self, error: RaftError) -> RaftError {
         self.failed = true;
         error
+    }
+}
+
+fn raft_config(id: u64, applied: u64, params: &RaftParams) -> Config {
+    Config {
+        id,
+        election_tick: params.election_ticks,
+        max_election_tick: 2 * params.election_ticks * params.election_backoff_max(),
+        heartbeat_tick: 1,
+        applied,
+        max_size_per_msg: 1 << 20,
+        max_inflight_msgs: 256,
+        check_quorum: true,
+        pre_vote: true,
+        max_uncommitted_size: 64 << 20,
+        max_committed_size_per_ready: 16 << 20,
+        ..Config::default()
     }
 }
 

@@ -3,7 +3,8 @@
 //!
 //! The entry log names the point of the metadata log that it goes on from. When it is missing, or Apache Kafka has written
 //! since (the metadata log goes on differently, or `quorum-state` knows a higher epoch), raft starts anew behind the
-//! metadata log, in a term that is not below any epoch that was seen. That is sound for a quorum of one only.
+//! metadata log, in a term that is not below any epoch that was seen. A sole voter's log counts as it is; several voters have to agree on
+//! one of theirs (`inheritance`).
 
 use crate::log::MAX_OFFSET;
 use crate::metadata::features::KRAFT_VERSION_RANGE;
@@ -11,6 +12,7 @@ use crate::metadata::{ApplyError, MetadataLoader, Provenance};
 use crate::raft::batches::{self, BatchCodecError, MetadataBatch, Payload};
 use crate::raft::checkpoint::{self, Checkpoint, CheckpointError, SnapshotId};
 use crate::raft::entry_log::{EntryLog, Marker, Peer, Recovered, Vote};
+use crate::raft::inheritance;
 use crate::raft::metadata_log::{MetadataLog, MetadataLogError};
 use crate::raft::node::{conf_state, raft_id};
 use crate::raft::quorum_state::{self, QuorumState};
@@ -85,12 +87,13 @@ pub enum RecoveryError {
         "raft's state does not belong to the metadata log, and a quorum of {0} voters cannot be started from it. {FROM_THE_OTHERS}"
     )]
     Mismatch(usize),
-    /// Apache Kafka has written last, or raft's file is lost. No file says what Kafka's voters had committed.
+    /// Raft has no index for the end of Apache Kafka's log.
     #[error(
-        "the metadata log was last written by Apache Kafka (or raft's file beside it is lost), and only a single controller can be \
-         taken over, not a quorum of {0}: start Kafka again, and remove nothing. {FROM_THE_OTHERS}"
+        "the metadata log ends at offset {} in epoch {}, and a quorum can be taken over up to offset {} and epoch {}: start Apache \
+         Kafka again, and remove nothing",
+        .0.end_offset, .0.epoch, inheritance::END_OFFSET_MAX, inheritance::EPOCH_MAX
     )]
-    WrittenByKafka(usize),
+    TooLongToInherit(SnapshotId),
     /// The directory was written in another quorum.
     #[error(
         "the metadata directory belongs to a quorum of the voters {found:?}, which is now said to be of {configured:?}: the voters \
@@ -182,6 +185,8 @@ pub struct Recovery {
     pub joining: bool,
     /// The quorum: as the log has it, or as it is configured.
     pub control: ControlState,
+    /// The voters of the configuration.
+    pub static_voters: VoterSet,
 }
 
 /// Reads the last snapshot and the log behind it.
@@ -280,13 +285,12 @@ pub fn recover(
     incarnation: u64,
     now: Now,
 ) -> Result<Recovery, RecoveryError> {
+    inheritance::resume(&storage, dir, log, now)?;
     let found = EntryLog::open(storage.clone(), dir)?;
     finish_install(&*storage, dir, log, found.as_ref().map(|(_, found)| found), now)?;
+    finish_kafkas_install(&*storage, dir, log, found.as_ref().map(|(_, found)| found), now)?;
     let (replayed, snapshot) = replay(&*storage, dir, log)?;
-    let mut control = replayed.control.clone();
-    if control.kraft_version < 1 || control.voters.is_empty() {
-        control.voters = static_voters.clone();
-    }
+    let control = quorum_of(&replayed.control, static_voters);
     let voters = &control.voters;
     let is_static = control.kraft_version < 1 && !static_voters.is_empty();
     let is_voter = voters.is_voter(identity.node_id, identity.directory_id);
@@ -309,46 +313,124 @@ pub fn recover(
             SnapshotId { end_offset: log.end_offset(), epoch: epoch.max(0) }
         }
     };
-    let told_epoch = quorum_state.map(|q| q.leader_epoch);
-    let seen_epoch = told_epoch.unwrap_or(0).max(end.epoch).max(0);
+    let told_epoch = quorum_state.map(|q| term_of(q.leader_epoch));
+    let mut seen_epoch = told_epoch.unwrap_or(0).max(term_of(end.epoch));
+    let is_sole = voters.is_only(identity.node_id);
+    let static_voters = static_voters.clone();
 
-    if let Some((entry_log, found)) = found {
+    let mut stale = None;
+    if let Some((mut entry_log, found)) = found {
         let ids: Vec<i32> = found.marker.peers.iter().map(|peer| peer.node_id).collect();
         if is_static && !voters.iter().map(|voter| &voter.id).eq(&ids) {
             let configured = voters.iter().map(|voter| voter.id).collect();
             return Err(RecoveryError::OtherVoters { found: ids, configured });
         }
-        // Whoever else writes here notes its epoch first. What the log says of epochs may be damaged.
-        let is_written_since =
-            told_epoch.is_none_or(|told| u64::try_from(told).is_ok_and(|told| told > found.vote.term));
-        match applied_index(&found, end, if is_written_since { seen_epoch } else { 0 })? {
-            Some(applied) => {
-                let mut vote = found.vote;
-                // Files of the first version told it before the entries that it speaks of.
-                vote.commit = vote.commit.min(found.last_index()).max(applied);
-                let joining = found.joining;
-                let store = Store::new(found.marker, vote, found.entries, conf);
-                return Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining, control });
+        let applied = match is_sole {
+            true => applied_alone(&found, end, told_epoch)?,
+            false => applied_among(voters, &found, end, told_epoch)?,
+        };
+        if let Some(applied) = applied {
+            let mut vote = found.vote;
+            // Files of the first version told it before the entries that it speaks of.
+            vote.commit = vote.commit.min(found.last_index()).max(applied);
+            if let Some(told) = told_epoch.filter(|told| *told > vote.term) {
+                // Kafka has held elections and left the log as it was. This node may have voted in the last.
+                vote = Vote { term: told, vote: found.marker.self_id, ..vote };
+                entry_log.vote(vote)?;
             }
-            None if !voters.is_only(identity.node_id) && is_written_since => {
-                return Err(RecoveryError::WrittenByKafka(voters.len()));
-            }
-            None if !voters.is_only(identity.node_id) => return Err(RecoveryError::Mismatch(voters.len())),
-            None if !is_written_since => return Err(RecoveryError::Damaged(end.end_offset)),
-            None => {
-                tracing::info!("The metadata log was written by another program since: raft starts behind it.");
-                // Its name may sort behind the new one's, and the newest name counts.
-                entry_log.remove()?;
-            }
+            let joining = found.joining;
+            let store = Store::new(found.marker, vote, found.entries, conf);
+            return Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining, control, static_voters });
         }
-    } else if !voters.is_only(identity.node_id) && end.end_offset > 0 {
-        return Err(RecoveryError::WrittenByKafka(voters.len()));
+        tracing::info!("The metadata log was written by another program since: raft starts behind it.");
+        if is_sole {
+            // Its name may sort behind the new one's, and the newest name counts.
+            entry_log.remove()?;
+        } else {
+            seen_epoch = seen_epoch.max(found.vote.term);
+            stale = Some(entry_log);
+        }
     }
-    let marker = seed(end, seen_epoch, identity, voters, incarnation);
-    let entry_log = EntryLog::create(storage, dir, &marker)?;
+    let mut marker = seed(end, seen_epoch, identity, voters, incarnation);
+    if !is_sole && end.end_offset > 0 {
+        marker.index = inheritance::index_of(end)?;
+        marker.vote = Vote { term: seen_epoch + inheritance::EPOCH_MARGIN, vote: 0, commit: marker.index };
+        // Kafka may have been killed before a sync, and this voter is about to answer for the log.
+        log.flush(now)?;
+    }
+    let entry_log = match stale {
+        Some(mut entry_log) => {
+            // In one step, because the term must not go back.
+            entry_log.replace(&marker, &[])?;
+            storage.sync_dir(dir)?;
+            entry_log
+        }
+        None => EntryLog::create(storage, dir, &marker)?,
+    };
     let (applied, vote) = (marker.index, marker.vote);
     let store = Store::new(marker, vote, Vec::new(), conf);
-    Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining: false, control })
+    Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining: false, control, static_voters })
+}
+
+/// The quorum of a log that says `control` of it.
+pub(super) fn quorum_of(control: &ControlState, static_voters: &VoterSet) -> ControlState {
+    let is_in_log = control.kraft_version >= 1 && !control.voters.is_empty();
+    ControlState { voters: if is_in_log { &control.voters } else { static_voters }.clone(), ..*control }
+}
+
+/// The index up to which a sole voter's metadata log holds the entries; `None` when another program has written since.
+fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) -> Result<Option<u64>, RecoveryError> {
+    // Whoever else writes here notes its epoch first. What the log says of epochs may be damaged.
+    let is_written_since = told_epoch.is_none_or(|told| told > found.vote.term);
+    if is_written_since && told_epoch.unwrap_or(0).max(term_of(end.epoch)) > found.vote.term {
+        return Ok(None);
+    }
+    match applied_index(found, end)? {
+        None if !is_written_since => Err(RecoveryError::Damaged(end.end_offset)),
+        applied => Ok(applied),
+    }
+}
+
+/// The same for one of several voters. Its file counts as long as the metadata log fits it, even if Kafka has run since: the voter is then
+/// one that was away.
+fn applied_among(
+    voters: &VoterSet,
+    found: &Recovered,
+    end: SnapshotId,
+    told_epoch: Option<u64>,
+) -> Result<Option<u64>, RecoveryError> {
+    let marker = &found.marker;
+    // Kafka writes under a leader of its own, and notes its epoch first. That may be a term in which raft had elected nobody.
+    let last_term = found.entries.last().map_or(marker.term, |entry| entry.term);
+    let may_be_kafkas = told_epoch.is_none_or(|told| told > last_term);
+    let is_inherited = inheritance::end_offset_of(marker.index, marker.term).is_some();
+    match applied_index(found, end) {
+        Ok(None) if !may_be_kafkas => Err(RecoveryError::Mismatch(voters.len())),
+        // Kafka cuts what it had not committed.
+        Err(_) if may_be_kafkas && (is_inherited || term_of(end.epoch) > last_term) => Ok(None),
+        applied => applied,
+    }
+}
+
+fn term_of(epoch: i32) -> u64 {
+    u64::try_from(epoch).unwrap_or(0)
+}
+
+/// Kafka may have stopped between fetching a snapshot and dropping its log, which is longer and ends in an older epoch
+/// (`KafkaRaftLog.truncateToLatestSnapshot`).
+fn finish_kafkas_install(
+    storage: &dyn Storage,
+    dir: &Path,
+    log: &mut dyn MetadataLog,
+    found: Option<&Recovered>,
+    now: Now,
+) -> Result<(), RecoveryError> {
+    let Some(id) = checkpoint::list(storage, dir)?.pop() else { return Ok(()) };
+    let is_kafkas = found.is_none_or(|found| term_of(id.epoch) > found.vote.term);
+    if is_kafkas && log.start_offset() < id.end_offset && id.epoch > log.last_epoch() {
+        log.start_at(id.end_offset, now)?;
+    }
+    Ok(())
 }
 
 /// Settles what a stop has left of the installation of a leader's snapshot (`RaftNode::install`): a checkpoint beyond the end of
@@ -376,11 +458,8 @@ pub(super) fn finish_install(
 }
 
 /// The index up to which the metadata log holds the entries; `None` when it does not go on from them.
-fn applied_index(found: &Recovered, end: SnapshotId, seen_epoch: i32) -> Result<Option<u64>, RecoveryError> {
+fn applied_index(found: &Recovered, end: SnapshotId) -> Result<Option<u64>, RecoveryError> {
     let SnapshotId { end_offset: end, epoch } = end;
-    if u64::try_from(seen_epoch).is_ok_and(|seen| seen > found.vote.term) {
-        return Ok(None);
-    }
     let marker = &found.marker;
     if end < marker.end_offset {
         // What lies below the marker had been flushed.
@@ -402,16 +481,15 @@ fn applied_index(found: &Recovered, end: SnapshotId, seen_epoch: i32) -> Result<
 }
 
 /// A raft log that begins behind the metadata log.
-fn seed(end: SnapshotId, seen_epoch: i32, identity: Identity, voters: &VoterSet, incarnation: u64) -> Marker {
+fn seed(end: SnapshotId, term: u64, identity: Identity, voters: &VoterSet, incarnation: u64) -> Marker {
     let peers: Vec<Peer> =
         voters.iter().map(|v| Peer { raft_id: raft_id(v.id), node_id: v.id, directory_id: v.directory_id }).collect();
-    let term = u64::try_from(seen_epoch).unwrap_or(0);
     // Entries of an empty log begin at 1. Behind a log, its end offset serves as the index: any number does that all
     // would choose alike.
     let index = u64::try_from(end.end_offset).unwrap_or(0);
     Marker {
         index,
-        term: u64::try_from(end.epoch).unwrap_or(0),
+        term: term_of(end.epoch),
         end_offset: end.end_offset,
         end_epoch: end.epoch,
         vote: Vote { term, vote: 0, commit: index },

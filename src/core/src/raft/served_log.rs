@@ -119,15 +119,21 @@ impl ServedLog {
     fn redirect(&self, asked: &ObserverFetch) -> Option<ObserverFetchResult> {
         let (offset, epoch) = (asked.offset, asked.last_epoch);
         let snapshot = self.snapshot.filter(|id| id.end_offset > 0);
+        let start = self.log.log_start_offset;
+        // Where the log begins at the snapshot, nothing says how far an older epoch went.
         if let Some(id) = snapshot
-            && (offset == 0 || offset < self.log.log_start_offset || epoch < id.epoch && offset < id.end_offset)
+            && (offset == 0 || offset < start || epoch < id.epoch && (offset < id.end_offset || start == id.end_offset))
         {
             return Some(ObserverFetchResult::Snapshot(id));
         }
         if offset == 0 {
             return None;
         }
-        let end = self.log.end_offset_for_epoch(epoch).unwrap_or(OffsetAndEpoch { offset: 0, epoch: 0 });
+        let mut end = self.log.end_offset_for_epoch(epoch).unwrap_or(OffsetAndEpoch { offset: 0, epoch: 0 });
+        if let Some(id) = snapshot.filter(|id| id.end_offset == end.offset) {
+            // A log that begins behind a snapshot takes any earlier epoch for its own (`KafkaRaftLog.endOffsetForEpoch`).
+            end.epoch = end.epoch.min(id.epoch);
+        }
         match snapshot {
             _ if end.epoch == epoch && end.offset >= offset => None,
             // The reader has just read it, and the log may know nothing of its epoch.

@@ -1,8 +1,10 @@
 //! One voter on a simulated disk: it stops at every write, comes back, and what was answered must be there.
 
 mod following;
+mod kafka;
 mod simulation;
 mod slow_disks;
+mod takeover;
 
 use super::batches;
 use super::checkpoint::{self, BOOTSTRAP_FILE};

@@ -13,6 +13,9 @@ use raft::eraftpb::{Entry, EntryType, MessageType};
 
 const FORMAT_VERSION: u8 = 1;
 
+/// As `commit_term` of an AppendResponse that rejects: no entries will do, the sender needs a snapshot.
+pub(crate) const WANTS_SNAPSHOT: u64 = 1;
+
 /// What a message is about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MessageKind {
@@ -126,7 +129,7 @@ pub struct PeerMessage {
     pub index: u64,
     /// Committed up to here.
     pub commit: u64,
-    /// Term of the entry at `commit`.
+    /// Term of the entry at `commit`, in votes. In an AppendResponse, 1 asks for a snapshot.
     pub commit_term: u64,
     /// A response says no.
     pub reject: bool,
@@ -140,6 +143,11 @@ pub struct PeerMessage {
 }
 
 impl PeerMessage {
+    /// Whether the sender rejects entries, and needs a snapshot instead.
+    pub(crate) fn wants_snapshot(&self) -> bool {
+        self.kind == MessageKind::AppendResponse && self.reject && self.commit_term == WANTS_SNAPSHOT
+    }
+
     /// Appends the message to `out`.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u8(FORMAT_VERSION);

@@ -70,7 +70,7 @@ impl RaftNode {
         let is_idle = self.change.is_none()
             && !self.raw.raft.has_pending_conf()
             && self.proposed_control.voters_offset <= self.control.voters_offset;
-        self.leads_for_certain() && is_idle
+        self.leads_for_certain() && is_idle && !self.is_stopping
     }
 
     /// Offset of the last VotersRecord that was proposed or committed; -1 for none. Only while leading.

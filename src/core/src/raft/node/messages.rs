@@ -9,6 +9,7 @@
 use super::membership::{conf_state, node_id};
 use super::{RaftError, RaftNode, ReplicaState, TERM_MAX, has_possible_offsets};
 use crate::raft::batches::{Payload, decode_batch};
+use crate::raft::inheritance::EPOCH_MARGIN;
 use crate::raft::recovery::Identity;
 use crate::raft::snapshot;
 use crate::raft::store::batch_of;
@@ -25,7 +26,7 @@ const INDEX_MAX: u64 = u64::MAX / 2;
 
 impl RaftNode {
     /// Takes a message of another voter. One that does not fit is dropped.
-    pub fn step(&mut self, message: PeerMessage, now: Now) -> Result<(), RaftError> {
+    pub fn step(&mut self, mut message: PeerMessage, now: Now) -> Result<(), RaftError> {
         self.check()?;
         let Some(from) = self.sender(&message) else {
             tracing::debug!("dropped a message of {} ({}), which is no voter", message.from, message.directory_id);
@@ -40,6 +41,9 @@ impl RaftNode {
             tracing::debug!("dropped a message that does not fit: {:?} from {}", message.kind, message.from);
             return Ok(());
         }
+        self.refuse_new_entries(&mut message);
+        let Some(message) = self.mind_inheritance(from, message, now)? else { return Ok(()) };
+        let term = self.term();
         let is_joining = message.standing == Standing::Joining;
         let is_answer = matches!(message.kind, MessageKind::AppendResponse | MessageKind::HeartbeatResponse)
             && message.term == self.term();
@@ -47,6 +51,10 @@ impl RaftNode {
         match self.raw.step(self.incoming(from, message)) {
             Ok(()) | Err(raft::Error::StepPeerNotFound | raft::Error::StepLocalMsg | raft::Error::ProposalDropped) => {}
             Err(error) => return Err(self.fail(error.into())),
+        }
+        if self.term() > term + if self.is_inheriting() { 1 } else { EPOCH_MARGIN / 2 } {
+            // Another voter has begun behind a later epoch of Kafka's. No elections have failed in between.
+            self.led_term = self.term();
         }
         self.pin_election_timeout();
         if is_answer && self.is_leader() {
@@ -170,6 +178,9 @@ impl RaftNode {
 
     /// An entry that is committed here, and is another one for whoever sent this.
     fn parting(&self, message: &PeerMessage) -> Option<u64> {
+        if self.is_inheriting() {
+            return None;
+        }
         let log = &self.raw.raft.raft_log;
         // What is cut away has neither a term nor a checksum any more.
         let is_other = |index: u64, term: u64, crc: u64| {
@@ -206,6 +217,15 @@ impl RaftNode {
         let log = &self.raw.raft.raft_log;
         let index = match kind {
             MessageKind::Append => message.index,
+            MessageKind::RequestVote
+            | MessageKind::RequestPreVote
+            | MessageKind::RequestVoteResponse
+            | MessageKind::RequestPreVoteResponse
+                if self.is_inheriting() =>
+            {
+                (message.commit, message.commit_term) = (0, 0);
+                return;
+            }
             MessageKind::RequestVote | MessageKind::RequestPreVote => message.commit,
             MessageKind::RequestVoteResponse | MessageKind::RequestPreVoteResponse => {
                 message.index = log.committed;
@@ -235,6 +255,7 @@ impl RaftNode {
         }
         match message.kind {
             MessageKind::Append => self.is_acceptable_append(message),
+            MessageKind::AppendResponse if message.wants_snapshot() => message.index <= last,
             // A rejection of what is known to match came late.
             MessageKind::AppendResponse if message.reject => {
                 let matched = self.raw.raft.prs().get(from).map_or(0, |progress| progress.matched);
@@ -245,7 +266,8 @@ impl RaftNode {
                 let fits = (1..=INDEX_MAX).contains(&snapshot.index) && (1..=message.term).contains(&snapshot.term);
                 fits && snapshot::unpack(&snapshot.data).is_ok_and(|s| {
                     let voters = s.replayed.control.voters;
-                    s.id.end_offset >= self.log.end_offset() && voters.iter().all(|voter| voter.id >= 0)
+                    let has_all = s.id.end_offset >= self.log.end_offset() || self.is_inheriting();
+                    has_all && voters.iter().all(|voter| voter.id >= 0)
                 })
             }),
             // Nobody can have answered a request that has not left. raft-rs would panic.
@@ -314,6 +336,7 @@ impl RaftNode {
         out.commit_term = message.commit_term;
         out.reject = message.reject;
         out.reject_hint = message.reject_hint;
+        out.request_snapshot = message.wants_snapshot().into();
         out.entries = message.entries.into();
         if let Some(snapshot) = message.snapshot {
             let metadata = out.mut_snapshot().mut_metadata();
@@ -351,7 +374,7 @@ impl RaftNode {
         }
         if matches!(kind, MessageKind::AppendResponse | MessageKind::HeartbeatResponse) {
             // The leader takes it for what this node will know after a power cut, as far as voters are concerned.
-            message.commit = message.commit.min(self.applied);
+            message.commit = if self.is_inheriting() { 0 } else { message.commit.min(self.applied) };
         }
         let snapshot = message.snapshot.take().map(|snapshot| PeerSnapshot {
             index: snapshot.get_metadata().index,

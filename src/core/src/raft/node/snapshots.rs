@@ -17,18 +17,22 @@ impl RaftNode {
     /// Whether there is a voter that cannot go on with entries, or may not have got its snapshot.
     pub(super) fn is_snapshot_needed(&self) -> bool {
         let marker = self.raw.store().marker();
-        let needs =
-            |progress: &Progress| progress.state == ProgressState::Snapshot || progress.next_idx <= marker.index;
+        let needs = |progress: &Progress| {
+            let has_asked = progress.pending_request_snapshot != 0;
+            has_asked || progress.state == ProgressState::Snapshot || progress.next_idx <= marker.index
+        };
         self.is_leader() && self.raw.raft.prs().iter().any(|(_, progress)| needs(progress))
     }
 
     /// The state at the metadata log's end, as a checkpoint. It leaves with one of the next heartbeats.
     pub fn offer_snapshot(&mut self, id: SnapshotId, checkpoint: &[u8]) -> Result<(), RaftError> {
         let mut out = Snapshot { data: snapshot::pack(id, checkpoint), ..Snapshot::default() };
+        // Whoever takes it has to know that it is inherited.
+        let index = if self.is_inheriting() { self.raw.store().marker().index } else { self.applied };
         let store = self.raw.mut_store();
         let metadata = out.mut_metadata();
-        metadata.index = self.applied;
-        metadata.term = raft::Storage::term(store, self.applied)?;
+        metadata.index = index;
+        metadata.term = raft::Storage::term(store, index)?;
         store.offer(out);
         Ok(())
     }

@@ -59,6 +59,11 @@ impl Unsynced {
         self.written > self.synced
     }
 
+    /// Whether a sync has begun and was not told to have run.
+    pub(super) fn is_under_way(&self) -> bool {
+        self.begun_ms.is_some()
+    }
+
     /// Takes messages that raft-rs wants to have sent after what was written before them is on the medium.
     pub(super) fn hold(&mut self, messages: Vec<Message>, out: &mut Vec<Message>) {
         for message in messages {
@@ -88,7 +93,7 @@ impl Unsynced {
 impl RaftNode {
     /// The sync that is due, if none is under way. To be run, and told to [`RaftNode::synced`].
     pub fn begin_sync(&mut self, now: Now) -> Option<NodeSync> {
-        if self.unsynced.begun_ms.is_some() || !self.unsynced.is_any() {
+        if self.unsynced.is_under_way() || !self.unsynced.is_any() {
             return None;
         }
         self.unsynced.begun_ms = Some(now.mono_ms);

@@ -1,0 +1,128 @@
+//! How a voter's log of Apache Kafka becomes the beginning of raft's, where there are other voters.
+//!
+//! No file says what Kafka's voters had committed, and their logs end differently. So each voter begins raft behind its own log, at an index
+//! that stands for the log's last epoch and end offset. Raft's election then applies Kafka's rule to Kafka's logs, with synced votes and
+//! among the voters that each log names last: the winner has all that was committed. `node/inheriting.rs` has what follows.
+//!
+//! Invariants
+//! - Two such indexes are equal only if the logs are, and each is above every index of an earlier time with raft.
+//! - A log that is replaced by the leader's counts until the whole of that is on the medium ([`begin`]). A start completes the rest.
+
+use crate::raft::checkpoint::{self, SnapshotId, Sync};
+use crate::raft::entry_log::{EntryLog, Marker, Recovered, Vote};
+use crate::raft::metadata_log::MetadataLog;
+use crate::raft::recovery::RecoveryError;
+use crate::raft::snapshot::{self, Received};
+use crate::raft::wire::PeerSnapshot;
+use bytes::{Buf, Bytes};
+use ottla_base::clock::Now;
+use ottla_base::storage::Storage;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The bits of an index below the epoch. Half of their range is for the end offset, the rest for the entries that follow.
+const OFFSET_BITS: u32 = 36;
+/// The highest end offset of a log that can be inherited.
+pub const END_OFFSET_MAX: i64 = (1 << (OFFSET_BITS - 1)) - 1;
+/// The highest last epoch.
+pub const EPOCH_MAX: i32 = (1 << (63 - OFFSET_BITS)) - 2;
+/// How far raft's terms begin above the last epoch that a voter knows of. A voter that is away, or a broker, may know of later ones, and
+/// `quorum-state`, which would tell of some, may have been removed. One number must never be both an epoch of Kafka's and a term.
+pub const EPOCH_MARGIN: u64 = 100;
+/// The leader's snapshot while it takes the place of the log: its index, its term, and its data. Kafka ignores the file.
+const FILE_NAME: &str = "ottla-inheritance";
+
+/// The index that stands for a log with this end.
+pub fn index_of(end: SnapshotId) -> Result<u64, RecoveryError> {
+    if !(0..=END_OFFSET_MAX).contains(&end.end_offset) || !(0..=EPOCH_MAX).contains(&end.epoch) {
+        return Err(RecoveryError::TooLongToInherit(end));
+    }
+    Ok(((end.epoch as u64 + 1) << OFFSET_BITS) + end.end_offset as u64)
+}
+
+/// The end offset that an index with this term stands for; `None` if it is that of an entry.
+pub fn end_offset_of(index: u64, term: u64) -> Option<i64> {
+    ((index >> OFFSET_BITS).checked_sub(1) == Some(term)).then_some((index % (1 << OFFSET_BITS)) as i64)
+}
+
+/// Decides, on the medium, that the leader's snapshot replaces everything. To be followed by [`finish`].
+pub fn begin(storage: &dyn Storage, dir: &Path, snapshot: &PeerSnapshot) -> io::Result<()> {
+    let content = [&snapshot.index.to_be_bytes()[..], &snapshot.term.to_be_bytes(), &snapshot.data].concat();
+    storage.write_atomically(&dir.join(FILE_NAME), &content)
+}
+
+/// Where raft's file begins behind the leader's snapshot. `own` says who this voter is, and what its vote is.
+pub fn marker_behind(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker) -> Marker {
+    let (index, term) = (snapshot.index, snapshot.term);
+    let vote = Vote { commit: index, ..own.vote };
+    Marker { index, term, end_offset: id.end_offset, end_epoch: id.epoch, vote, ..own }
+}
+
+/// Has the metadata log and raft's file begin behind the leader's snapshot. It can be repeated from any point.
+pub fn finish(
+    storage: &dyn Storage,
+    dir: &Path,
+    (log, entry_log): (&mut dyn MetadataLog, &mut EntryLog),
+    received: &Received,
+    marker: &Marker,
+    now: Now,
+) -> Result<(), RecoveryError> {
+    // One of an earlier leader may end behind this one. The first has the bootstrap records.
+    for old in checkpoint::list(storage, dir)?.into_iter().filter(|old| *old != SnapshotId::BOOTSTRAP) {
+        storage.remove_file(&dir.join(old.file_name()))?;
+    }
+    let name = received.id.file_name();
+    checkpoint::write(storage, dir, &name, &received.checkpoint, Sync::FileOnly)
+        .map_err(|error| RecoveryError::Checkpoint { name, error })?;
+    log.start_at(received.id.end_offset, now)?;
+    entry_log.replace(marker, &[])?;
+    storage.sync_dir(dir)?;
+    storage.remove_file(&dir.join(FILE_NAME))?;
+    Ok(storage.sync_dir(dir)?)
+}
+
+/// Completes what a stop has interrupted behind [`begin`].
+pub fn resume(
+    storage: &Arc<dyn Storage>,
+    dir: &Path,
+    log: &mut dyn MetadataLog,
+    now: Now,
+) -> Result<(), RecoveryError> {
+    let path = dir.join(FILE_NAME);
+    if !storage.exists(&path) {
+        return Ok(());
+    }
+    storage.sync_dir(dir)?;
+    // Otherwise Kafka has gone on with the directory as it was left.
+    let is_current = |(_, found): &(EntryLog, Recovered)| log.last_epoch().max(0) as u64 <= found.vote.term;
+    let Some((mut entry_log, found)) = EntryLog::open(storage.clone(), dir)?.filter(is_current) else {
+        storage.remove_file(&path)?;
+        return Ok(storage.sync_dir(dir)?);
+    };
+    let mut data = Bytes::from(storage.read(&path)?);
+    let (index, term) = (data.try_get_u64().unwrap_or(0), data.try_get_u64().unwrap_or(0));
+    let received = snapshot::unpack(&data)?;
+    let own = Marker { vote: found.vote, joining: found.joining, ..found.marker };
+    let marker = marker_behind(&PeerSnapshot { index, term, data }, received.id, own);
+    finish(&**storage, dir, (log, &mut entry_log), &received, &marker, now)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn indexes_are_in_the_order_of_kafkas_elections_and_entries_are_told_from_them() {
+        let ends = [(1, 1), (1, END_OFFSET_MAX), (2, 1), (EPOCH_MAX, END_OFFSET_MAX)];
+        let indexes = ends.map(|(epoch, end_offset)| index_of(SnapshotId { end_offset, epoch }).unwrap());
+        assert!(indexes.is_sorted() && indexes[3] <= u64::MAX / 2);
+        for ((epoch, end_offset), index) in ends.into_iter().zip(indexes) {
+            assert_eq!(end_offset_of(index, epoch as u64), Some(end_offset));
+            assert_eq!(end_offset_of(index + 1, epoch as u64 + 1), None);
+        }
+        assert_eq!((end_offset_of(0, 0), end_offset_of(7, 1)), (None, None));
+        assert!(index_of(SnapshotId { end_offset: END_OFFSET_MAX + 1, epoch: 1 }).is_err());
+        assert!(index_of(SnapshotId { end_offset: 1, epoch: EPOCH_MAX + 1 }).is_err());
+    }
+}

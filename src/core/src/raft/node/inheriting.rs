@@ -1,0 +1,106 @@
+//! A voter whose metadata log is Apache Kafka's, until a batch behind it is committed (`raft/inheritance.rs`).
+//!
+//! raft-rs takes the beginning of its log for committed. Here it is not: the leader's log may end earlier, or with other records. So:
+//!
+//! - Nothing of it is shown, and no message calls it committed.
+//! - A voter whose log is not the leader's asks for the leader's snapshot, whatever the indexes say. That replaces everything.
+//! - The leader's whole log counts once an entry of its term is committed, as in Kafka.
+
+use super::membership::conf_state;
+use super::syncs::Unsynced;
+use super::{Bug, RaftError, RaftNode, raft_config};
+use crate::raft::entry_log::{Marker, Vote};
+use crate::raft::store::Store;
+use crate::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, WANTS_SNAPSHOT};
+use crate::raft::{inheritance, recovery, snapshot};
+use ottla_base::clock::Now;
+use raft::RawNode;
+use raft::eraftpb::{Message, MessageType};
+
+impl RaftNode {
+    /// Whether the metadata log may end with records that are not committed, and never will be.
+    pub fn is_inheriting(&self) -> bool {
+        let marker = self.raw.store().marker();
+        inheritance::end_offset_of(marker.index, marker.term).is_some() && self.log.end_offset() == marker.end_offset
+    }
+
+    /// What raft-rs is to be given for a message that fits, if anything.
+    pub(super) fn mind_inheritance(
+        &mut self,
+        from: u64,
+        mut message: PeerMessage,
+        now: Now,
+    ) -> Result<Option<PeerMessage>, RaftError> {
+        let log = &self.raw.raft.raft_log;
+        if matches!(message.kind, MessageKind::RequestVote | MessageKind::RequestPreVote) {
+            // Within one term, the index that stands for a log is above those of entries, even if they reach further.
+            let end = inheritance::end_offset_of(message.index, message.log_term);
+            if message.log_term == log.last_term() && end.is_some() && end < self.end_offset_at(log.last_index()) {
+                message.index = 0;
+            }
+            return Ok(Some(message));
+        }
+        if !self.is_inheriting() || message.term < self.term() || self.has(Bug::TrustsInheritance) {
+            return Ok(Some(message));
+        }
+        let has = |index: u64, term: u64| index >= log.store().marker().index && log.match_term(index, term);
+        match (message.kind, &message.snapshot) {
+            (MessageKind::Append, _) if !has(message.index, message.log_term) => {
+                self.ask_for_snapshot(from, &message);
+                // It still says who leads.
+                return Ok(Some(PeerMessage {
+                    kind: MessageKind::Heartbeat,
+                    commit: 0,
+                    entries: Vec::new(),
+                    ..message
+                }));
+            }
+            (MessageKind::Snapshot, Some(snapshot)) if !has(snapshot.index, snapshot.term) => {
+                // The end of that sync would be taken for one of the new log. The leader sends its snapshot again.
+                if self.unsynced.is_under_way() {
+                    return Ok(None);
+                }
+                self.inherit(snapshot, message.term, now).map_err(|error| self.fail(error))?;
+            }
+            _ => {}
+        }
+        Ok(Some(message))
+    }
+
+    fn ask_for_snapshot(&mut self, leader: u64, append: &PeerMessage) {
+        let mut answer = Message { to: leader, term: append.term, index: append.index, ..Message::default() };
+        (answer.reject, answer.commit_term) = (true, WANTS_SNAPSHOT);
+        answer.set_msg_type(MessageType::MsgAppendResponse);
+        self.raw.raft.msgs.push(answer);
+    }
+
+    /// Replaces everything by the snapshot of the leader of `term`. raft-rs cannot go back behind what it began with, so it begins anew.
+    fn inherit(&mut self, snapshot: &PeerSnapshot, term: u64, now: Now) -> Result<(), RaftError> {
+        let received = snapshot::unpack(&snapshot.data)?;
+        tracing::info!(
+            "The metadata log of this node, which ends at offset {}, is not the leader's: it is replaced by the snapshot {}.",
+            self.log.end_offset(),
+            received.id.file_name()
+        );
+        let voted = if term == self.term() { self.raw.raft.vote } else { 0 };
+        let vote = Vote { term, vote: voted, ..self.raw.store().vote() };
+        self.write_vote(vote)?;
+        self.entry_log.write()?;
+        self.entry_log.sync()?;
+        let own = Marker { vote, joining: self.joining, ..self.raw.store().marker().clone() };
+        let marker = inheritance::marker_behind(snapshot, received.id, own);
+        inheritance::begin(&*self.storage, &self.dir, snapshot)?;
+        inheritance::finish(&*self.storage, &self.dir, (&mut *self.log, &mut self.entry_log), &received, &marker, now)?;
+
+        // Kafka's last change of the voters may be among what is gone.
+        self.control = recovery::quorum_of(&received.replayed.control, &self.static_voters);
+        self.applied = marker.index;
+        let conf = conf_state(&self.control.voters, (self.identity.node_id, self.identity.directory_id));
+        let store = Store::new(marker.clone(), marker.vote, Vec::new(), conf);
+        self.raw = RawNode::new(&raft_config(marker.self_id, self.applied, &self.params), store, &self.params.logger)?;
+        self.unsynced = Unsynced::default();
+        self.know_voters();
+        self.inherited = Some(received);
+        Ok(())
+    }
+}

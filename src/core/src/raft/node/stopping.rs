@@ -1,0 +1,73 @@
+//! The last moments of a voter that stops in order, so that Apache Kafka can take the quorum back.
+//!
+//! Kafka reads the metadata log alone. A committed batch is in raft's file on a majority, but may not be in their metadata logs yet, and
+//! Kafka could elect a voter without it. It cannot if no voter stops with a batch in raft's file alone that may have been committed with its
+//! help. So a leader decides nothing more and tells the others what is committed; a follower takes nothing more, and waits to be told.
+//! Both take one round trip. Whoever runs the node limits the wait.
+
+use super::{Bug, RaftNode};
+use crate::raft::store::batch_of;
+use crate::raft::wire::{MessageKind, PeerMessage};
+use ottla_base::clock::Now;
+
+/// A leader that stops does not wait for a follower that has left so many heartbeats unanswered.
+const HEARTBEATS_MAX: u64 = 4;
+
+impl RaftNode {
+    /// Takes no new entries from now on.
+    pub fn begin_stop(&mut self) {
+        self.is_stopping = true;
+    }
+
+    /// Whether [`Self::begin_stop`] was called.
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping
+    }
+
+    /// Whether a voter that stops has nothing to wait for.
+    pub fn may_stop(&self, now: Now) -> bool {
+        let raft = &self.raw.raft;
+        if !self.is_leader() {
+            return self.leader_id().is_none() || self.has_no_batch_in_doubt();
+        }
+        let is_there = |id: &u64| {
+            let silence_ms = self.replicas.get(id).map(|replica| now.mono_ms.saturating_sub(replica.heard_ms));
+            silence_ms.is_some_and(|ms| ms <= HEARTBEATS_MAX * self.params.heartbeat_ms)
+        };
+        let mut others = raft.prs().iter().filter(|(id, _)| **id != raft.id && is_there(id));
+        let last = raft.raft_log.last_index();
+        self.applied == raft.raft_log.committed && others.all(|(_, progress)| progress.committed_index >= last)
+    }
+
+    /// Whether Kafka may go on with this directory once it is closed, provided that the same holds for all other voters.
+    pub fn is_ready_for_kafka(&self) -> bool {
+        // Kafka takes a snapshot for committed.
+        let has_doubtful_snapshot = self.is_inheriting() && self.log.start_offset() == self.log.end_offset();
+        // Who is joining may lack what its former disk had acknowledged.
+        self.has(Bug::AlwaysReady) || (!self.joining && !has_doubtful_snapshot && self.has_no_batch_in_doubt())
+    }
+
+    /// Whether the metadata log has every batch that may have been committed with this voter's help.
+    fn has_no_batch_in_doubt(&self) -> bool {
+        let log = &self.raw.raft.raft_log;
+        let unapplied = || log.store().after(self.applied).chain(log.unstable_entries());
+        // Nobody else has counted this voter for an entry of a term that it led, and it knows what it has committed itself.
+        let is_own = log.committed == self.applied && unapplied().all(|entry| self.led_terms.contains(&entry.term));
+        is_own || unapplied().all(|entry| batch_of(entry).is_none())
+    }
+
+    /// Notes that this voter leads the current term.
+    pub(super) fn note_led_term(&mut self) {
+        let applied_term = self.raw.raft.raft_log.term(self.applied).unwrap_or(0);
+        self.led_terms.retain(|term| *term >= applied_term);
+        self.led_terms.push(self.raw.raft.term);
+    }
+
+    /// Leaves of an Append what a voter that stops still takes: how far entries are committed.
+    pub(super) fn refuse_new_entries(&self, message: &mut PeerMessage) {
+        if self.is_stopping && message.kind == MessageKind::Append {
+            let last = self.raw.raft.raft_log.last_index();
+            message.entries.retain(|entry| entry.index <= last);
+        }
+    }
+}
