@@ -64,8 +64,9 @@ static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(|| {
     ConfigSchema::of(&BrokerConfig::new(settings).expect("a configuration of Kafka's distribution"))
 });
 
-fn endpoints() -> Vec<(String, String, u16)> {
-    vec![("CONTROLLER".into(), "localhost".into(), 9093)]
+fn endpoints(controller: i32) -> Vec<(String, String, u16)> {
+    let (host, port) = address_of(controller);
+    vec![("CONTROLLER".into(), host, port)]
 }
 
 impl World {
@@ -73,7 +74,7 @@ impl World {
         VoterSet::new(self.machines.iter().filter(|machine| machine.is_voter()).map(|machine| Voter {
             id: machine.id,
             directory_id: if self.is_dynamic { machine.directory_id } else { Uuid::nil() },
-            endpoints: endpoints(),
+            endpoints: endpoints(machine.id),
             kraft_versions: (0, 1),
         }))
     }
@@ -111,7 +112,7 @@ impl World {
             log_dir: LOG_DIR.into(),
             directory_id: machine.directory_id,
             static_voters: if self.is_dynamic { VoterSet::default() } else { self.voters() },
-            controller_endpoints: endpoints(),
+            controller_endpoints: endpoints(id),
             config: ControllerConfig {
                 node_id: id,
                 cluster_id: CLUSTER.into(),
