@@ -170,4 +170,6 @@ class Tour:
 def settled(output: str) -> str:
     """Without the order in which replicas came back, the offset of the metadata, and the levels that a binary knows."""
     output = re.sub(r"(?<=Isr: )[\d,]+", lambda isr: ",".join(sorted(isr[0].split(","))), output)
+    # Kafka lists a user's mechanisms in the order of a hash map.
+    output = re.sub(r"(?<= are )SCRAM.*", lambda found: ", ".join(sorted(found[0].split(", "))), output)
     return re.sub(r"\s*(Epoch|SupportedM..Version): \S+\s*?(?=\t|$)", "", output, flags=re.MULTILINE)
