@@ -120,6 +120,10 @@ impl ServedLog {
         let (offset, epoch) = (asked.offset, asked.last_epoch);
         let snapshot = self.snapshot.filter(|id| id.end_offset > 0);
         let start = self.log.log_start_offset;
+        if let Some(id) = snapshot.filter(|id| epoch > id.epoch && (1..start).contains(&offset)) {
+            // That epoch was never committed. Kafka's broker takes no snapshot while its log ends in a later one.
+            return Some(ObserverFetchResult::Diverging(OffsetAndEpoch { offset: id.end_offset, epoch: id.epoch }));
+        }
         // Where the log begins at the snapshot, nothing says how far an older epoch went.
         if let Some(id) = snapshot
             && (offset == 0 || offset < start || epoch < id.epoch && (offset < id.end_offset || start == id.end_offset))

@@ -126,7 +126,10 @@ impl KafkaNode {
                 self.log.log().sync_truncation().unwrap();
             }
             ObserverFetchResult::Snapshot(id) => {
-                assert!((id.epoch, id.end_offset) > (last_epoch, offset), "Kafka takes no snapshot behind its log");
+                assert!(
+                    (id.epoch, id.end_offset) > (last_epoch, offset),
+                    "Kafka takes no {id:?} at {offset} in {last_epoch}"
+                );
                 let bytes = disk.read(&dir().join(id.file_name())).unwrap();
                 checkpoint::write(&self.disk, &dir(), &id.file_name(), &bytes, Sync::FileAndName).unwrap();
                 self.log.start_at(id.end_offset, now(0)).unwrap();

@@ -48,6 +48,8 @@ struct World {
     /// By the step at which they arrive.
     messages: BTreeMap<u64, Vec<PeerMessage>>,
     is_calm: bool,
+    /// No message arrives.
+    is_cut: bool,
     /// What becomes of a machine whose disk stops; either if `None`.
     is_power_cut: Option<bool>,
     answered: usize,
@@ -78,6 +80,7 @@ impl World {
             step: 0,
             messages: BTreeMap::new(),
             is_calm: true,
+            is_cut: false,
             is_power_cut: None,
             answered: 0,
             seen: BTreeSet::new(),
@@ -142,7 +145,7 @@ impl World {
 
     fn step(&mut self) {
         self.step += 1;
-        let mut arrived = self.messages.remove(&self.step).unwrap_or_default();
+        let mut arrived = self.messages.remove(&self.step).filter(|_| !self.is_cut).unwrap_or_default();
         for index in 0..self.machines.len() {
             let own = arrived.extract_if(.., |message| message.to == index as i32 + 1).collect();
             let result = self.run_machine(index, own);
@@ -219,6 +222,7 @@ impl World {
     /// Ottla starts everywhere within so many steps.
     fn start_all(&mut self, steps: u64) {
         self.messages.clear();
+        self.is_cut = false;
         for machine in &mut self.machines {
             machine.start_at = Some(self.step + self.rng.below(steps));
         }
@@ -338,7 +342,7 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
             world.heal();
             world.check_brokers();
         }
-        world.is_calm = world.rng.one_in(2);
+        (world.is_calm, world.is_cut) = (world.rng.one_in(2), world.rng.one_in(4));
         let steps = if world.rng.one_in(2) { 2 } else { 60 };
         world.stop_until_ready(steps);
     }
@@ -368,7 +372,7 @@ fn nothing_committed_is_lost_between_kafka_and_ottla() {
 
 #[test]
 fn planted_bugs_of_the_takeover_are_found() {
-    for bug in [Bug::TrustsInheritance] {
+    for bug in [Bug::TrustsInheritance, Bug::AlwaysReady] {
         assert!((0..SEEDS).any(|seed| catch_unwind(|| run(seed, Some(bug))).is_err()), "{bug:?} is not found");
     }
 }
