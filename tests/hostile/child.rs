@@ -13,8 +13,8 @@ const SMALL: [&str; 4] = [
     "offsets.topic.num.partitions=2",
 ];
 
-/// What a node with an 8 MiB limit and budget may take.
-const PEAK_MAX_KIB: u64 = 64 * 1024;
+/// What a node with an 8 MiB limit and budget may take, beside the pages of its binary.
+const PEAK_MAX_KIB: u64 = 36 * 1024;
 
 /// Tells the child, which is this test binary again, what to be.
 const SETTINGS: &str = "OTTLA_HOSTILE_NODE";
@@ -80,9 +80,10 @@ impl Node {
         self.dir.path().join("data")
     }
 
-    /// Peak resident memory so far, in KiB. Only Linux tells that of another process.
+    /// Peak resident memory so far, in KiB. Only Linux tells that of another process. The pages of the binary are left out:
+    /// they are tens of megabytes in a build for tests, and depend on how the page cache holds the file.
     pub fn peak_kib(&self) -> Option<u64> {
-        cfg!(target_os = "linux").then(|| self.status("VmHWM:"))
+        cfg!(target_os = "linux").then(|| self.status("VmHWM:").saturating_sub(self.status("RssFile:")))
     }
 
     fn status(&self, key: &str) -> u64 {

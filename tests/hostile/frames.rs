@@ -298,7 +298,7 @@ fn a_hundred_thousand_partitions_in_one_request() {
     // With the smallest budget such requests are refused; this one admits them.
     let mut node = Node::start(&["auto.create.topics.enable=false", "queued.max.request.bytes=268435456"]);
     // The fetch sessions may have as much again as the budget.
-    node.peak_max_kib = size(320, 400) as u64 * 1024;
+    node.peak_max_kib = size(292, 372) as u64 * 1024;
     let mut attacker = Attacker::new(node.address);
     let mut client = crate::client::Client::connect(node.address);
     create(&mut client, "t", 1, &[]);

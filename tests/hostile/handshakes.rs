@@ -11,7 +11,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 
 const CONNECTIONS: usize = 10_000;
 /// The lobbies of two listeners, what so many sockets take, and the node itself. Without a bound it would be a gigabyte.
-const PEAK_MAX_KIB: u64 = 256 * 1024;
+const PEAK_MAX_KIB: u64 = 228 * 1024;
 
 #[test]
 #[cfg_attr(target_vendor = "apple", ignore = "macOS has no loopback address but 127.0.0.1")]
