@@ -87,8 +87,7 @@ pub struct Observer {
     pub(super) snapshot: Option<SnapshotId>,
     /// Of the batches that were replayed behind it.
     pub(super) bytes_since_snapshot: u64,
-    /// Where the last batch of the log begins.
-    last_batch: Option<i64>,
+    last_batch: Option<LastBatch>,
     /// The leader has to show that batch first.
     is_doubted: bool,
     /// Everything below was told to be committed in this life.
@@ -101,6 +100,15 @@ pub struct Observer {
     is_new: bool,
     /// The state that was given out last.
     published: Arc<MetadataImage>,
+}
+
+/// The last batch that was appended. Kept here, since retention may have taken it from the log.
+#[derive(Debug)]
+struct LastBatch {
+    header: BatchHeader,
+    bytes: Bytes,
+    /// Of the record in front of it. Without that it cannot be asked for.
+    epoch_before: Option<i32>,
 }
 
 impl Observer {
@@ -154,12 +162,19 @@ impl Observer {
     }
 
     /// Notes what the last batches of the log say, and returns where they end.
-    fn look_at(&mut self, bytes: &[u8]) -> Result<Option<i64>, RecoveryError> {
+    fn look_at(&mut self, bytes: &Bytes) -> Result<Option<i64>, RecoveryError> {
         let (mut end, log_end) = (None, self.log.end_offset());
         for (header, batch) in whole_batches(bytes).take_while(|(header, _)| header.base_offset < log_end) {
             let offset = header.base_offset;
             self.control.replay_batch(batch).map_err(|error| RecoveryError::Batch { offset, error })?;
-            (self.last_batch, end) = (Some(offset), Some(header.next_offset()));
+            let epoch_before = match (&self.last_batch, self.snapshot) {
+                (Some(before), _) => Some(before.header.partition_leader_epoch),
+                (None, Some(id)) if id.end_offset == offset => Some(id.epoch),
+                (None, _) if offset == 0 => Some(0),
+                (None, _) => self.log.epoch_at(offset - 1),
+            };
+            end = Some(header.next_offset());
+            self.last_batch = Some(LastBatch { header, bytes: bytes.slice_ref(batch), epoch_before });
         }
         Ok(end)
     }
@@ -169,16 +184,14 @@ impl Observer {
         self.is_doubted = true;
     }
 
+    fn doubted(&self) -> Option<&LastBatch> {
+        self.last_batch.as_ref().filter(|own| self.is_doubted && own.epoch_before.is_some())
+    }
+
     /// What to ask the leader of an epoch.
     pub fn question(&self, leader_epoch: i32) -> ObserverFetch {
-        let (offset, last_epoch) = match self.last_batch.filter(|_| self.is_doubted) {
-            None => self.position(),
-            Some(0) => (0, None),
-            Some(offset) => {
-                let of_snapshot = self.snapshot.filter(|id| id.end_offset == offset).map(|id| id.epoch);
-                (offset, of_snapshot.or(self.log.epoch_at(offset - 1)).or(self.log.epoch_at(offset)))
-            }
-        };
+        let (offset, last_epoch) =
+            self.doubted().map_or(self.position(), |own| (own.header.base_offset, own.epoch_before));
         ObserverFetch { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0), high_watermark: self.high_watermark }
     }
 
@@ -210,16 +223,16 @@ impl Observer {
         now: Now,
     ) -> Result<(), ObserverError> {
         let mut records = records.clone();
-        if let (true, Some(offset)) = (std::mem::take(&mut self.is_doubted), self.last_batch) {
-            let own = self.log.read(offset, 1)?;
-            if !records.starts_with(&own) {
-                let epoch_of = |bytes| BatchHeader::parse(bytes).ok().map(|header| header.partition_leader_epoch);
+        if let Some(own) = self.doubted() {
+            if !records.starts_with(&own.bytes) {
                 // No leader writes two batches to one offset.
-                let is_rewritten = epoch_of(&records) == epoch_of(&own);
-                return self.part_at(offset, !is_rewritten && self.is_later(leader_epoch), now);
+                let is_rewritten = BatchHeader::parse(&records)
+                    .is_ok_and(|theirs| theirs.partition_leader_epoch == own.header.partition_leader_epoch);
+                return self.part_at(own.header.base_offset, !is_rewritten && self.is_later(leader_epoch), now);
             }
-            records = records.slice(own.len()..);
+            records = records.slice(own.bytes.len()..);
         }
+        self.is_doubted = false;
         if !records.is_empty() {
             self.log.append(&records, now)?;
             self.look_at(&records)?;

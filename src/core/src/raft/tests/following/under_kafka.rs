@@ -227,6 +227,9 @@ fn snapshots_are_written_by_bytes_and_kept_as_retention_says() {
         assert_eq!(ids.len(), kept, "{retention_bytes} {retention_ms}");
         assert_eq!(ids.last(), Some(&SnapshotId { end_offset: log.end_offset(), epoch: 3 }));
         assert_eq!(disk.exists(&dir().join("00000000000000000000.log")), kept > 1);
+        // The last batch is asked for again, although the log may no longer have it.
+        broker.failed(at(6_000));
+        follow(&mut broker, &served(&mut log, 1, 3), 6_000).unwrap();
         let image = broker.publish().unwrap().0;
         let mut broker = following(&disk);
         assert_eq!(broker.observer().voters().len(), 2);
