@@ -172,4 +172,4 @@ def settled(output: str) -> str:
     output = re.sub(r"(?<=Isr: )[\d,]+", lambda isr: ",".join(sorted(isr[0].split(","))), output)
     # Kafka lists a user's mechanisms in the order of a hash map.
     output = re.sub(r"(?<= are )SCRAM.*", lambda found: ", ".join(sorted(found[0].split(", "))), output)
-    return re.sub(r"\s*(Epoch|SupportedM..Version): \S+\s*?(?=\t|$)", "", output, flags=re.MULTILINE)
+    return re.sub(r"[ \t]*(Epoch|SupportedM..Version): \S+", "", output)
