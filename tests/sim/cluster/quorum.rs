@@ -18,7 +18,7 @@ use ottla_core::controller::{ConfigSchema, ControllerConfig, ControllerCore, Con
 use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::features::{KRAFT_VERSION, METADATA_VERSION};
-use ottla_core::metadata::{MetadataVersion, VersionedRecord};
+use ottla_core::metadata::{Changes, MetadataVersion, VersionedRecord};
 use ottla_core::raft::checkpoint::SnapshotId;
 use ottla_core::raft::following::{Address, Controllers, FetchedMetadata, Following, Limits, Step};
 use ottla_core::raft::format::{metadata_partition_dir, write_bootstrap};
@@ -469,7 +469,10 @@ impl World {
     pub fn learn(&mut self, id: i32) -> Run {
         let Some(following) = &mut self.process(id)?.following else { return Ok(()) };
         let Some((image, mut changes)) = following.publish() else { return Ok(()) };
-        changes.is_compared &= self.bug != Some(Bug::FollowsEmptyQuorum);
+        if changes.is_compared && self.bug == Some(Bug::FollowsEmptyQuorum) {
+            // An observer that was opened anew does not know what the process has applied.
+            changes = Changes { is_compared: false, ..Changes::between(&self.process(id)?.image, &image) };
+        }
         if !self.is_quorum_lost && image.last_offset() >= 0 {
             self.truth.check_image(id, &image)?;
         }

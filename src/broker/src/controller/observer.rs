@@ -209,7 +209,7 @@ impl Follower {
                     self.dialer.not_served(host, *port, &cause);
                 }
             }
-            // An outage is not over yet: Apache Kafka's controllers serve the log too, but not Ottla's own requests.
+            // An outage is not over yet: a controller may serve the log, and refuse what else this node asks.
             Ok(Ok(_)) => {}
         }
     }
