@@ -309,9 +309,6 @@ impl EntryLog {
     /// marker on the medium.
     pub fn replace(&mut self, marker: &Marker, entries: &[Entry]) -> io::Result<()> {
         let name = file_name(marker.index);
-        if name == self.name {
-            return Ok(());
-        }
         let part = self.dir.join(format!("{}{PARTIAL_SUFFIX}", name.strip_suffix(SUFFIX).unwrap_or(&name)));
         let file = self.storage.open(&part, OpenMode::Create)?;
         file.set_len(0)?;
@@ -337,7 +334,10 @@ impl EntryLog {
         self.storage.sync_dir(&self.dir)?;
         next.syncs += 1;
         next.note_named()?;
-        self.storage.remove_file(&self.dir.join(&self.name))?;
+        // The index that stands for an inherited log may also be that of an entry of the leader's.
+        if name != self.name {
+            self.storage.remove_file(&self.dir.join(&self.name))?;
+        }
         *self = next;
         Ok(())
     }
@@ -600,6 +600,15 @@ mod tests {
             let found = EntryLog::open(disk(), dir.path()).unwrap();
             assert!(found.is_none_or(|(_, found)| found.entries.is_empty()), "bit flip at {at}");
         }
+    }
+
+    #[test]
+    fn a_file_is_also_replaced_by_one_that_begins_at_the_same_index() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = EntryLog::create(disk(), dir.path(), &marker()).unwrap();
+        let next = Marker { term: 3, end_offset: 16, ..marker() };
+        log.replace(&next, &[]).unwrap();
+        assert_eq!(EntryLog::open(disk(), dir.path()).unwrap().unwrap().1.marker, next);
     }
 
     #[test]

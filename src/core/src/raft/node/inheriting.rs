@@ -40,7 +40,14 @@ impl RaftNode {
             }
             return Ok(Some(message));
         }
-        if !self.is_inheriting() || message.term < self.term() || self.has(Bug::TrustsInheritance) {
+        // Behind such a snapshot any voter is inheriting, and must not take another message as if it were not.
+        let brings_inheritance = message.snapshot.as_ref().is_some_and(|snapshot| {
+            inheritance::end_offset_of(snapshot.index, snapshot.term).is_some() && snapshot.index > log.committed
+        });
+        if !(self.is_inheriting() || brings_inheritance)
+            || message.term < self.term()
+            || self.has(Bug::TrustsInheritance)
+        {
             return Ok(Some(message));
         }
         let has = |index: u64, term: u64| index >= log.store().marker().index && log.match_term(index, term);

@@ -183,20 +183,21 @@ impl RaftNode {
         }
         let log = &self.raw.raft.raft_log;
         // What is cut away has neither a term nor a checksum any more.
+        // Behind what is applied, the store may still have entries that an earlier message has replaced.
         let is_other = |index: u64, term: u64, crc: u64| {
+            let own_crc = if index <= self.applied { log.store().crc_at(index) } else { 0 };
             let differs = |own: u64, told: u64| own > 0 && told > 0 && own != told;
             (1..=log.committed).contains(&index)
-                && (differs(log.term(index).unwrap_or(0), term) || differs(log.store().crc_at(index).into(), crc))
+                && (differs(log.term(index).unwrap_or(0), term) || differs(own_crc.into(), crc))
         };
         let PeerMessage { index, log_term, commit, commit_term, reject_hint, .. } = *message;
         match message.kind {
             // A leader has what is committed. A former one may not have it.
             MessageKind::Append if message.term >= self.term() => {
                 let is_entry_other = |entry: &&Entry| {
-                    let own = log.store().entry(entry.index).filter(|_| entry.index <= log.committed);
-                    own.is_some_and(|own| {
-                        own.term != entry.term || own.data != entry.data || own.context != entry.context
-                    })
+                    let own = log.store().entry(entry.index).filter(|_| entry.index <= self.applied);
+                    is_other(entry.index, entry.term, 0)
+                        || own.is_some_and(|own| own.data != entry.data || own.context != entry.context)
                 };
                 let before = is_other(index, log_term, reject_hint).then_some(index);
                 before.or_else(|| message.entries.iter().find(is_entry_other).map(|entry| entry.index))

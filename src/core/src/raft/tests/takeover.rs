@@ -5,7 +5,7 @@
 //! - Kafka starts only when every voter was ready for it. Its leaders then have everything.
 //! - A broker that has any of Kafka's logs can follow any of Ottla's voters.
 //!
-//! `OTTLA_SEEDS` asks for more seeds, `OTTLA_SEED` for one.
+//! `OTTLA_SEEDS` asks for more seeds, `OTTLA_SEED` for one, whose events are printed.
 
 use super::kafka::{History, KafkaNode, KafkaQuorum, ids_of, served};
 use super::*;
@@ -16,12 +16,24 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
 const SEEDS: u64 = 100;
+/// Later seeds that have found something.
+const FOUND_BY: [u64; 5] = [160, 256, 366, 393, 1047];
 const STEP_MS: u64 = 25;
 /// As the broker limits the wait of a voter that stops.
 const STOP_STEPS_MAX: u64 = 1_000 / STEP_MS;
 const HEALING_STEPS_MAX: u64 = 30_000 / STEP_MS;
 
 static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(schema);
+
+static IS_PRINTED: LazyLock<bool> = LazyLock::new(|| std::env::var_os("OTTLA_SEED").is_some());
+
+macro_rules! note {
+    ($($text:tt)+) => {
+        if *IS_PRINTED {
+            println!($($text)+);
+        }
+    };
+}
 
 #[derive(Default)]
 struct Machine {
@@ -104,6 +116,7 @@ impl World {
             let steps = if kafka.rng.one_in(2) { 2 } else { 25 };
             kafka.epoch(steps);
         }
+        note!("Kafka goes from {before:?} to {:?}", Vec::from_iter(kafka.nodes.iter().map(KafkaNode::end)));
         self.brokers = self.disks.iter().map(SimStorage::fork).collect();
         for (disk, before) in self.disks.iter().zip(before) {
             if self.rng.one_in(3) {
@@ -127,8 +140,14 @@ impl World {
         params.config.node_id = index as i32 + 1;
         params.raft.bug = self.bug;
         self.machines[index].is_ready = false;
+        note!("{} starts with {:?}", index + 1, self.files(index));
         self.machines[index].core = Some(ControllerCore::open(params, now(self.step * STEP_MS), self.rng.fork())?);
         Ok(())
+    }
+
+    fn files(&self, index: usize) -> Vec<String> {
+        let files = self.disks[index].read_dir(&metadata_partition_dir(&log_dir())).unwrap_or_default();
+        files.into_iter().map(|file| format!("{} ({})", file.name.trim_start_matches('0'), file.len)).collect()
     }
 
     /// A machine ends without a word, and comes back unless it was to stop.
@@ -139,6 +158,7 @@ impl World {
         } else {
             self.disks[index].kill()
         }
+        note!("{} is killed, power cut {is_power_cut}", index + 1);
         let start_at = self.machines[index].stop_at.is_none().then(|| self.step + self.rng.below(30));
         self.machines[index] = Machine { start_at, ..Machine::default() };
     }
@@ -174,6 +194,11 @@ impl World {
         }
         let was_inheriting = core.node().is_inheriting();
         for message in arrived {
+            let PeerMessage { from, to, kind, term, index, log_term, commit, reject, entries, snapshot, .. } = &message;
+            let more = (entries.len(), snapshot.as_ref().map(|snapshot| (snapshot.index, snapshot.term)));
+            note!(
+                "{step} {from} -> {to} {kind:?} in {term} at {index:x}/{log_term}, commit {commit:x}, {reject} {more:x?}"
+            );
             core.step(message, time)?;
         }
         core.tick(time)?;
@@ -213,6 +238,7 @@ impl World {
         }
         if stopped_at.is_some_and(|at| core.node().may_stop(time) || step >= at + STOP_STEPS_MAX) {
             core.close(time)?;
+            note!("{step} {} stops, ready {}", index + 1, core.node().is_ready_for_kafka());
             *machine = Machine { is_ready: core.node().is_ready_for_kafka(), ..Machine::default() };
             self.disks[index].crash(&mut self.rng);
         }
@@ -356,7 +382,7 @@ fn nothing_committed_is_lost_between_kafka_and_ottla() {
         return drop(run(seed, None));
     }
     let mut seen = BTreeSet::new();
-    for seed in 0..variable("OTTLA_SEEDS").unwrap_or(SEEDS) {
+    for seed in (0..variable("OTTLA_SEEDS").unwrap_or(SEEDS)).chain(FOUND_BY) {
         seen.extend(catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("OTTLA_SEED={seed} shows it")));
     }
     for what in [
