@@ -158,6 +158,7 @@ async fn run(node: Arc<Node>, registration: Registration) {
     directories.mark_changed();
     let mut asked: Option<Asked> = None;
     let mut phase = Phase::Starting;
+    let mut last_error = None;
     loop {
         let (before, step) = node.lifecycle.with(|lifecycle| {
             let before = std::mem::replace(&mut phase, lifecycle.phase());
@@ -177,7 +178,7 @@ async fn run(node: Arc<Node>, registration: Registration) {
         tokio::select! {
             decided = answer_to(&mut asked) => {
                 if let Some(asked) = asked.take() {
-                    take_answer(&node, &asked, decided);
+                    take_answer(&node, &asked, decided, &mut last_error);
                 }
             }
             _ = applied.changed() => {
@@ -205,8 +206,10 @@ async fn run(node: Arc<Node>, registration: Registration) {
     }
 }
 
-fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided) {
+fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided, last_error: &mut Option<ApiError>) {
     let error = result.as_ref().err().cloned();
+    // A registration is tried ten times a second, under Kafka's controllers for a whole session.
+    let is_repeated = std::mem::replace(last_error, error.clone()) == error;
     let (phase, epoch) = node.lifecycle.with(|lifecycle| {
         lifecycle.answered(asked.number, result, offset, node.clock.now());
         (lifecycle.phase(), lifecycle.epoch())
@@ -219,7 +222,7 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided) {
         Some(error) if asked.is_heartbeat && phase < Phase::PendingControlledShutdown => {
             warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Unable to send a heartbeat: {error}")
         }
-        Some(error) if phase < Phase::PendingControlledShutdown => {
+        Some(error) if !is_repeated && phase < Phase::PendingControlledShutdown => {
             info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Unable to register broker {id} because the controller returned error {error}")
         }
         _ => {}

@@ -285,14 +285,17 @@ impl EventLoop {
         let is_active = self.core.is_active();
         let node = self.core.node();
         let silence_ms_max = (node.voters().len() > 1).then_some(self.silence_ms_max);
-        let (epoch, log) = (node.epoch(), node.log());
+        let epoch = node.epoch();
         let leader = self.leader.borrow().clone();
+        // Kafka's quorum may still be running, and its brokers would follow no leader below an epoch that they have heard of.
+        let is_waiting_for_others = leader.id < 0 && self.core.node().is_inheriting();
+        let log = self.core.node().log();
         let shown = ServedLog {
             is_served: is_active && log.last_epoch() == epoch,
             log: log.snapshot(),
             snapshot,
             leader_id: leader.id,
-            epoch: leader.epoch,
+            epoch: if is_waiting_for_others { log.last_epoch().max(0) } else { leader.epoch },
             last_poll: self.last_poll.clone(),
             silence_ms_max,
         };

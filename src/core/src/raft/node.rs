@@ -781,7 +781,7 @@ impl RaftNode {
         }
         let path = self.dir.join(quorum_state::FILE_NAME);
         let part = self.dir.join(format!("{}.tmp", quorum_state::FILE_NAME));
-        let text = state.to_json(self.kraft_version().min(1));
+        let text = state.to_file(self.kraft_version().min(1));
         let write = || -> io::Result<()> {
             let file = self.storage.open(&part, OpenMode::Create)?;
             file.set_len(0)?;
@@ -841,7 +841,7 @@ impl RaftNode {
             state.voted_id = node_id(vote).filter(|id| *id != own).unwrap_or(-1);
         }
         if state.leader_epoch > 0 {
-            self.storage.write_atomically(&path, state.to_json(self.kraft_version().min(1)).as_bytes())?;
+            self.storage.write_atomically(&path, state.to_file(self.kraft_version().min(1)).as_bytes())?;
         }
         Ok(())
     }

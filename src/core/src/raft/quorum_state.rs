@@ -8,6 +8,14 @@ use std::fmt::Write;
 /// Name of the file in the metadata partition's directory.
 pub const FILE_NAME: &str = "quorum-state";
 
+/// The second line of a file that Ottla has written. Kafka reads only the first, and replaces the file when it starts.
+const SIGNATURE: &str = "written by Ottla";
+
+/// Whether Apache Kafka has not run on the directory since Ottla wrote this file.
+pub fn is_ottlas(text: &str) -> bool {
+    text.lines().nth(1) == Some(SIGNATURE)
+}
+
 /// Its content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumState {
@@ -24,6 +32,11 @@ pub struct QuorumState {
 }
 
 impl QuorumState {
+    /// The file as Ottla writes it.
+    pub fn to_file(&self, data_version: i16) -> String {
+        format!("{}\n{SIGNATURE}\n", self.to_json(data_version))
+    }
+
     /// One line of JSON as Kafka writes it. data_version 1 when the voters are in the log (kraft.version 1).
     pub fn to_json(&self, data_version: i16) -> String {
         let (leader, epoch, voted) = (self.leader_id, self.leader_epoch, self.voted_id);
@@ -101,6 +114,8 @@ mod tests {
         assert_eq!(zero.current_voters, [1]);
         assert_eq!(zero.to_json(0), v0);
         assert_eq!(QuorumState::parse(v1).unwrap().to_json(1), v1);
+        assert_eq!(QuorumState::parse(&zero.to_file(0)).as_ref(), Some(&zero));
+        assert!(is_ottlas(&zero.to_file(0)) && !is_ottlas(v0));
     }
 
     #[test]

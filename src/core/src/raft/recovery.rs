@@ -303,7 +303,9 @@ pub fn recover(
         .exists(&dir.join(quorum_state::FILE_NAME))
         .then(|| storage.read(&dir.join(quorum_state::FILE_NAME)))
         .transpose()?
-        .and_then(|bytes| QuorumState::parse(&String::from_utf8_lossy(&bytes)));
+        .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let is_ottlas = quorum_state.as_deref().is_some_and(quorum_state::is_ottlas);
+    let quorum_state = quorum_state.as_deref().and_then(QuorumState::parse);
     let end = match snapshot {
         // The log may have nothing yet behind it, and then knows no epoch.
         Some(id) if id.end_offset == log.end_offset() => id,
@@ -353,6 +355,10 @@ pub fn recover(
     }
     let mut marker = seed(end, seen_epoch, identity, voters, incarnation);
     if !is_sole && end.end_offset > 0 {
+        // Raft's file is lost or damaged, and with it the promises of this voter. Or the directory was a broker's.
+        if is_ottlas {
+            return Err(RecoveryError::Mismatch(voters.len()));
+        }
         marker.index = inheritance::index_of(end)?;
         marker.vote = Vote { term: seen_epoch + inheritance::EPOCH_MARGIN, vote: 0, commit: marker.index };
         // Kafka may have been killed before a sync, and this voter is about to answer for the log.
@@ -362,6 +368,13 @@ pub fn recover(
         Some(mut entry_log) => {
             // In one step, because the term must not go back.
             entry_log.replace(&marker, &[])?;
+            storage.sync_dir(dir)?;
+            entry_log
+        }
+        None if !is_sole && end.end_offset > 0 => {
+            // Before `quorum-state` becomes Ottla's: a power cut would leave what looks like a lost file.
+            let mut entry_log = EntryLog::create(storage.clone(), dir, &marker)?;
+            entry_log.sync()?;
             storage.sync_dir(dir)?;
             entry_log
         }

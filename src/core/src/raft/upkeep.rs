@@ -125,7 +125,7 @@ impl Upkeep {
         let current_voters = self.config.static_voters.clone();
         let state =
             QuorumState { leader_id, leader_epoch, voted_id: -1, voted_directory_id: Uuid::nil(), current_voters };
-        let text = state.to_json(observer.kraft_version().min(1));
+        let text = state.to_file(observer.kraft_version().min(1));
         if self.written_state.as_ref() != Some(&text) {
             let path = self.dir.join(quorum_state::FILE_NAME);
             if !self.disk.read(&path).is_ok_and(|found| found == text.as_bytes()) {

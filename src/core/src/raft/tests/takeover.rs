@@ -484,3 +484,18 @@ fn a_majority_takes_over_without_the_third_and_one_alone_shows_nothing() {
         before.history.assert_is_in(world.machines[first].core.as_ref().unwrap().image());
     }
 }
+
+#[test]
+fn a_voter_that_has_lost_rafts_file_does_not_take_its_log_for_kafkas() {
+    let mut world = World::new(0, 3, false);
+    world.run_kafka(true);
+    world.start_all(1);
+    world.heal();
+    world.stop_until_ready(1);
+    let dir = metadata_partition_dir(&log_dir());
+    for file in world.disks[0].read_dir(&dir).unwrap().iter().filter(|file| file.name.ends_with(".raft")) {
+        world.disks[0].remove_file(&dir.join(&file.name)).unwrap();
+    }
+    let refusal = world.start(0).unwrap_err().to_string();
+    assert!(refusal.contains("raft's state does not belong to the metadata log"), "{refusal}");
+}

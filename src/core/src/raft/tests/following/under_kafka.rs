@@ -197,7 +197,7 @@ fn quorum_state_names_the_leader_in_the_version_that_the_quorum_has() {
     append(&mut log, 4, &[no_op()]);
     follow(&mut broker, &served(&mut log, 1, 4), 2_000).unwrap();
     broker.close(at(3_000)).unwrap();
-    assert!(state().starts_with(r#"{"leaderId":1,"leaderEpoch":4,"#) && state().ends_with(r#""data_version":1}"#));
+    assert!(state().starts_with(r#"{"leaderId":1,"leaderEpoch":4,"#) && state().contains(r#""data_version":1}"#));
 }
 
 fn small(retention_bytes: i64, retention_ms: i64) -> UpkeepConfig {
