@@ -373,9 +373,8 @@ pub fn recover(
         }
         None if !is_sole && end.end_offset > 0 => {
             // Before `quorum-state` becomes Ottla's: a power cut would leave what looks like a lost file.
-            let mut entry_log = EntryLog::create(storage.clone(), dir, &marker)?;
+            let mut entry_log = EntryLog::create(storage, dir, &marker)?;
             entry_log.sync()?;
-            storage.sync_dir(dir)?;
             entry_log
         }
         None => EntryLog::create(storage, dir, &marker)?,
