@@ -115,6 +115,7 @@ class Stage(nodes.Cluster):
         if kind == KAFKA and self.controllers[0].name == OTTLA and not self.are_ready_for_kafka():
             print("  not every controller was ready for Kafka: they start and stop once more", flush=True)
             self.start(self.controllers, OTTLA)
+            self.has_quorum()
             self.stop(self.controllers)
             if not self.are_ready_for_kafka():
                 raise Stuck(f"not every controller logs `{READY_FOR_KAFKA}`{self.tails()}")

@@ -47,7 +47,8 @@ def dynamic(case: Case) -> None:
 
 
 def combined(case: Case) -> None:
-    with Stage(case, 3, 0) as stage, touring(stage) as tour:
+    # Otherwise Kafka's last node can wait for minutes for a quorum that has gone.
+    with Stage(case, 3, 0, {"controlled.shutdown.enable": "false"}) as stage, touring(stage) as tour:
         for node in stage.members:
             stage.check(node)
         for kind in (OTTLA, KAFKA):
