@@ -327,9 +327,11 @@ fn a_heartbeat_that_is_under_way_is_waited_for_before_a_broker_asks_to_leave() {
 
 #[test]
 fn a_broker_stops_soon_when_no_controller_answers_or_knows_it() {
+    const SESSION_MS: u64 = 9_000;
     for (was_asked, is_kafka) in [(false, false), (true, false), (false, true)] {
         let mut life = Life::running();
         if is_kafka {
+            life.broker.limits.session_ms = SESSION_MS;
             life.broker.expect_slow_elections();
         }
         if was_asked {
@@ -346,7 +348,7 @@ fn a_broker_stops_soon_when_no_controller_answers_or_knows_it() {
             }
         }
         assert_eq!(life.broker.end(), Some(&End::NoController));
-        assert_eq!(life.now.mono_ms - begun_ms, if is_kafka { LIMITS.session_ms } else { SILENCE_MS_MAX });
+        assert_eq!(life.now.mono_ms - begun_ms, if is_kafka { SESSION_MS } else { SILENCE_MS_MAX });
     }
     let mut life = Life::new();
     life.ask();
