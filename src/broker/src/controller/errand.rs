@@ -126,7 +126,8 @@ fn only_of_ottla() -> Outcome {
 
 async fn decide(link: &mut Link, request: &Request, sender: Option<&Sender>, deadline: Instant) -> io::Result<Outcome> {
     let timeout_ms = i32::try_from(left_until(deadline).as_millis()).unwrap_or(i32::MAX);
-    let Some((body, own)) = translation::encode(request, timeout_ms, &link.kind).transpose()? else {
+    let of_kafka: &[_] = if let Kind::Kafka(apis) = &link.kind { apis } else { &[] };
+    let Some((body, own)) = translation::encode(request, timeout_ms, of_kafka).transpose()? else {
         return Ok(only_of_ottla());
     };
     let (response, told) = match sender {

@@ -2,7 +2,6 @@
 //!
 //! Pure functions. The versions are the newest of Kafka 4.3; only the heartbeat is older for older controllers. The handlers of these APIs in `server/handlers/` do the reverse.
 
-use super::channel::Kind;
 use super::envelope::Body;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, StrBytes};
@@ -30,18 +29,21 @@ pub(super) fn is_of_broker(request: &Request) -> bool {
 }
 
 /// Kafka's request, and what it has no field for. `None` for what no broker of Kafka would put together.
-pub(super) fn encode(request: &Request, timeout_ms: i32, kind: &Kind) -> Option<io::Result<(Body, OwnFields)>> {
+/// `of_kafka` has the controller's APIs if it is one of Kafka's.
+pub(super) fn encode(
+    request: &Request,
+    timeout_ms: i32,
+    of_kafka: &[ApiVersion],
+) -> Option<io::Result<(Body, OwnFields)>> {
     let mut own = OwnFields::default();
     let encoded = match request {
         Request::RegisterBroker(asked) => body(&registration(asked), 4),
         Request::BrokerHeartbeat(asked) => {
             own.full_log_dirs.clone_from(&asked.full_log_dirs);
             let lacks_2 = |api: &ApiVersion| api.api_key == m::BrokerHeartbeatRequest::API_KEY && api.max_version < 2;
-            match kind {
-                Kind::Kafka(apis) if apis.iter().any(lacks_2) => {
-                    body(&m::BrokerHeartbeatRequest { cordoned_log_dirs: None, ..heartbeat(asked) }, 1)
-                }
-                _ => body(&heartbeat(asked), 2),
+            match of_kafka.iter().any(lacks_2) {
+                true => body(&m::BrokerHeartbeatRequest { cordoned_log_dirs: None, ..heartbeat(asked) }, 1),
+                false => body(&heartbeat(asked), 2),
             }
         }
         Request::AlterPartition(asked) => body(&alter_partition(asked), 3),
