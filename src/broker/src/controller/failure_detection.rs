@@ -1,5 +1,5 @@
 //! Reports a broker whose process has ended to the controller, which then fences it without waiting for its session to
-//! expire.
+//! expire. Kafka's controllers are not told: they have no such request.
 //!
 //! A follower or leader of such a broker sees its connection end, and connects again. Only a refused connection counts:
 //! the machine answers, and nothing listens. A silent machine may just be unreachable.

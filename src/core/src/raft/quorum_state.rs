@@ -1,6 +1,6 @@
 //! `quorum-state`: KRaft's election file, one line of JSON (`FileQuorumStateStore`). Raft's own votes are in the entry log;
 //! this file is read for the highest epoch that Apache Kafka may have seen since, and written so that Apache Kafka can
-//! take the directory over.
+//! take the directory over. A second line tells that Ottla has written it, and so a lost entry log from Kafka's directory.
 
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
 use std::fmt::Write;

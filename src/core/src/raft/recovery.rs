@@ -4,7 +4,7 @@
 //! The entry log names the point of the metadata log that it goes on from. When it is missing, or Apache Kafka has written
 //! since (the metadata log goes on differently, or `quorum-state` knows a higher epoch), raft starts anew behind the
 //! metadata log, in a term that is not below any epoch that was seen. A sole voter's log counts as it is; several voters have to agree on
-//! one of theirs (`inheritance`).
+//! one of theirs (`inheritance`). One of several whose `quorum-state` is Ottla's has lost its entry log, and is refused.
 
 use crate::log::MAX_OFFSET;
 use crate::metadata::features::KRAFT_VERSION_RANGE;

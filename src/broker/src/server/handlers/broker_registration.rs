@@ -1,7 +1,7 @@
 //! BrokerRegistration (key 62), versions 0–4: a broker of another process begins its life (`ControllerApis.handleBrokerRegistration`).
 //!
 //! Behaviour
-//! - Decided by the active controller, wherever it is; Kafka's brokers look for it themselves and are not refused here.
+//! - Decided by the active controller. Another one passes a request of Kafka's brokers on, and refuses one of Ottla's.
 //! Versions
 //! - 1: ZooKeeper migration, which is over. 2: log directories. 3: the epoch of the life before. 4: features whose lowest level is 0.
 

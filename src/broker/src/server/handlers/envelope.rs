@@ -3,6 +3,7 @@
 //! Behaviour
 //! - What it holds is answered as if it had come here; its answer goes back as it is, header included.
 //! - Only what Kafka's brokers hand on may be in it.
+//! - An Ottla broker gets NOT_CONTROLLER from a controller that is not active. One of Kafka's is served there too.
 //! - How long the client is to wait, its broker sees to: other clients' requests come on the same connection.
 //! - The broker needs CLUSTER_ACTION. What it holds is judged by the principal and the address of the client.
 

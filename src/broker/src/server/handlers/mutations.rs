@@ -2,7 +2,7 @@
 //!
 //! Kafka asks for it in the controller, topic by topic, once a topic has been found to be all right. Here the handler asks the
 //! controller twice where somebody is limited: what would be done, and then what the quota leaves of it. Topics that are made by
-//! being used count for who uses them.
+//! being used count for who uses them. A request that a broker forwards is counted where it arrives, at the active controller.
 
 use crate::server::context::RequestContext;
 use ottla_base::ids::is_internal_topic;
