@@ -34,6 +34,10 @@ const HANG_UP_TIME_MAX: Duration = Duration::from_secs(1);
 /// Controllers whose addresses are remembered, those of former directories included.
 const ADDRESSES_MAX: usize = 256;
 
+/// Frames of this size at least are taken from controllers, whatever `socket.request.max.bytes` says: batches of metadata come in them, which
+/// KRaft fetches.
+pub const FRAME_MAX: usize = 100 << 20;
+
 const RAFT: u8 = 0;
 const QUESTION: u8 = 1;
 
@@ -203,6 +207,7 @@ async fn deliver(
     let mut connection: Option<Connection> = None;
     let (mut backoff, mut next_try) = (RECONNECT_MIN, Instant::now());
     let mut first_sent: Option<Instant> = None;
+    let mut has_warned = false;
     loop {
         let message = tokio::select! {
             biased;
@@ -245,6 +250,13 @@ async fn deliver(
         };
         let Ok(mut body) = begin(RAFT, &cluster_id) else { return };
         message.encode(&mut body);
+        if body.len() > FRAME_MAX && !std::mem::replace(&mut has_warned, true) {
+            tracing::error!(
+                "Controller {peer} needs a snapshot of the metadata, which has {} bytes. It takes one above {FRAME_MAX} bytes only if its \
+                 socket.request.max.bytes allows that.",
+                body.len()
+            );
+        }
         let limit = CONNECT_TIMEOUT.max(Duration::from_secs(body.len() as u64 >> 20));
         match open.post(PEER, 0, &body, limit).await {
             Ok(()) => {

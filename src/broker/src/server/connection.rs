@@ -54,9 +54,6 @@ const WRITE_GATHER: usize = 64 * 1024;
 const WORK_FACTOR: usize = 8;
 /// What a request may keep of its reservation for free while it waits for others (see [`InFlight::waits`]).
 const FREE_WAITING_BYTES: usize = 64 * 1024;
-/// Frames of this size at least are taken from controllers, whatever `socket.request.max.bytes` says: batches of metadata come in them, which
-/// KRaft fetches.
-const CONTROLLER_FRAME_MAX: usize = 100 << 20;
 /// From this size on, a frame that waits is not kept for the sake of its client id.
 const PIN_MAX: usize = 1024;
 /// How often it is looked whether a peer keeps others from their memory.
@@ -124,7 +121,7 @@ fn budget_of(info: &ConnectionInfo, key: Option<i16>) -> &Arc<Budget> {
 
 fn frame_bytes_max(info: &ConnectionInfo, login: Option<&Login>) -> usize {
     let configured = info.node.config.socket_request_max_bytes;
-    let usual = if info.is_controller { configured.max(CONTROLLER_FRAME_MAX) } else { configured };
+    let usual = if info.is_controller { configured.max(crate::controller::peers::FRAME_MAX) } else { configured };
     login.and_then(Login::frame_bytes_max).unwrap_or(usual)
 }
 

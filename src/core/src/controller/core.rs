@@ -22,12 +22,13 @@ use crate::raft::batches::{self, MetadataBatch, Payload};
 use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId, Sync};
 use crate::raft::entry_log::EntryLog;
 use crate::raft::format::{metadata_partition_dir, read_bootstrap};
+use crate::raft::inheritance;
 use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLogConfig, MetadataLogError};
 use crate::raft::node::{CommittedBatch, LeadershipChange, NodeSync, RaftError, RaftNode, RaftParams};
 use crate::raft::recovery::{self, Identity, RecoveryError, Replayed};
 use crate::raft::snapshot::Received;
 use crate::raft::voters::{Voter, VoterSet};
-use crate::raft::wire::PeerMessage;
+use crate::raft::wire::{PeerMessage, PeerSnapshot};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
@@ -170,6 +171,8 @@ pub struct ControllerCore {
     rng: Rng,
     snapshots: SnapshotConfig,
     snapshot: Option<SnapshotId>,
+    /// The snapshot of an inherited log, for later terms: nothing is committed before a follower has it, and encoding it may outlast an election.
+    offered: Option<(SnapshotId, Bytes)>,
     /// When the last record that `snapshot` contains was written; not known of one that was found at the start.
     snapshot_last_ms: Option<i64>,
     bytes_since_snapshot: u64,
@@ -234,6 +237,7 @@ impl ControllerCore {
             rng,
             snapshots: params.snapshots,
             snapshot,
+            offered: None,
             snapshot_last_ms: None,
             bytes_since_snapshot: 0,
             next_snapshot_ms: now.mono_ms.saturating_add(params.snapshots.interval_ms),
@@ -267,15 +271,16 @@ impl ControllerCore {
 
     /// Takes a message of another voter. One that does not fit is dropped.
     pub fn step(&mut self, message: PeerMessage, now: Now) -> Result<(), ControllerError> {
-        if message.snapshot.is_some() && self.node.is_inheriting() {
+        let is_inherited = |snapshot: &PeerSnapshot| inheritance::end_offset_of(snapshot.index, snapshot.term).is_some();
+        if message.snapshot.as_ref().is_some_and(|snapshot| self.node.is_inheriting() || is_inherited(snapshot)) {
             self.keep_inherited_state(now)?;
         }
         self.node.step(message, now)?;
         self.follow_leadership(now)
     }
 
-    /// Keeps what Apache Kafka's log adds up to, before the leader's snapshot replaces it. If the other voters were started on the wrong
-    /// directories, it may be the last copy.
+    /// Keeps what this node's log adds up to, before a leader that has taken over from Apache Kafka replaces it. If the other voters were
+    /// started on the wrong directories, it may be the last copy.
     fn keep_inherited_state(&mut self, now: Now) -> Result<(), ControllerError> {
         let log = self.node.log();
         if log.start_offset() == log.end_offset() {
@@ -394,9 +399,17 @@ impl ControllerCore {
 
     /// For voters that are too far behind for entries.
     fn offer_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
+        if !self.node.is_inheriting() {
+            self.offered = None;
+        }
         if self.node.wants_snapshot() && self.committed.loader.transaction_start_offset().is_none() {
-            let (id, bytes) = self.encode_checkpoint(now)?;
+            let end = self.node.log().end_offset();
+            let (id, bytes) = match self.offered.take().filter(|(id, _)| id.end_offset == end) {
+                Some(offered) => offered,
+                None => self.encode_checkpoint(now)?,
+            };
             self.node.offer_snapshot(id, &bytes)?;
+            self.offered = Some((id, bytes));
         }
         Ok(())
     }

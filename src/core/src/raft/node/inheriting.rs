@@ -9,6 +9,7 @@
 use super::membership::conf_state;
 use super::syncs::Unsynced;
 use super::{Bug, RaftError, RaftNode, raft_config};
+use crate::raft::checkpoint::SnapshotId;
 use crate::raft::entry_log::{Marker, Vote};
 use crate::raft::store::Store;
 use crate::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, WANTS_SNAPSHOT};
@@ -37,6 +38,9 @@ impl RaftNode {
             let end = inheritance::end_offset_of(message.index, message.log_term);
             if message.log_term == log.last_term() && end.is_some() && end < self.end_offset_at(log.last_index()) {
                 message.index = 0;
+            }
+            if let Some(replica) = self.replicas.get_mut(&from) {
+                replica.inherited_epoch = end.map(|_| message.log_term);
             }
             return Ok(Some(message));
         }
@@ -72,6 +76,18 @@ impl RaftNode {
             _ => {}
         }
         Ok(Some(message))
+    }
+
+    /// Has a request for a vote name this log by its end, if the other voter's is inherited and ends in the same term: that of a Kafka which
+    /// has followed raft's leader. It would take any entry's index for a shorter log.
+    pub(super) fn ask_by_end_offset(&self, request: &mut Message) {
+        let epoch = self.replicas.get(&request.to).and_then(|replica| replica.inherited_epoch);
+        if epoch == Some(request.log_term)
+            && let (Some(end_offset), Ok(epoch)) = (self.end_offset_at(request.index), request.log_term.try_into())
+            && let Ok(index) = inheritance::index_of(SnapshotId { end_offset, epoch })
+        {
+            request.index = index;
+        }
     }
 
     fn ask_for_snapshot(&mut self, leader: u64, append: &PeerMessage) {

@@ -370,6 +370,9 @@ impl RaftNode {
         let to = node_id(message.to)?;
         let kind = MessageKind::from_raft(message.get_msg_type())?;
         self.show_history(kind, &mut message);
+        if matches!(kind, MessageKind::RequestVote | MessageKind::RequestPreVote) {
+            self.ask_by_end_offset(&mut message);
+        }
         if self.joining && !self.is_of_two() && kind == MessageKind::AppendResponse && !message.reject {
             message.index = message.index.min(self.raw.raft.raft_log.committed);
         }

@@ -16,6 +16,8 @@ pub struct ReplicaState {
     pub is_member: bool,
     /// It has committed something else than this node.
     pub has_parted: bool,
+    /// The last epoch of its log, if it has asked for votes with one that it has inherited.
+    pub inherited_epoch: Option<u64>,
     /// Index of the entry that lets it in, once this leader has proposed one.
     pub admission: Option<u64>,
     pub log_end_offset: i64,
@@ -36,6 +38,7 @@ impl ReplicaState {
             heard_ms: now.mono_ms,
             is_member: false,
             has_parted: false,
+            inherited_epoch: None,
             admission: None,
             log_end_offset: -1,
             last_fetch_ms: -1,

@@ -499,3 +499,29 @@ fn a_voter_that_has_lost_rafts_file_does_not_take_its_log_for_kafkas() {
     let refusal = world.start(0).unwrap_err().to_string();
     assert!(refusal.contains("raft's state does not belong to the metadata log"), "{refusal}");
 }
+
+#[test]
+fn a_voter_that_has_followed_as_kafka_elects_one_that_is_further() {
+    let mut world = World::new(0, 3, false);
+    world.run_kafka(true);
+    (1..3).for_each(|index| world.start(index).unwrap());
+    (0..200).for_each(|_| world.step());
+    let leader = (1..3).find(|index| world.machines[*index].core.as_ref().unwrap().is_active()).unwrap();
+    let core = world.machines[leader].core.as_mut().unwrap();
+    let (snapshot, epoch) = (core.snapshot_id(), core.node().epoch());
+    let log = served(core.node().log(), snapshot, epoch);
+    let mut left_running = KafkaNode::open(&world.disks[0]);
+    assert!((0..20).any(|_| {
+        left_running.fetch(&log, &world.disks[leader], 1 << 20);
+        left_running.end() == (epoch, log.log.log_end_offset)
+    }));
+    drop(left_running);
+    (0..50).for_each(|_| world.step());
+    world.machines[leader] = Machine::default();
+    world.start(0).unwrap();
+    (0..20).for_each(|_| world.step());
+    let (answered, known) = (world.answered, world.history.clone());
+    (0..400).for_each(|_| world.step());
+    assert!(world.answered > answered);
+    known.assert_is_in(world.machines[0].core.as_ref().unwrap().image());
+}
