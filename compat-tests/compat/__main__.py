@@ -114,6 +114,9 @@ def main():
     moving.add_argument("--only", action="append", metavar="CASE", help="default: under-kafka")
     moving.add_argument("--full", action="store_true", help="all cases")
     moving.add_argument("--seconds", type=float, default=3600, help="how long the case `soak` begins new rounds")
+    tiers = suite("tiered", "tiered storage: MinIO under three nodes that fail, a wrong store, and by turns with Apache Kafka")
+    tiers.add_argument("--only", action="append", metavar="CASE", help="default: those without Apache Kafka")
+    tiers.add_argument("--full", action="store_true", help="all cases")
     security = suites.add_parser("security", help="TLS, SASL and ACLs with stock clients and tools ($OTTLA_TEST_SIZE=full: Java 8, a mixed cluster)")
     security.add_argument("--against", "--target", dest="target", choices=["ottla", "kafka"], default="ottla", help="the broker under test")
     security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster"], help="a part; default: all")
@@ -151,6 +154,7 @@ def main():
     bench.add_argument("--start", action="store_true", help="process start to first record, idle memory and size, into docs/dev/benchmarks-start.md")
     bench.add_argument("--transactions", action="store_true", help="transactions, into their section of docs/dev/benchmarks.md")
     bench.add_argument("--shares", action="store_true", help="share consumers, into docs/dev/benchmarks-shares.md")
+    bench.add_argument("--tiered", action="store_true", help="tiered storage, into docs/dev/benchmarks-tiered.md")
     bench.add_argument("--groups", action="store_true", help="consumer groups of the new protocol, into docs/dev/benchmarks-groups.md")
     bench.add_argument("--security", action="store_true", help="TLS, logins and ACLs, into docs/dev/benchmarks-security.md")
     bench.add_argument("--runs", type=int, default=100, help="with --start: starts for each client")
@@ -162,11 +166,11 @@ def main():
     fetch = suites.add_parser("fetch", help="fetch and build what the suites need")
     fetch.add_argument("--only", action="append", choices=["java", "python", "go", "node", "rust"], help="of this language; default: all")
     args = parser.parse_args()
-    if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security):
+    if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security or args.tiered):
         bench.error("--against goes alone, or with --resources, --costs, --cluster or --transactions")
     if args.suite == "bench":
         is_other = args.resources or args.costs or args.cluster or args.transactions or args.start or args.groups or args.shares or args.security
-        if is_other and (args.stream or args.only_ottla or args.perf):
+        if (is_other or args.tiered) and (args.stream or args.only_ottla or args.perf):
             bench.error("--stream, --only-ottla and --perf go only with the streams")
         if args.only_ottla and args.against:
             bench.error("--only-ottla does not go with --against")
@@ -295,6 +299,9 @@ def main():
     if args.suite == "live-move":
         from . import live_move
         return live_move.main(args.target, args.only, args.full, args.seconds)
+    if args.suite == "tiered":
+        from . import tiered
+        return tiered.main(args.target, args.only, args.full)
     if args.suite == "security":
         from .secured import suite as secured
         return secured.main(args.target, args.only)
@@ -349,6 +356,9 @@ def main():
     if args.suite == "bench" and args.shares:
         from . import bench_shares
         return bench_shares.main(args.pairs, args.scale, not args.no_document)
+    if args.suite == "bench" and args.tiered:
+        from . import bench_tiered
+        return bench_tiered.main(args.pairs, args.scale, not args.no_document)
     if args.suite == "bench" and args.security:
         from . import bench_security
         return bench_security.main(args.pairs, args.scale, not args.no_document)

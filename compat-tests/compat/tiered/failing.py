@@ -1,0 +1,200 @@
+"""Three nodes and MinIO under transactions, while nodes and the store are killed, held and wiped."""
+
+import shutil
+from typing import Any
+
+from . import minio
+from .minio import Minio
+from .node import KAFKA, OTTLA, Node
+from .stage import LATEST_TIERED, MIB, REQUEST_TIMED_OUT, TIERED, Case, Stage, metadata_topic
+from .stores import AivenDirectory, Directory
+
+TOPIC = "long"
+
+
+def run(case: Case) -> None:
+    if case.target == OTTLA and not minio.program():
+        case.report.cannot_run(case.name, minio.MISSING)
+        return
+    with AivenDirectory() if case.target == KAFKA else Minio() as store:
+        stage = Stage(case, store, [case.target] * 3, metadata_topic(3))
+        if isinstance(store, Minio):
+            # One node is told of the store as Aiven's plugin is, and two by the URL and the variables.
+            first, *others = stage.nodes
+            for key in store.settings():
+                del first.settings[key]
+            first.settings.update(store.aiven_settings())
+            for node in others:
+                node.variables = store.variables()
+        with stage:
+            stage.create(TOPIC, stage.nodes)
+            stage.write(TOPIC, 4)
+            stage.tiered(TOPIC)
+            stage.comes("followers delete what is tiered", lambda: all(n.local_start(TOPIC) > 0 for n in stage.nodes))
+            stage.read("at first", TOPIC)
+            kill_nodes(stage)
+            kill_store(stage, store)
+            hold_store(stage, store)
+            rejoin(stage, "a wiped follower", is_wiped=True)
+            rejoin(stage, "a follower that was away for long", is_wiped=False)
+            upload_in_parts(stage)
+            delete_without_leader(stage)
+            stage.tiered(TOPIC)
+            stage.store_is_as_recorded("in the end")
+
+
+def kill_nodes(stage: Stage) -> None:
+    with stage.writing(TOPIC):
+        for node in (stage.leader(TOPIC), follower(stage)):
+            with stage.reading(f"while node {node.id} is killed", TOPIC):
+                node.kill()
+            stage.goes_on()
+            stage.start(node)
+            stage.in_sync(TOPIC, stage.nodes)
+
+
+def follower(stage: Stage) -> Node:
+    leader = stage.leader(TOPIC)
+    return next(node for node in stage.nodes if node is not leader)
+
+
+def kill_store(stage: Stage, store: Minio | Directory) -> None:
+    """Its leader is killed too, amid an upload that has failed."""
+    when, base = "the store is killed", stage.tiered(TOPIC)
+    with store.killed():
+        stage.write(TOPIC, 3)
+        leader = stage.leader(TOPIC)
+        if leader.name == OTTLA:
+            refuses_gently(stage, when)
+            for errors in ("remotecopyerrors_total", "remotefetcherrors_total"):
+                rises(stage, when, errors)
+            rises(stage, when, "remotecopylagsegments", 2)
+            rises(stage, when, "remotecopylagbytes", MIB)
+            stage.comes(f"{when}: the log says so", lambda: stage.leader(TOPIC).warnings())
+        keeps_segments(stage, when, base)
+        leader.kill()
+        stage.write(TOPIC, 1)
+        stage.start(leader)
+        stage.in_sync(TOPIC, stage.nodes)
+        keeps_segments(stage, f"{when}, and the leader", base)
+        if leader.name == OTTLA:
+            stage.load("open", TOPIC, 0)
+            rises(stage, f"{when}, and the leader", "remotefetcherrors_total")
+    stage.tiered(TOPIC)
+    if leader.name == OTTLA:
+        stage.judge("consumers that began without the store")
+        stage.comes("the lag is 0 again", lambda: stage.leader(TOPIC).metric("remotecopylagbytes", TOPIC) == 0)
+
+
+def hold_store(stage: Stage, store: Minio | Directory) -> None:
+    when, base = "the store is held", stage.tiered(TOPIC)
+    with store.held():
+        stage.write(TOPIC, 3)
+        if stage.case.target == OTTLA:
+            refuses_gently(stage, when)
+        stage.case.check(f"{when}: local records are served", stage.fetch(TOPIC, base)[1])
+        keeps_segments(stage, when, base)
+    stage.tiered(TOPIC)
+
+
+def refuses_gently(stage: Stage, when: str) -> None:
+    """What a leader has cached it may serve for a while."""
+    codes = set()
+
+    def is_empty() -> bool:
+        code, batches = stage.fetch(TOPIC, 0)
+        codes.add(code)
+        return not batches
+
+    def times_out() -> bool:
+        answer = stage.listed(stage.leader(TOPIC), TOPIC, timestamp=1, timeout_ms=300)
+        if answer["errorCode"] == 0 and answer["offset"] != 0:
+            stage.case.check(f"{when}: a search by time finds no wrong offset", False, answer)
+        return bool(answer["errorCode"] == REQUEST_TIMED_OUT)
+
+    stage.wait(f"{when}, but a Fetch is served", is_empty)
+    stage.case.check(f"{when}: a Fetch is answered empty, without an error", codes == {0}, codes)
+    stage.comes(f"{when}: a search by time ends with REQUEST_TIMED_OUT", times_out)
+
+
+def rises(stage: Stage, when: str, metric: str, least: int = 1) -> None:
+    def value() -> float:
+        return stage.leader(TOPIC).metric(metric, TOPIC)
+
+    stage.comes(f"{when}: {metric} reaches {least}", lambda: value() >= least, value)
+
+
+def keeps_segments(stage: Stage, when: str, base: int) -> None:
+    stage.let_retention_run()
+    local = {node.id: node.segments(TOPIC) for node in stage.nodes}
+    are_kept = all(len(bases) > 2 and bases[0] <= base for bases in local.values())
+    stage.case.check(f"{when}: no replica deletes what is not in the store", are_kept, f"from {base}: {local}")
+    highest = stage.offset(TOPIC, LATEST_TIERED)
+    stage.case.check(f"{when}: nothing more counts as tiered", highest < base, f"{highest}, from {base}")
+
+
+def rejoin(stage: Stage, who: str, is_wiped: bool) -> None:
+    node = follower(stage)
+    node.stop()
+    if is_wiped:
+        shutil.rmtree(node.data / f"{TOPIC}-0")
+    # A producer that the follower can know of only from the store.
+    stage.load("renew")
+    stage.write(TOPIC, 0.1)
+    stage.load("renew")
+    stage.write(TOPIC, 3)
+    base = stage.tiered(TOPIC)
+    epochs, producers = stage.leader(TOPIC).epochs(TOPIC), active_producers(stage)
+    stage.start(node)
+    stage.comes(
+        f"{who} begins where the store ends", lambda: node.local_start(TOPIC) == base, lambda: node.segments(TOPIC)
+    )
+    stage.place(TOPIC, [node, *(other for other in stage.nodes if other is not node)])
+    # The last one may have no record, and then only its leader has it.
+    stage.case.check(
+        f"{who} has the epochs",
+        node.epochs(TOPIC)[: len(epochs) - 1] == epochs[:-1] != [],
+        (epochs, node.epochs(TOPIC)),
+    )
+    known = active_producers(stage)
+    stage.case.check(f"{who} has the producers", known == producers and len(known) > 3, (producers, known))
+    if node.name == OTTLA:
+        stage.case.check(f"{who} counts that", node.metric("buildremotelogauxstaterequests_total", TOPIC) > 0)
+    stage.write(TOPIC, 1)
+    stage.read(f"{who} leads", TOPIC)
+
+
+def active_producers(stage: Stage) -> list[tuple[int, int, int]]:
+    def answered() -> Any:
+        body = {"topics": [{"name": TOPIC, "partitionIndexes": [0]}]}
+        answer = stage.ask(stage.leader(TOPIC), "DescribeProducers", 0, body)
+        return answer["topics"][0]["partitions"][0]["activeProducers"]
+
+    found = stage.wait("no producers are described", answered)
+    return sorted((each["producerId"], each["producerEpoch"], each["lastSequence"]) for each in found)
+
+
+def upload_in_parts(stage: Stage) -> None:
+    stage.create("large", stage.nodes[1:], {**TIERED, "segment.bytes": 10 * MIB})
+    stage.write("large", 11)
+    stage.tiered("large")
+    stage.read("a large segment", "large")
+    if isinstance(stage.store, Minio):
+        stage.case.check("it is uploaded in parts", stage.store.uploaded_in_parts(), stage.objects("large"))
+
+
+def delete_without_leader(stage: Stage) -> None:
+    node = follower(stage)
+    stage.create("deleted", [node], {**TIERED, "min.insync.replicas": 1})
+    stage.write("deleted", 2)
+    stage.tiered("deleted")
+    stage.case.check("the topic to be deleted has objects", stage.objects("deleted"))
+    # Kafka leaves them for ever if the leader is down.
+    if node.name == OTTLA:
+        node.kill()
+    stage.delete("deleted")
+    stage.comes(
+        "a topic that is deleted while its leader is down leaves no object", lambda: not stage.objects("deleted")
+    )
+    if node.name == OTTLA:
+        stage.start(node)

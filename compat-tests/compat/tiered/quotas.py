@@ -1,0 +1,36 @@
+"""The quotas of copies and of fetches hold them back, and are lifted while the broker runs."""
+
+from .node import KAFKA
+from .stage import BROKER, Case, Stage, metadata_topic
+from .stores import AivenDirectory, Directory
+
+NAME = "long"
+COPY, FETCH = "remote.log.manager.copy", "remote.log.manager.fetch"
+UNLIMITED = 2**63 - 1
+# What is used once stays above the quota for hours.
+SETTINGS = {
+    f"{kind}.{key}": value
+    for kind in (COPY, FETCH)
+    for key, value in (("max.bytes.per.second", "1"), ("quota.window.size.seconds", "3600"))
+}
+
+
+def run(case: Case) -> None:
+    kind = AivenDirectory if case.target == KAFKA else Directory
+    with kind() as store, Stage(case, store, [case.target], {**metadata_topic(1), **SETTINGS}) as stage:
+        (node,) = stage.nodes
+        stage.create(NAME, [node])
+        stage.write(NAME, 5)
+        stage.wait("the first segment is not copied", lambda: node.local_start(NAME) > 0)
+        stage.let_retention_run()
+        copied = [name for name in store.objects() if name.endswith(".log")]
+        case.check("above the quota nothing is copied", len(copied) == 1 and len(node.segments(NAME)) > 3, copied)
+        stage.configure(BROKER, "", {f"{COPY}.max.bytes.per.second": UNLIMITED})
+        base = stage.tiered(NAME)
+
+        stage.wait("the first Fetch is not served", lambda: stage.fetch(NAME, 0)[1])
+        answers = [stage.fetch(NAME, offset) for offset in (0, base - 1)]
+        case.check("above the quota a Fetch is empty, without an error", answers == [(0, [])] * 2, str(answers)[:300])
+        case.check("local records are served meanwhile", stage.fetch(NAME, base)[1])
+        with stage.reading("when the quota is lifted", NAME):
+            stage.configure(BROKER, "", {f"{FETCH}.max.bytes.per.second": UNLIMITED})

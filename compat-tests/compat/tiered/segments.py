@@ -1,0 +1,57 @@
+"""The records of `__remote_log_metadata`, as far as they say which objects a store must have."""
+
+import base64
+import struct
+from dataclasses import dataclass
+
+TOPIC = "__remote_log_metadata"
+STATES = ["COPY_SEGMENT_STARTED", "COPY_SEGMENT_FINISHED", "DELETE_SEGMENT_STARTED", "DELETE_SEGMENT_FINISHED"]
+STARTED, FINISHED, _, DELETED = STATES
+SUFFIXES = (".log", ".indexes", ".rsm-manifest")
+ID_CHARACTERS = 22
+
+
+@dataclass
+class Event:
+    value: bytes
+    folder: str
+    id: str
+    state: str
+    # Only the first record of a segment has these.
+    start_offset: int | None = None
+    size: int = 0
+
+    def is_of(self, topic: str) -> bool:
+        return topic_of(f"{self.folder}/") == topic
+
+
+def decode(value: bytes) -> Event:
+    """The topic's name has less than 127 bytes, and the segment has less than 127 epochs."""
+    kind, at = value[1], 3 + value[3]
+    topic_id, partition, _, id, _ = struct.unpack_from(">16siB16sB", value, at)
+    folder, at = f"{value[4:at].decode()}-{text(topic_id)}/{partition}", at + 38
+    if kind == 0:
+        start_offset, epochs = struct.unpack_from(">q28xB", value, at)
+        (size,) = struct.unpack_from(">i", value, at + 37 + 13 * (epochs - 1))
+        return Event(value, folder, text(id), STARTED, start_offset, size)
+    # The state is the last field, and no tagged ones follow.
+    return Event(value, folder, text(id), STATES[value[-2]])
+
+
+def text(id: bytes) -> str:
+    return base64.urlsafe_b64encode(id).decode().rstrip("=")
+
+
+def objects(events: list[Event]) -> list[str]:
+    """The names, in Aiven's layout, of those whose copy is finished and that are not deleted."""
+    states = {event.id: event.state for event in events}
+    kept = [event for event in events if event.start_offset is not None and states[event.id] == FINISHED]
+    return [f"{event.folder}/{event.start_offset:020}-{event.id}{suffix}" for event in kept for suffix in SUFFIXES]
+
+
+def topic_of(name: str) -> str:
+    return name.split("/")[-3][: -ID_CHARACTERS - 1]
+
+
+def start_of(name: str) -> int:
+    return int(name.split("/")[-1][:20])

@@ -1,0 +1,82 @@
+"""A store that is a process on loopback, with a directory and a port of its own."""
+
+import contextlib
+import http.client
+import os
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Self
+
+from .. import nodes
+from ..cluster import Stuck
+
+BUCKET, PREFIX = "records", "of/a/cluster"
+PATIENCE = 180
+
+
+class Server:
+    """Use as a context manager. It has the bucket when it has started."""
+
+    def __enter__(self) -> Self:
+        self.scratch = tempfile.TemporaryDirectory(prefix="ottla-compat-store-")
+        self.directory = Path(self.scratch.name)
+        self.address = f"127.0.0.1:{nodes.free_ports(1)[0]}"
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kill()
+        self.scratch.cleanup()
+
+    def command(self) -> list[str | Path]:
+        raise NotImplementedError
+
+    def make_bucket(self) -> int:
+        """The status of the answer."""
+        raise NotImplementedError
+
+    def start(self) -> None:
+        log = self.directory / "log"
+        with open(log, "ab") as output:
+            self.process = subprocess.Popen(
+                self.command(),
+                env={"PATH": os.environ["PATH"], "HOME": str(self.directory)},
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+            )
+        deadline = time.monotonic() + PATIENCE
+        while self.process.poll() is None and time.monotonic() < deadline:
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                if self.make_bucket() in (http.client.OK, http.client.CREATED, http.client.CONFLICT):
+                    return
+            time.sleep(0.05)
+        self.kill()
+        raise Stuck(f"the store does not serve:\n{log.read_text(errors='replace')[-2000:]}")
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+    @contextlib.contextmanager
+    def killed(self) -> Iterator[None]:
+        self.kill()
+        yield
+        self.start()
+
+    @contextlib.contextmanager
+    def held(self) -> Iterator[None]:
+        self.process.send_signal(signal.SIGSTOP)
+        yield
+        self.process.send_signal(signal.SIGCONT)
+
+    def request(self, method: str, target: str, headers: dict[str, str], body: str = "") -> tuple[int, bytes]:
+        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=PATIENCE)) as connection:
+            connection.request(method, target, body, headers)
+            answer = connection.getresponse()
+            return answer.status, answer.read()

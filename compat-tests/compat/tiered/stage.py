@@ -1,0 +1,321 @@
+"""The nodes of a case, the client that loads them, and single requests to each. Every topic has one partition."""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Self
+
+from .. import clients, nodes, replies, summary
+from ..cluster import Stuck
+from ..transactions import programs
+from . import segments, stores
+from .node import KAFKA, Node
+from .stores import Settings, Store
+
+# How long something that must come may take.
+PATIENCE = 180
+MIB = 2**20
+SETTINGS = {
+    "auto.create.topics.enable": "false",
+    "auto.leader.rebalance.enable": "false",
+    "broker.heartbeat.interval.ms": "500",
+    "broker.session.timeout.ms": "4000",
+    "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "1",
+    "log.cleaner.dedupe.buffer.size": "4000000",
+    "log.initial.task.delay.ms": "100",
+    "log.retention.check.interval.ms": "100",
+    "log.segment.delete.delay.ms": "1000",
+    "remote.log.manager.task.interval.ms": "100",
+}
+METADATA = "rlmm.config.remote.log.metadata.topic"
+# A segment leaves the disk as soon as it may.
+TIERED = {"remote.storage.enable": "true", "segment.bytes": MIB, "local.retention.bytes": 1, "retention.ms": -1}
+EARLIEST, LATEST, EARLIEST_LOCAL, LATEST_TIERED = -2, -1, -4, -5
+TOPIC, BROKER = 2, 4
+READ_COMMITTED = 1
+REQUEST_TIMED_OUT, TOPIC_ALREADY_EXISTS = 7, 36
+WITNESS = "witness"
+ALARMING = r"(?m)^.*(?:panicked|Error parsing request header|Encountered .* fault).*"
+
+
+@dataclass
+class Case:
+    name: str
+    target: str
+    report: summary.Report
+
+    def check(self, what: str, good: object, why: object = "") -> None:
+        self.report.check(f"{self.name}: {what}", good, why)
+
+
+def metadata_topic(replicas: int) -> Settings:
+    """Kafka's defaults need three brokers, and take long to make."""
+    values = {"num.partitions": 3, "replication.factor": replicas, "min.isr": (replicas + 1) // 2}
+    return {f"{METADATA}.{key}": str(value) for key, value in values.items()}
+
+
+class Stage:
+    """Use as a context manager. Each of `kinds` is a broker, and a controller too unless there is one `apart`."""
+
+    def __init__(self, case: Case, store: Store, kinds: Sequence[str], settings: Settings, apart: str = "") -> None:
+        self.case, self.store, self.failed_before = case, store, len(case.report.failed)
+        self.directory = Path(tempfile.mkdtemp(prefix="ottla-compat-tiered-"))
+        settings = {**(nodes.CLUSTER_SETTINGS if len(kinds) == 3 else {}), **SETTINGS, **store.settings(), **settings}
+        self.nodes = [
+            Node(kind, id, self.directory / f"node-{id}", settings)
+            for id, kind in enumerate([*kinds, apart] if apart else kinds, 1)
+        ]
+        self.brokers = self.nodes[: len(kinds)]
+        for node in self.nodes:
+            if apart:
+                node.roles = ("broker",) if node in self.brokers else ("controller",)  # type: ignore[assignment]
+            voters = self.nodes[len(kinds) :] or self.nodes
+            node.voters = ",".join(f"{voter.id}@{voter.controller}" for voter in voters)
+        self.stack = contextlib.ExitStack()
+        self.client: programs.Client | None = None
+
+    def __enter__(self) -> Self:
+        try:
+            self.wire = self.stack.enter_context(replies.WireJvm())
+            self.start(*self.nodes)
+        except BaseException as error:
+            self.__exit__(type(error))
+            raise
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self.stack.close()
+        for node in self.nodes:
+            node.kill()
+        alarms = [f"node {node.id}: {line}" for node in self.nodes for line in re.findall(ALARMING, node.said())]
+        self.case.check("no node panics, or gets what it cannot read", not alarms, "\n".join(alarms[:5]))
+        if (kind or len(self.case.report.failed) > self.failed_before) and os.environ.get("OTTLA_KEEP"):
+            print(f"  kept: {self.directory}", flush=True)
+        else:
+            shutil.rmtree(self.directory, ignore_errors=True)
+
+    def start(self, *starting: Node) -> None:
+        nodes.together(*(node.prepare for node in starting))
+        for node in starting:
+            node.launch()
+        for node in starting:
+            node.wait_until_served(PATIENCE)
+
+    def running(self) -> list[Node]:
+        return [node for node in self.brokers if node.process]
+
+    # ---- Waiting ----
+
+    def wait(self, what: str, condition: Callable[[], Any], shown: Callable[[], object] = str) -> Any:
+        """Returns the first result that is true. `what` is said if none comes."""
+        deadline = time.monotonic() + PATIENCE
+        while not (result := condition()):
+            for node in self.nodes:
+                if node.process and node.process.poll() is not None:
+                    raise Stuck(f"node {node.id} ({node.name}) ended with {node.process.returncode}:\n{node.tail()}")
+            if time.monotonic() > deadline:
+                tails = "".join(f"\nnode {node.id} ({node.name}):\n{node.tail(5)}" for node in self.nodes)
+                raise Stuck(f"after {PATIENCE} s, {what} {shown()}{tails}")
+            time.sleep(0.05)
+        return result
+
+    def comes(self, what: str, condition: Callable[[], object], shown: Callable[[], object] = str) -> None:
+        """A check that may take its time."""
+        self.wait(f"it is not so that {what}:", condition, shown)
+        self.case.check(what, True)
+
+    def tiered(self, topic: str) -> int:
+        """Waits until the leader has its active segment alone, and the store all before it. Returns its base."""
+
+        def base() -> int:
+            local = self.leader(topic).segments(topic)
+            return local[0] if len(local) == 1 and self.offset(topic, LATEST_TIERED) == local[0] - 1 else 0
+
+        return int(self.wait(f"{topic} is not tiered:", base, lambda: self.leader(topic).segments(topic)))
+
+    def let_retention_run(self) -> None:
+        """Waits until it has run twice on every broker: what it would delete by then is gone."""
+        self.create(WITNESS, self.running(), {"retention.ms": 1})
+        records = {"batches": [{"records": [["k", "v"]]}]}
+        topics = [{"name": WITNESS, "partitionData": [{"index": 0, "records": records}]}]
+        body = {"acks": -1, "timeoutMs": 10_000, "topicData": topics}
+
+        def end() -> int:
+            answer = self.ask(self.leader(WITNESS), "Produce", 9, body)
+            return int(answer["responses"][0]["partitionResponses"][0]["baseOffset"]) + 1
+
+        def is_gone(offset: int) -> Callable[[], bool]:
+            return lambda: all(node.local_start(WITNESS) >= offset for node in self.running())
+
+        for _ in range(2):
+            self.wait("retention does not run", is_gone(self.wait("a record is not written", end)))
+
+    # ---- Requests ----
+
+    def ask(self, node: Node, api: str, version: int, body: dict[str, Any]) -> Any:
+        self.wire.ask({"op": "target", "address": node.bootstrap, "controller": node.controller})
+        self.wire.ask({"op": "send", "api": api, "version": version, "body": json.dumps(body)}, api)
+        answer = self.wire.ask({"op": "receive"}, api)
+        if "reply" not in answer:
+            raise Stuck(f"node {node.id} ({node.name}) has no reply to {api} {body}: {answer}\n{node.tail()}")
+        return answer["reply"]
+
+    def change(self, api: str, version: int, body: dict[str, Any], pointer: str, *good: int) -> None:
+        """Asks until the error code there is 0 or `good`: the controller may be changing."""
+        answers: list[object] = [None]
+
+        def is_done() -> bool:
+            answers[0] = self.ask(self.running()[0], api, version, body)
+            return replies.at(answers[0], f"{pointer}/errorCode") in (0, *good)
+
+        self.wait(f"{api} is refused:", is_done, lambda: answers[0])
+
+    def create(self, topic: str, replicas: Sequence[Node], configs: dict[str, Any] = TIERED) -> None:
+        new = {
+            "name": topic,
+            "numPartitions": -1,
+            "replicationFactor": -1,
+            "assignments": [{"partitionIndex": 0, "brokerIds": [node.id for node in replicas]}],
+            "configs": [{"name": key, "value": str(value)} for key, value in configs.items()],
+        }
+        self.change("CreateTopics", 7, {"topics": [new], "timeoutMs": 10_000}, "/topics/0", TOPIC_ALREADY_EXISTS)
+        self.in_sync(topic, replicas)
+
+    def delete(self, topic: str) -> None:
+        unknown_topic = 3
+        self.change("DeleteTopics", 5, {"topicNames": [topic], "timeoutMs": 10_000}, "/responses/0", unknown_topic)
+
+    def configure(self, kind: int, name: str, configs: dict[str, Any]) -> None:
+        values = [{"name": key, "value": str(value)} for key, value in configs.items()]
+        resource = {"resourceType": kind, "resourceName": name, "configs": values}
+        self.change("IncrementalAlterConfigs", 1, {"resources": [resource]}, "/responses/0")
+
+    def place(self, topic: str, replicas: Sequence[Node]) -> None:
+        """Waits until these are the replicas, and in sync, and the first one leads."""
+        partition = {"partitionIndex": 0, "replicas": [node.id for node in replicas]}
+        moves = {"timeoutMs": 10_000, "topics": [{"name": topic, "partitions": [partition]}]}
+        self.change("AlterPartitionReassignments", 0, moves, "/responses/0/partitions/0")
+        self.in_sync(topic, replicas)
+
+        def leads() -> bool:
+            election = {"timeoutMs": 10_000, "topicPartitions": [{"topic": topic, "partitions": [0]}]}
+            self.ask(replicas[0], "ElectLeaders", 2, election)
+            return self.leader(topic) is replicas[0]
+
+        self.wait(f"node {replicas[0].id} does not lead {topic}", leads)
+
+    def partitions(self, node: Node, topic: str) -> Any:
+        body = {"topics": [{"name": topic}], "allowAutoTopicCreation": False}
+        return self.ask(node, "Metadata", 9, body)["topics"][0]["partitions"]
+
+    def in_sync(self, topic: str, replicas: Sequence[Node]) -> None:
+        def known() -> list[list[int]]:
+            views = [self.partitions(node, topic) for node in self.running()]
+            return [sorted(view[0]["isrNodes"]) if view else [] for view in views]
+
+        ids = sorted(node.id for node in replicas)
+        self.wait(f"not {ids} of {topic} are in sync, but", lambda: all(isr == ids for isr in known()), known)
+        self.leader(topic)
+
+    def leader(self, topic: str) -> Node:
+        def serving() -> Node | None:
+            return next((node for node in self.running() if self.listed(node, topic, LATEST)["errorCode"] == 0), None)
+
+        leader: Node = self.wait(f"nobody leads {topic}", serving)
+        return leader
+
+    def listed(self, node: Node, topic: str, timestamp: int, timeout_ms: int = 10_000) -> Any:
+        topics = [{"name": topic, "partitions": [{"partitionIndex": 0, "timestamp": timestamp}]}]
+        answer = self.ask(node, "ListOffsets", 11, {"replicaId": -1, "timeoutMs": timeout_ms, "topics": topics})
+        return answer["topics"][0]["partitions"][0]
+
+    def offset(self, topic: str, timestamp: int) -> int:
+        def answered() -> Any:
+            answer = self.listed(self.leader(topic), topic, timestamp)
+            return answer["errorCode"] == 0 and answer
+
+        return int(self.wait(f"{topic} has no offset for {timestamp}", answered)["offset"])
+
+    def fetch(self, topic: str, offset: int, isolation_level: int = 0) -> tuple[int, list[Any]]:
+        """The error code, and the batches."""
+
+        def of_leader() -> Any:
+            partition = {"partition": 0, "fetchOffset": offset, "partitionMaxBytes": MIB}
+            topics = [{"topic": topic, "partitions": [partition]}]
+            body = {"replicaId": -1, "maxBytes": MIB, "isolationLevel": isolation_level, "topics": topics}
+            answer = self.ask(self.leader(topic), "Fetch", 12, body)["responses"][0]["partitions"][0]
+            not_leader = 6
+            return answer["errorCode"] != not_leader and answer
+
+        answer = self.wait(f"no leader of {topic} stays", of_leader)
+        return answer["errorCode"], answer.get("records", [])
+
+    # ---- The load ----
+
+    def load(self, *words: object) -> Any:
+        """A line of compat-tests/tiered/load.py."""
+        if not self.client:
+            log = self.stack.enter_context(open(self.directory / "clients.log", "a", buffering=1))  # noqa: SIM115
+            bootstrap = ",".join(str(node.bootstrap) for node in self.brokers)
+            self.client = programs.Client(
+                "load", [clients.python("librdkafka")[0], stores.DATA / "load.py", bootstrap], log
+            )
+            self.stack.callback(self.client.kill)
+        return json.loads(" ".join(self.client.ask(*words, seconds=3 * PATIENCE)))
+
+    def write(self, topic: str, mib: float) -> None:
+        self.load("write", topic, mib)
+
+    @contextlib.contextmanager
+    def writing(self, topic: str) -> Iterator[None]:
+        self.load("start", topic)
+        self.goes_on()
+        yield
+        self.goes_on()
+        self.load("stop")
+
+    def goes_on(self) -> None:
+        """Waits for a transaction that begins from now on."""
+        before = self.load("rounds")
+        self.wait("no transaction ends", lambda: self.load("rounds") >= before + 2)
+
+    @contextlib.contextmanager
+    def reading(self, when: str, topic: str, offset: int = 0) -> Iterator[None]:
+        """Consumers begin at once, and must have read everything some time after the block."""
+        self.load("open", topic, offset)
+        yield
+        self.judge(when)
+
+    def judge(self, when: str) -> None:
+        for rule, faults in self.load("judge").items():
+            self.case.check(f"{when}: {rule}", not faults, faults[:3])
+
+    def read(self, when: str, topic: str, offset: int = 0) -> None:
+        """From the start of the topic, which must be at this offset."""
+        if self.leader(topic).name == KAFKA:
+            # It answers with errors until it has read its metadata.
+            self.wait(f"Kafka does not read {topic}", lambda: self.fetch(topic, offset)[1])
+        with self.reading(when, topic, offset):
+            self.case.check(f"{when}: {topic} begins at {offset}", (at := self.offset(topic, EARLIEST)) == offset, at)
+
+    # ---- The store ----
+
+    def objects(self, topic: str) -> dict[str, int]:
+        return {name: size for name, size in self.store.objects().items() if segments.topic_of(name) == topic}
+
+    def events(self) -> list[segments.Event]:
+        return [segments.decode(bytes.fromhex(value)) for value in self.load("values", segments.TOPIC)]
+
+    def store_is_as_recorded(self, when: str, prefix: str = "") -> None:
+        def odd() -> set[str]:
+            return {prefix + name for name in segments.objects(self.events())} ^ set(self.store.objects())
+
+        self.comes(f"{when}: the store has the objects of the finished segments, and no others", lambda: not odd(), odd)

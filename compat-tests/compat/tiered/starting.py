@@ -1,0 +1,131 @@
+"""One node with a directory as its store: the settings that start it, and those that do not."""
+
+from .. import process, replies, tools
+from ..nodes import ottla_binary
+from . import segments
+from .node import OTTLA
+from .stage import EARLIEST, TOPIC, Case, Stage
+from .stores import AIVEN, URL, Directory, aiven_settings
+
+NAME = "long"
+REFUSED = {
+    "remote.log.storage.manager.class.name": "com.example.Store",
+    "remote.log.metadata.manager.class.name": "com.example.Metadata",
+    "rsm.config.storage.backend.class": f"{AIVEN}.storage.tape.TapeStorage",
+    "rsm.config.encryption.enabled": "true",
+    "rsm.config.segment.format": "iceberg",
+}
+
+
+def refusals(case: Case) -> None:
+    def arguments(settings: dict[str, str]) -> list[str]:
+        overrides = [word for key, value in settings.items() for word in ("--override", f"{key}={value}")]
+        return [*process.any_port(), *overrides]
+
+    with Directory() as store:
+        good = {**aiven_settings("filesystem.FileSystemStorage"), "rsm.config.storage.root": str(store.root)}
+        with process.Process(*arguments(good)) as node:
+            node.address()
+            case.check("Aiven's keys start a node, without a warning", " WARN " not in node.log(), node.log())
+        for key, value in REFUSED.items():
+            process.refusal(case.report, f"{key}={value}", arguments({**good, key: value}), [key])
+        for url in (f"tape://{store.root}", "no url"):
+            process.refusal(case.report, f"{URL}={url}", arguments({URL: url}), [URL])
+        switch = {"remote.log.storage.system.enable": "true"}
+        process.refusal(case.report, "tiered storage without a store", arguments(switch), [URL])
+
+
+def one_setting(case: Case) -> None:
+    with Directory() as store, Stage(case, store, [OTTLA], {}) as stage:
+        (node,) = stage.nodes
+        has_metadata_topic(stage)
+        stage.create(NAME, [node])
+        stage.write(NAME, 5)
+        base = stage.tiered(NAME)
+        stage.store_is_as_recorded("at first")
+        stage.read("at first", NAME)
+        has_metrics(stage)
+        for time, offset in (("earliest", 0), ("earliest-local", base), ("latest-tiered", base - 1)):
+            options = ["--bootstrap-server", node.bootstrap, "--topic", NAME, "--time", time]
+            ran = tools.own([ottla_binary(), "kafka-get-offsets", *options])
+            case.check(f"kafka-get-offsets --time {time}", ran.out == f"{NAME}:0:{offset}\n", ran)
+
+        node.stop()
+        goes_on(stage, "after a stop")
+        node.kill()
+        goes_on(stage, "after a kill")
+        node.stop()
+        start_without_store(stage)
+        goes_on(stage, "after a start without the setting")
+        stage.tiered(NAME)
+        case.check("nothing is said against the store", not node.warnings(), node.warnings()[:3])
+
+        count = len(stage.objects(NAME)) / len(segments.SUFFIXES)
+        stage.configure(TOPIC, NAME, {"retention.bytes": 1})
+        stage.comes("retention empties the store", lambda: not store.objects(), store.objects)
+        stage.comes("deletions are counted", lambda: node.metric("remotedeleterequests_total", NAME) >= count)
+        for gauge in ("remotedeletelagbytes", "remotedeletelagsegments", "remotelogsizebytes"):
+            is_at(stage, gauge, 0)
+
+
+def goes_on(stage: Stage, when: str) -> None:
+    stage.start(*stage.nodes)
+    stage.read(when, NAME)
+    stage.write(NAME, 1)
+
+
+def start_without_store(stage: Stage) -> None:
+    """The node is refused, or serves without the topic."""
+    (node,) = stage.nodes
+    url = node.settings.pop(URL)
+    try:
+        stage.start(node)
+    except RuntimeError as refusal:
+        stage.case.check("a start without the setting is refused for that", "remote" in str(refusal), refusal)
+    else:
+        answer = stage.listed(node, NAME, EARLIEST)
+        stage.case.check("without the setting no other start of the topic is told", answer["offset"] <= 0, answer)
+    node.stop()
+    node.settings[URL] = url
+
+
+def has_metadata_topic(stage: Stage) -> None:
+    (node,) = stage.nodes
+    partitions = stage.wait("there is no metadata topic", lambda: stage.partitions(node, segments.TOPIC))
+    replicas = [partition["replicaNodes"] for partition in partitions]
+    stage.case.check("the metadata topic has 50 partitions, with one replica", replicas == [[1]] * 50, replicas)
+    answer = stage.ask(
+        node,
+        "DescribeConfigs",
+        4,
+        {"resources": [{"resourceType": TOPIC, "resourceName": segments.TOPIC, "configurationKeys": None}]},
+    )
+    for key, value in {"cleanup.policy": "delete", "retention.ms": "-1", "flush.messages": "1"}.items():
+        found = replies.at(answer, f"/results/0/configs/name={key}/value")
+        stage.case.check(f"the metadata topic has {key}={value}", found == value, found)
+
+
+def has_metrics(stage: Stage) -> None:
+    (node,) = stage.nodes
+    sizes = [size for name, size in stage.objects(NAME).items() if name.endswith(".log")]
+    exact = {
+        "remotecopybytes_total": sum(sizes),
+        "remotecopyrequests_total": len(sizes),
+        "remotelogsizebytes": sum(sizes),
+        "remotelogmetadatacount": len(sizes),
+        "remotecopylagbytes": 0,
+        "remotecopylagsegments": 0,
+        "remotecopyerrors_total": 0,
+        "remotefetcherrors_total": 0,
+    }
+    for name, value in exact.items():
+        is_at(stage, name, value)
+    for name, least in {"remotefetchbytes_total": sum(sizes), "remotefetchrequests_total": len(sizes)}.items():
+        stage.case.check(f"{name} is at least {least}", node.metric(name, NAME) >= least, node.metric(name, NAME))
+
+
+def is_at(stage: Stage, metric: str, value: int) -> None:
+    def found() -> float:
+        return stage.nodes[0].metric(metric, NAME)
+
+    stage.comes(f"{metric} is {value}", lambda: found() == value, found)

@@ -1,0 +1,70 @@
+"""Objects are removed, cut and exchanged, and then put back. No consumer gets a wrong record, or resets its offset."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from . import segments
+from .node import OTTLA
+from .stage import EARLIEST, READ_COMMITTED, REQUEST_TIMED_OUT, Case, Stage, metadata_topic
+from .stores import Directory
+
+NAME = "long"
+
+
+@dataclass
+class Damage:
+    what: str
+    suffix: str
+    # Of the object's bytes and those of the next segment's; None removes it.
+    change: Callable[[bytes, bytes], bytes | None]
+
+
+DAMAGES = [
+    Damage("a segment is missing", ".log", lambda own, other: None),
+    Damage("a segment is cut", ".log", lambda own, other: own[:1000]),
+    Damage("a segment is another", ".log", lambda own, other: other),
+    Damage("a segment has zeros", ".log", lambda own, other: bytes(len(own))),
+    Damage("a record has a flipped bit", ".log", lambda own, other: own[:200] + bytes([own[200] ^ 1]) + own[201:]),
+    Damage("a manifest is missing", ".rsm-manifest", lambda own, other: None),
+    Damage("a manifest is cut", ".rsm-manifest", lambda own, other: own[:100]),
+    Damage("indexes are missing", ".indexes", lambda own, other: None),
+    Damage("indexes are cut", ".indexes", lambda own, other: own[:5]),
+]
+
+
+def run(case: Case) -> None:
+    settings = {**metadata_topic(1), "remote.fetch.max.wait.ms": "200"}
+    with Directory() as store, Stage(case, store, [OTTLA], settings) as stage:
+        stage.create(NAME, stage.nodes)
+        stage.write(NAME, 4)
+        stage.tiered(NAME)
+        for damage in DAMAGES:
+            names = sorted((name for name in store.objects() if name.endswith(damage.suffix)), key=segments.start_of)
+            suffer(stage, damage, store.root / names[0], store.root / names[1])
+
+
+def suffer(stage: Stage, damage: Damage, path: Path, next_path: Path) -> None:
+    (node,), check = stage.nodes, stage.case.check
+    # A node that has just started has nothing cached.
+    node.stop()
+    own, warnings = path.read_bytes(), len(node.warnings())
+    if (changed := damage.change(own, next_path.read_bytes())) is None:
+        path.unlink()
+    else:
+        path.write_bytes(changed)
+    stage.start(node)
+    later = segments.start_of(next_path.name)
+    stage.comes(f"{damage.what}: the next one is served", lambda: stage.fetch(NAME, later)[1])
+    with stage.reading(f"{damage.what}, and is put back", NAME):
+        answer = stage.fetch(NAME, 0, READ_COMMITTED)
+        check(f"{damage.what}: a Fetch is answered empty, without an error", answer == (0, []), str(answer)[:300])
+        found = stage.listed(node, NAME, timestamp=1, timeout_ms=200)
+        is_honest = found["errorCode"] == REQUEST_TIMED_OUT or (found["errorCode"], found["offset"]) == (0, 0)
+        check(f"{damage.what}: a search by time is right, or times out", is_honest, found)
+        check(f"{damage.what}: the topic keeps its start", stage.offset(NAME, EARLIEST) == 0)
+        stage.comes(f"{damage.what}: the log says so", lambda: len(node.warnings()) > warnings)
+        stage.comes(f"{damage.what}: a metric says so", lambda: node.metric("remotefetcherrors_total", NAME))
+        mended = path.with_name("mended")
+        mended.write_bytes(own)
+        mended.rename(path)

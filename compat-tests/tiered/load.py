@@ -1,0 +1,241 @@
+"""Writes plain records and transactions into topics of one partition, aborts every other, and reads them back.
+
+The argument is the bootstrap servers. Each line of standard input is answered with `ok` and a line of JSON:
+
+    write TOPIC MIB         writes at least so much
+    start TOPIC             writes until `stop`
+    rounds                  how many transactions have ended
+    renew                   the plain records come from a new producer from now on
+    open TOPIC OFFSET       two consumers, one with read_committed, begin to read from there to the end
+    judge                   waits for them, and answers each rule with what breaks it
+    values TOPIC            all values of all partitions, in hex
+"""
+
+import hashlib
+import json
+import sys
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+
+VALUE_BYTES = 16 * 1024
+# Records of each producer in a round. The long transaction is aborted, and has a whole segment without a marker.
+SHORT, LONG, LONG_EVERY = 4, 72, 16
+PAUSE_SECONDS = 0.1
+PATIENCE_SECONDS = 180
+SEARCHES = 8
+SETTINGS = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 500, "log_level": 3}
+WRITING = {**SETTINGS, "enable.idempotence": True, "acks": "all", "batch.size": 100_000, "retry.backoff.ms": 20}
+READING = {
+    **SETTINGS,
+    "group.id": "-",
+    "enable.auto.commit": False,
+    "enable.partition.eof": True,
+    "auto.offset.reset": "error",
+    "check.crcs": True,
+    "fetch.wait.max.ms": 50,
+    "fetch.queue.backoff.ms": 10,
+    "fetch.error.backoff.ms": 100,
+}
+
+ALL = "every record is read once, in order and unchanged"
+COMMITTED = "read_committed gets all of them but the aborted ones"
+FOUND = "a search by time finds the first record that fits"
+
+
+@dataclass
+class Written:
+    key: str
+    is_aborted: bool
+    # A broker tells no offset for a batch that it has already, unless it remembers that batch.
+    offset: int | None = None
+
+
+@dataclass
+class Seen:
+    key: str
+    offset: int
+    timestamp: int
+
+
+def value_of(key: str) -> bytes:
+    """Text that compresses to a half."""
+    return hashlib.shake_128(key.encode()).hexdigest(VALUE_BYTES // 2).encode()
+
+
+class Load:
+    def __init__(self) -> None:
+        self.threads = ThreadPoolExecutor()
+        self.plain = Producer(WRITING)
+        self.transactional = Producer({**WRITING, "transactional.id": "load", "transaction.timeout.ms": 600_000})
+        patiently(self.transactional.init_transactions)
+        self.written: dict[str, list[Written]] = defaultdict(list)
+        # Of each topic: how many rounds have ended, and how many records they have.
+        self.ended: dict[str, tuple[int, int]] = defaultdict(lambda: (0, 0))
+        self.refused: list[str] = []
+        self.stopping = threading.Event()
+
+    def write(self, topic: str, mib: str) -> None:
+        count = len(self.written[topic]) + float(mib) * 2**20 / VALUE_BYTES
+        while len(self.written[topic]) < count:
+            self.round(topic)
+
+    def start(self, topic: str) -> None:
+        def go_on() -> None:
+            while not self.stopping.wait(PAUSE_SECONDS):
+                self.round(topic)
+
+        self.stopping.clear()
+        self.writer: Future[None] = self.threads.submit(go_on)
+
+    def stop(self) -> None:
+        self.stopping.set()
+        self.writer.result()
+
+    def rounds(self) -> int:
+        if self.writer.done():
+            self.writer.result()
+        return sum(rounds for rounds, _ in list(self.ended.values()))
+
+    def renew(self) -> None:
+        self.plain = Producer(WRITING)
+
+    def round(self, topic: str) -> None:
+        written, (number, _) = self.written[topic], self.ended[topic]
+        is_aborted = number % 2 == 1
+        if number == 0:
+            # Otherwise librdkafka looks for a new topic's leader only after a second.
+            for producer in (self.plain, self.transactional):
+                producer.list_topics(topic, PATIENCE_SECONDS)
+        self.transactional.begin_transaction()
+        for _ in range(LONG if number % LONG_EVERY == 1 else SHORT):
+            for producer, writer in ((self.transactional, "t"), (self.plain, "p")):
+                record = Written(f"{writer}{len(written)}", is_aborted and writer == "t")
+                written.append(record)
+                producer.produce(topic, value_of(record.key), record.key, 0, on_delivery=partial(self.told, record))
+        left = self.plain.flush(PATIENCE_SECONDS) + self.transactional.flush(PATIENCE_SECONDS)
+        if left or self.refused:
+            raise RuntimeError(f"{left} records of {topic} have no answer, and refused are: {self.refused[:3]}")
+        patiently(self.transactional.abort_transaction if is_aborted else self.transactional.commit_transaction)
+        self.ended[topic] = (number + 1, len(written))
+
+    def told(self, record: Written, error: KafkaError | None, message: Message) -> None:
+        if error:
+            self.refused.append(f"{record.key}: {error}")
+        record.offset = message.offset()
+
+    def open(self, topic: str, offset: str) -> None:
+        self.reading = Reading(topic, int(offset), self.written[topic], self.ended[topic][1])
+        self.readers = [self.threads.submit(self.reading.read, rule) for rule in (ALL, COMMITTED)]
+
+    def judge(self) -> dict[str, list[str]]:
+        everything, _ = (reader.result() for reader in self.readers)
+        self.reading.search(everything)
+        return self.reading.faults
+
+    def values(self, topic: str) -> list[str]:
+        consumer = Consumer(READING)
+        left = set(consumer.list_topics(topic, PATIENCE_SECONDS).topics[topic].partitions)
+        consumer.assign([TopicPartition(topic, partition, 0) for partition in left])
+        values = []
+        for record in polled(consumer):
+            if not record.error():
+                values.append(record.value().hex())
+            elif record.error().code() == KafkaError._PARTITION_EOF:
+                left.discard(record.partition())
+            if not left:
+                consumer.close()
+                return values
+        raise RuntimeError(f"partitions {left} of {topic} have no end")
+
+
+class Reading:
+    """The first `needed` records were written before it began. Later ones may be seen too."""
+
+    def __init__(self, topic: str, offset: int, written: list[Written], needed: int) -> None:
+        self.topic, self.offset, self.written, self.needed = topic, offset, written, needed
+        self.faults: dict[str, list[str]] = {rule: [] for rule in (ALL, COMMITTED, FOUND)}
+
+    def read(self, rule: str) -> list[Seen]:
+        def due(records: list[Written]) -> list[Written]:
+            visible = [record for record in records if rule == ALL or not record.is_aborted]
+            return [record for record in visible if record.offset is None or record.offset >= self.offset]
+
+        faults, seen = self.faults[rule], []
+        missing = {record.key for record in due(self.written[: self.needed])}
+        if not missing:
+            faults.append(f"nothing was written from {self.offset} on")
+        consumer = Consumer({**READING, "isolation.level": "read_uncommitted" if rule == ALL else "read_committed"})
+        consumer.assign([TopicPartition(self.topic, 0, self.offset)])
+        for record in polled(consumer):
+            if not record.error():
+                seen.append(Seen(key := record.key().decode(), record.offset(), record.timestamp()[1]))
+                missing.discard(key)
+                if record.value() != value_of(key):
+                    faults.append(f"{seen[-1]} has another value")
+            elif record.error().code() != KafkaError._PARTITION_EOF:
+                faults.append(f"after {seen[-1:]}: {record.error()}")
+                break
+            # The last marker may be on its way, and a new leader's high watermark may lag.
+            elif not missing:
+                break
+        consumer.close()
+        if missing:
+            faults.append(f"{len(missing)} records are missing; the last that was read is {seen[-1:]}")
+        for writer in "pt":
+            expected = [record for record in due(self.written) if record.key[0] == writer]
+            for index, found in enumerate(record for record in seen if record.key[0] == writer):
+                wanted = expected[index] if index < len(expected) else None
+                if not wanted or wanted.key != found.key or wanted.offset not in (found.offset, None):
+                    faults.append(f"{found} where {wanted} was next")
+                    break
+        return seen
+
+    def search(self, seen: list[Seen]) -> None:
+        consumer = Consumer(READING)
+        for timestamp in (record.timestamp for record in seen[:: len(seen) // SEARCHES + 1]):
+            first = next(record.offset for record in seen if record.timestamp >= timestamp)
+            # The last markers before it may have been written after it was made.
+            markers = sorted(set(range(self.offset, first)) - {record.offset for record in seen})
+            (found,) = consumer.offsets_for_times([TopicPartition(self.topic, 0, timestamp)], PATIENCE_SECONDS)
+            if found.error or found.offset not in (first, *markers[-2:]):
+                self.faults[FOUND].append(f"{timestamp} is at {first}, not at {found}")
+        consumer.close()
+
+
+def polled(consumer: Consumer) -> Iterator[Message]:
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while time.monotonic() < deadline:
+        if (record := consumer.poll(1)) is not None:
+            yield record
+
+
+def patiently(call: Callable[[float], Any]) -> None:
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while True:
+        try:
+            call(PATIENCE_SECONDS)
+            return
+        except KafkaException as error:
+            if not error.args[0].retriable() or time.monotonic() > deadline:
+                raise
+
+
+def main() -> None:
+    load = Load()
+    for line in sys.stdin:
+        verb, *words = line.split()
+        try:
+            print("ok", json.dumps(getattr(load, verb)(*words)), flush=True)
+        except (KafkaException, RuntimeError) as error:
+            print("error", repr(error), flush=True)
+
+
+main()
