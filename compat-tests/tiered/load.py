@@ -3,6 +3,7 @@
 The argument is the bootstrap servers. Each line of standard input is answered with `ok` and a line of JSON:
 
     write TOPIC MIB         writes at least so much
+    span TOPIC ENDING       one transaction that is longer than a segment, and ends by `commit` or `abort`
     start TOPIC             writes until `stop`
     rounds                  how many transactions have ended
     renew                   the plain records come from a new producer from now on
@@ -87,6 +88,9 @@ class Load:
         while len(self.written[topic]) < count:
             self.round(topic)
 
+    def span(self, topic: str, ending: str) -> None:
+        self.transact(topic, LONG, is_aborted=ending == "abort")
+
     def start(self, topic: str) -> None:
         def go_on() -> None:
             while not self.stopping.wait(PAUSE_SECONDS):
@@ -108,14 +112,17 @@ class Load:
         self.plain = Producer(WRITING)
 
     def round(self, topic: str) -> None:
+        number, _ = self.ended[topic]
+        self.transact(topic, LONG if number % LONG_EVERY == 1 else SHORT, is_aborted=number % 2 == 1)
+
+    def transact(self, topic: str, count: int, is_aborted: bool) -> None:
         written, (number, _) = self.written[topic], self.ended[topic]
-        is_aborted = number % 2 == 1
         if number == 0:
             # Otherwise librdkafka looks for a new topic's leader only after a second.
             for producer in (self.plain, self.transactional):
                 producer.list_topics(topic, PATIENCE_SECONDS)
         self.transactional.begin_transaction()
-        for _ in range(LONG if number % LONG_EVERY == 1 else SHORT):
+        for _ in range(count):
             for producer, writer in ((self.transactional, "t"), (self.plain, "p")):
                 record = Written(f"{writer}{len(written)}", is_aborted and writer == "t")
                 written.append(record)

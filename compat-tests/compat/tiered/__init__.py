@@ -10,7 +10,7 @@ from collections.abc import Callable
 from .. import summary
 from ..cluster import Stuck
 from ..transactions import programs
-from . import answers, failing, joining, quotas, starting, turns, wrong_store
+from . import answers, clouds, failing, joining, quotas, starting, turns, wrong_store
 from .node import KAFKA
 from .stage import Case
 
@@ -28,8 +28,10 @@ CASES = {
     "turns": turns.plain,
     "turns-compressed": turns.compressed,
     "mixed": joining.mixed,
+    "azure": clouds.azure,
+    "gcs": clouds.gcs,
 }
-ONLY_OTTLA = {"refusals", "one-setting", "wrong-store"}
+ONLY_OTTLA = {"refusals", "one-setting", "wrong-store", "azure", "gcs"}
 
 
 def main(target: str, only: list[str] | None, is_full: bool) -> int:

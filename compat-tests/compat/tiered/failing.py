@@ -1,4 +1,7 @@
-"""Three nodes and MinIO under transactions, while nodes and the store are killed, held and wiped."""
+"""Three nodes and MinIO under transactions, while nodes and the store are killed, held and wiped.
+
+With the target `kafka` the checks of a follower's producers fail, and those of read_committed may: see `Stage.span`.
+"""
 
 import shutil
 from typing import Any
@@ -142,7 +145,7 @@ def rejoin(stage: Stage, who: str, is_wiped: bool) -> None:
     stage.load("renew")
     stage.write(TOPIC, 0.1)
     stage.load("renew")
-    stage.write(TOPIC, 3)
+    stage.span(TOPIC, node)
     base = stage.tiered(TOPIC)
     epochs, producers = stage.leader(TOPIC).epochs(TOPIC), active_producers(stage)
     stage.start(node)

@@ -13,7 +13,8 @@ def last_tiered(case: Case) -> None:
     with kind() as store, Stage(case, store, [case.target] * 3, metadata_topic(3)) as stage:
         first, second, third = stage.nodes
         stage.create(NAME, [first], {**TIERED, "local.retention.bytes": -1, "min.insync.replicas": 1})
-        stage.write(NAME, 4)
+        stage.write(NAME, 2)
+        stage.span(NAME, third)
         base = first.segments(NAME)[-1]
         stage.wait("not all is copied", lambda: stage.offset(NAME, LATEST_TIERED) == base - 1)
         stage.place(NAME, [first, second])
@@ -51,7 +52,8 @@ def mixed(case: Case) -> None:
 
 
 def hand_over(stage: Stage, what: str, giver: Node, taker: Node) -> None:
-    stage.write(NAME, 4)
+    stage.write(NAME, 2)
+    stage.span(NAME, taker)
     base, epochs = stage.tiered(NAME), giver.epochs(NAME)
     stage.place(NAME, [taker])
     stage.case.check(what, taker.segments(NAME) == [base], (base, taker.segments(NAME)))

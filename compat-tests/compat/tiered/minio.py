@@ -79,18 +79,25 @@ class Minio(Server):
                 return found
             query["continuation-token"] = token
 
-    def signed(self, method: str, parameters: dict[str, str]) -> tuple[int, bytes]:
+    def signed(self, method: str, parameters: dict[str, str], body: str = "") -> tuple[int, bytes]:
         """A request about the bucket, with Signature Version 4."""
-        now, empty = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256().hexdigest()
+        now, digest = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256(body.encode()).hexdigest()
         query = urlencode(sorted(parameters.items()), quote_via=quote)
-        headers = {"host": self.address, "x-amz-content-sha256": empty, "x-amz-date": now}
+        headers = {"host": self.address, "x-amz-content-sha256": digest, "x-amz-date": now}
         names, scope = ";".join(headers), f"{now[:8]}/{REGION}/s3/aws4_request"
-        lines = [method, f"/{BUCKET}", query, *(f"{name}:{value}" for name, value in headers.items()), "", names, empty]
+        lines = [
+            method,
+            f"/{BUCKET}",
+            query,
+            *(f"{name}:{value}" for name, value in headers.items()),
+            "",
+            names,
+            digest,
+        ]
         text = f"AWS4-HMAC-SHA256\n{now}\n{scope}\n" + hashlib.sha256("\n".join(lines).encode()).hexdigest()
         key = f"AWS4{SECRET}".encode()
         for word in (*scope.split("/"), text):
             key = hmac.digest(key, word.encode(), "sha256")
         credential = f"Credential={USER}/{scope}, SignedHeaders={names}, Signature={key.hex()}"
-        return self.request(
-            method, f"/{BUCKET}?{query}", {**headers, "authorization": f"AWS4-HMAC-SHA256 {credential}"}
-        )
+        headers["authorization"] = f"AWS4-HMAC-SHA256 {credential}"
+        return self.request(method, f"/{BUCKET}?{query}", headers, body)

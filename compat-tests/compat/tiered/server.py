@@ -16,6 +16,7 @@ from ..cluster import Stuck
 
 BUCKET, PREFIX = "records", "of/a/cluster"
 PATIENCE = 180
+THERE = (http.client.OK, http.client.CREATED, http.client.NO_CONTENT, http.client.CONFLICT)
 
 
 class Server:
@@ -53,7 +54,7 @@ class Server:
         deadline = time.monotonic() + PATIENCE
         while self.process.poll() is None and time.monotonic() < deadline:
             with contextlib.suppress(OSError, http.client.HTTPException):
-                if self.make_bucket() in (http.client.OK, http.client.CREATED, http.client.CONFLICT):
+                if self.make_bucket() in THERE:
                     return
             time.sleep(0.05)
         self.kill()

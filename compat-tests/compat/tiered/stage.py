@@ -274,6 +274,13 @@ class Stage:
     def write(self, topic: str, mib: float) -> None:
         self.load("write", topic, mib)
 
+    def span(self, topic: str, joining: Node) -> None:
+        """Leaves a transaction that begins in the store and ends in the active segment, for a replica that joins then.
+
+        Kafka 4.4.0 deletes the producers' snapshot that it has fetched, and would show an aborted one as committed.
+        """
+        self.load("span", topic, "commit" if joining.name == KAFKA else "abort")
+
     @contextlib.contextmanager
     def writing(self, topic: str) -> Iterator[None]:
         self.load("start", topic)

@@ -49,12 +49,15 @@ class Directory:
 
     @contextlib.contextmanager
     def killed(self) -> Iterator[None]:
-        """A file is in its place."""
-        aside = self.root.rename(self.root.with_name("aside"))
-        self.root.touch()
+        """A file is in the place of each topic's folder."""
+        folders = list(self.root.iterdir())
+        for folder in folders:
+            folder.rename(self.root.parent / folder.name)
+            folder.touch()
         yield
-        self.root.unlink()
-        aside.rename(self.root)
+        for folder in folders:
+            folder.unlink()
+            (self.root.parent / folder.name).rename(folder)
 
     held = killed
 

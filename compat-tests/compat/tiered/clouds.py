@@ -1,0 +1,67 @@
+"""One node with the clients of Azure and of Google Cloud Storage: it copies, reads and deletes."""
+
+import json
+import shutil
+
+from . import minio
+from .azurite import Azurite
+from .minio import Minio
+from .node import OTTLA
+from .server import BUCKET, PREFIX
+from .stage import MIB, TIERED, Case, Stage, metadata_topic
+from .stores import URL, Settings, Store
+
+
+class XmlApi(Minio):
+    """MinIO with an open bucket stands in for the XML API of Google's, which is S3's. Tokens are not tried.
+
+    The emulator fake-gcs-server refuses uploads by that API.
+    """
+
+    def make_bucket(self) -> int:
+        super().make_bucket()
+        resources = [f"arn:aws:s3:::{BUCKET}", f"arn:aws:s3:::{BUCKET}/*"]
+        everybody = {"Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": resources}
+        return self.signed("PUT", {"policy": ""}, json.dumps({"Version": "2012-10-17", "Statement": [everybody]}))[0]
+
+    def settings(self) -> Settings:
+        # With this account `object_store` asks nobody for a token.
+        account = {"disable_oauth": True, "client_email": "", "private_key": "", "private_key_id": ""}
+        return {
+            URL: f"gs://{BUCKET}/{PREFIX}",
+            "rsm.config.storage.gcs.endpoint.url": f"http://{self.address}",
+            "rsm.config.storage.gcs.credentials.json": json.dumps(account),
+        }
+
+
+def azure(case: Case) -> None:
+    if not shutil.which("npm"):
+        case.report.cannot_run(case.name, "there is no npm to install Azurite with")
+        return
+    with Azurite() as store:
+        use(case, store)
+
+
+def gcs(case: Case) -> None:
+    if not minio.program():
+        case.report.cannot_run(case.name, minio.MISSING)
+        return
+    with XmlApi() as store:
+        use(case, store)
+
+
+def use(case: Case, store: Store) -> None:
+    with Stage(case, store, [OTTLA], metadata_topic(1)) as stage:
+        # The larger ones are uploaded in parts.
+        topics = {"small": 1, "large": 10}
+        for topic, mib in topics.items():
+            stage.create(topic, stage.nodes, {**TIERED, "segment.bytes": mib * MIB})
+            stage.write(topic, mib + 3)
+            stage.tiered(topic)
+            stage.read(f"{topic} segments", topic)
+        stage.store_is_as_recorded("with both")
+        for topic in topics:
+            stage.delete(topic)
+        stage.comes("deleted topics leave no object", lambda: not store.objects(), store.objects)
+        warnings = stage.nodes[0].warnings()
+        case.check("nothing is said against the store", not warnings, warnings[:3])
