@@ -1,7 +1,7 @@
 """A new replica begins from the store: at the end of what is tiered (KIP-1023), and in a cluster of both kinds."""
 
 from .node import KAFKA, Node
-from .stage import BROKER, LATEST_TIERED, TIERED, Case, Stage, metadata_topic
+from .stage import BROKER, LATEST_TIERED, MIB, TIERED, Case, Stage, metadata_topic
 from .stores import AivenDirectory, Directory
 
 NAME = "long"
@@ -12,15 +12,17 @@ def last_tiered(case: Case) -> None:
     kind = AivenDirectory if case.target == KAFKA else Directory
     with kind() as store, Stage(case, store, [case.target] * 3, metadata_topic(3)) as stage:
         first, second, third = stage.nodes
-        stage.create(NAME, [first], {**TIERED, "local.retention.bytes": -1, "min.insync.replicas": 1})
+        stage.create(NAME, [first], {**TIERED, "local.retention.bytes": 2 * MIB, "min.insync.replicas": 1})
         stage.write(NAME, 2)
         stage.span(NAME, third)
         base = first.segments(NAME)[-1]
         stage.wait("not all is copied", lambda: stage.offset(NAME, LATEST_TIERED) == base - 1)
+        # The key counts only when a Fetch of offset 0 is refused.
+        stage.let_retention_run()
+        local = first.local_start(NAME)
         stage.place(NAME, [first, second])
-        case.check(
-            "a new replica fetches all that its leader has", second.local_start(NAME) == 0, second.segments(NAME)
-        )
+        has_all = 0 < local == second.local_start(NAME) < base
+        case.check("a new replica fetches all that its leader has", has_all, (local, second.segments(NAME)))
 
         stage.configure(BROKER, "", {SKIPS: "true"})
         resources = [{"resourceType": BROKER, "resourceName": str(third.id), "configurationKeys": [SKIPS]}]
