@@ -1,5 +1,6 @@
 """Objects are removed, cut and exchanged, and then put back. No consumer gets a wrong record, or resets its offset."""
 
+import json
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -30,6 +31,7 @@ DAMAGES = [
     Damage("a manifest is cut", ".rsm-manifest", lambda own, other: own[:100]),
     Damage("indexes are missing", ".indexes", lambda own, other: None),
     Damage("indexes are cut", ".indexes", lambda own, other: own[:5]),
+    Damage("indexes have zeros", ".indexes", lambda own, other: bytes(len(own))),
 ]
 
 
@@ -37,11 +39,18 @@ def run(case: Case) -> None:
     settings = {**metadata_topic(1), "remote.fetch.max.wait.ms": "200"}
     with Directory() as store, Stage(case, store, [OTTLA], settings) as stage:
         stage.create(NAME, stage.nodes)
-        stage.write(NAME, 4)
+        stage.write(NAME, 5)
         stage.tiered(NAME)
         for damage in DAMAGES:
             names = sorted((name for name in store.objects() if name.endswith(damage.suffix)), key=segments.start_of)
-            suffer(stage, damage, store.root / names[0], store.root / names[1])
+            paths = [store.root / name for name in names]
+            # The first Fetch needs the first segment, and the indexes of the one where its transaction is aborted.
+            at = next(at for at, path in enumerate(paths) if damage.suffix != ".indexes" or has_aborts(path))
+            suffer(stage, damage, paths[at], paths[at + 1])
+
+
+def has_aborts(path: Path) -> bool:
+    return bool(json.loads(path.with_suffix(".rsm-manifest").read_text())["segmentIndexes"]["transaction"])
 
 
 def suffer(stage: Stage, damage: Damage, path: Path, next_path: Path) -> None:
