@@ -29,8 +29,9 @@ def run(case: Case) -> None:
         base = stage.tiered(NAME)
 
         stage.wait("the first Fetch is not served", lambda: stage.fetch(NAME, 0)[1])
-        answers = [stage.fetch(NAME, offset) for offset in (0, base - 1)]
-        case.check("above the quota a Fetch is empty, without an error", answers == [(0, [])] * 2, str(answers)[:300])
+        # Of a later segment: Ottla's quota limits what it takes from the store, not what it serves of that.
+        answer = stage.fetch(NAME, base - 1)
+        case.check("above the quota a Fetch is empty, without an error", answer == (0, []), str(answer)[:300])
         case.check("local records are served meanwhile", stage.fetch(NAME, base)[1])
         with stage.reading("when the quota is lifted", NAME):
             stage.configure(BROKER, "", {f"{FETCH}.max.bytes.per.second": UNLIMITED})
