@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 TOPIC = "__remote_log_metadata"
 STATES = ["COPY_SEGMENT_STARTED", "COPY_SEGMENT_FINISHED", "DELETE_SEGMENT_STARTED", "DELETE_SEGMENT_FINISHED"]
-STARTED, FINISHED, _, DELETED = STATES
+STARTED, FINISHED, DELETING, _ = STATES
 SUFFIXES = (".log", ".indexes", ".rsm-manifest")
 ID_CHARACTERS = 22
 
@@ -20,6 +20,10 @@ class Event:
     # Only the first record of a segment has these.
     start_offset: int | None = None
     size: int = 0
+
+    def name(self, suffix: str) -> str:
+        """Of an object in Aiven's layout."""
+        return f"{self.folder}/{self.start_offset:020}-{self.id}{suffix}"
 
     def is_of(self, topic: str) -> bool:
         return topic_of(f"{self.folder}/") == topic
@@ -42,11 +46,14 @@ def text(id: bytes) -> str:
     return base64.urlsafe_b64encode(id).decode().rstrip("=")
 
 
-def objects(events: list[Event]) -> list[str]:
-    """The names, in Aiven's layout, of those whose copy is finished and that are not deleted."""
+def in_state(events: list[Event], state: str) -> list[Event]:
+    """The first record of each segment whose last one says so."""
     states = {event.id: event.state for event in events}
-    kept = [event for event in events if event.start_offset is not None and states[event.id] == FINISHED]
-    return [f"{event.folder}/{event.start_offset:020}-{event.id}{suffix}" for event in kept for suffix in SUFFIXES]
+    return [event for event in events if event.start_offset is not None and states[event.id] == state]
+
+
+def objects(events: list[Event]) -> list[str]:
+    return [event.name(suffix) for event in in_state(events, FINISHED) for suffix in SUFFIXES]
 
 
 def topic_of(name: str) -> str:

@@ -47,6 +47,7 @@ def run(case: Case) -> None:
             # The first Fetch needs the first segment, and the indexes of the one where its transaction is aborted.
             at = next(at for at, path in enumerate(paths) if damage.suffix != ".indexes" or has_aborts(path))
             suffer(stage, damage, paths[at], paths[at + 1])
+        leave_half_an_upload(stage, store)
 
 
 def has_aborts(path: Path) -> bool:
@@ -77,3 +78,22 @@ def suffer(stage: Stage, damage: Damage, path: Path, next_path: Path) -> None:
         mended = path.with_name("mended")
         mended.write_bytes(own)
         mended.rename(path)
+
+
+def leave_half_an_upload(stage: Stage, store: Directory) -> None:
+    """As if the store had taken the first object of a copy, and the node had been killed before the second."""
+    (node,) = stage.nodes
+
+    def unfinished() -> list[segments.Event]:
+        events = stage.events()
+        return [*segments.in_state(events, segments.STARTED), *segments.in_state(events, segments.DELETING)]
+
+    with store.killed():
+        stage.write(NAME, 2)
+        attempt, *_ = stage.wait("no copy is begun", unfinished)
+        node.kill()
+    (store.root / attempt.name(".log")).write_bytes(b"half")
+    stage.start(node)
+    stage.tiered(NAME)
+    stage.store_is_as_recorded("after a failed copy")
+    stage.read("after a failed copy", NAME)
