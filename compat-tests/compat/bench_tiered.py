@@ -45,7 +45,7 @@ same machine. {WARM_ROUNDS} rounds that are not counted come first. CPU is the b
 - Old data: a consumer with its defaults reads what is in the store alone, of {OLD_RECORDS:,} records of 1 KiB in
   {OLD_PARTITIONS} partitions with segments of {OLD_SEGMENT_BYTES // MIB} MiB.
 - Uploading: a producer with `linger.ms=0` sends {RATE:,} records of 1 KiB a second for {STREAM_SECONDS} s, to one
-  partition with segments of {STREAM_SEGMENT_BYTES // MIB} MiB. Each is uploaded within 200 ms of its roll.
+  partition with segments of {STREAM_SEGMENT_BYTES // MIB} MiB. Brokers look for segments to copy every 200 ms.
 - Kafka runs with two plugins: Aiven's 1.0.0 (chunks of 4 MiB, a cache of 256 MiB in memory, 16 MiB read ahead), and
   the LocalTieredStorage of its own tests. The tables have the one that read faster.
 """
