@@ -4,12 +4,13 @@ With the target `kafka` the checks of a follower's producers fail, and those of 
 """
 
 import shutil
+import time
 from typing import Any
 
 from . import minio
 from .minio import Minio
 from .node import KAFKA, OTTLA, Node
-from .stage import LATEST_TIERED, MIB, REQUEST_TIMED_OUT, TIERED, Case, Stage, metadata_topic
+from .stage import LATEST, LATEST_TIERED, MIB, REQUEST_TIMED_OUT, TIERED, Case, Stage, metadata_topic
 from .stores import AivenDirectory, Directory
 
 TOPIC = "long"
@@ -63,12 +64,13 @@ def follower(stage: Stage) -> Node:
 
 def kill_store(stage: Stage, store: Minio | Directory) -> None:
     """Its leader is killed too, amid an upload that has failed."""
-    when, base = "the store is killed", stage.tiered(TOPIC)
+    when, unread = "the store is killed", write_unread(stage)
+    base = stage.tiered(TOPIC)
     with store.killed():
         stage.write(TOPIC, 3)
         leader = stage.leader(TOPIC)
         if leader.name == OTTLA:
-            refuses_gently(stage, when)
+            refuses_gently(stage, when, *unread)
             for errors in ("remotecopyerrors_total", "remotefetcherrors_total"):
                 rises(stage, when, errors)
             rises(stage, when, "remotecopylagsegments", 2)
@@ -90,34 +92,29 @@ def kill_store(stage: Stage, store: Minio | Directory) -> None:
 
 
 def hold_store(stage: Stage, store: Minio | Directory) -> None:
-    when, base = "the store is held", stage.tiered(TOPIC)
+    when, unread = "the store is held", write_unread(stage)
+    base = stage.tiered(TOPIC)
     with store.held():
         stage.write(TOPIC, 3)
         if stage.case.target == OTTLA:
-            refuses_gently(stage, when)
+            refuses_gently(stage, when, *unread)
         stage.case.check(f"{when}: local records are served", stage.fetch(TOPIC, base)[1])
         keeps_segments(stage, when, base)
     stage.tiered(TOPIC)
 
 
-def refuses_gently(stage: Stage, when: str) -> None:
-    """What a leader has cached it may serve for a while."""
-    codes = set()
+def write_unread(stage: Stage) -> tuple[int, int]:
+    """The offset and the time of a record in a closed segment that no cache can have."""
+    offset, timestamp = stage.offset(TOPIC, LATEST), int(time.time() * 1000)
+    stage.write(TOPIC, 2)
+    return offset, timestamp
 
-    def is_empty() -> bool:
-        code, batches = stage.fetch(TOPIC, 0)
-        codes.add(code)
-        return not batches
 
-    def times_out() -> bool:
-        answer = stage.listed(stage.leader(TOPIC), TOPIC, timestamp=1, timeout_ms=300)
-        if answer["errorCode"] == 0 and answer["offset"] != 0:
-            stage.case.check(f"{when}: a search by time finds no wrong offset", False, answer)
-        return bool(answer["errorCode"] == REQUEST_TIMED_OUT)
-
-    stage.wait(f"{when}, but a Fetch is served", is_empty)
-    stage.case.check(f"{when}: a Fetch is answered empty, without an error", codes == {0}, codes)
-    stage.comes(f"{when}: a search by time ends with REQUEST_TIMED_OUT", times_out)
+def refuses_gently(stage: Stage, when: str, offset: int, timestamp: int) -> None:
+    answer = stage.fetch(TOPIC, offset)
+    stage.case.check(f"{when}: a Fetch is answered empty, without an error", answer == (0, []), str(answer)[:300])
+    found = stage.listed(stage.leader(TOPIC), TOPIC, timestamp, timeout_ms=300)
+    stage.case.check(f"{when}: a search by time times out", found["errorCode"] == REQUEST_TIMED_OUT, found)
 
 
 def rises(stage: Stage, when: str, metric: str, least: int = 1) -> None:
