@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 /// From the top.
-const FLOORS: [&str; 13] = [
+const FLOORS: [&str; 14] = [
     "boot",
     "server",
     "share",
     "node",
+    "remote",
     "security",
     "coordinator",
     "replica",

@@ -45,6 +45,7 @@ mod security;
 mod share_partitions;
 mod sim;
 mod startup;
+mod tiered;
 mod topics;
 mod transactions;
 mod voters;

@@ -19,11 +19,11 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_node_with_tiered_storage_does_not_start() {
+fn a_node_with_tiered_storage_and_no_store_does_not_start() {
     let dir = tempfile::tempdir().unwrap();
     let refusal = start(Broker::options(dir.path(), &["remote.log.storage.system.enable=true"])).unwrap_err().message;
     assert!(
-        refusal.contains("remote.log.storage.system.enable is true, and this broker has no tiered storage"),
+        refusal.contains("tiered storage needs rsm.config.storage.backend.class, or rsm.config.storage.url"),
         "{refusal}"
     );
     assert!(!data(dir.path(), "").exists());

@@ -35,7 +35,7 @@ const TIME: i64 = 1_700_000_000_000;
 const KEPT: (&str, &str) = ("retention.ms", "-1");
 /// It has no logins, transactions or groups other than classic ones.
 const FIRST_RELEASE: &str = "a032c6e.tar.gz";
-/// The last one that let a topic have `remote.storage.enable=true`. Its archive has the directory `tiered`.
+/// The last one that let a topic have `remote.storage.enable=true` without a store. Its archive has the directory `tiered`.
 pub const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
 const NODES: [usize; 3] = [1, 2, 3];
 

@@ -19,6 +19,14 @@ BUILT = cache.ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 ZIG = "ziglang==0.15.2"
 # This release of Zig lists what the C library of macOS 11 exports. Later ones list a newer library alone.
 ZIG_WITH_MACOS_11 = "ziglang==0.10.1.post1"
+# A crate names this framework, in code that nothing calls. With no symbols here, a call of it does not link.
+FRAMEWORK = "System/Library/Frameworks/CoreFoundation.framework/CoreFoundation.tbd"
+EMPTY_FRAMEWORK = """--- !tapi-tbd
+tbd-version: 4
+targets: [ x86_64-macos, arm64-macos ]
+install-name: /System/Library/Frameworks/CoreFoundation.framework/Versions/A/CoreFoundation
+...
+"""
 
 
 def is_for_macos(target: str) -> bool:
@@ -42,8 +50,10 @@ def macos_libraries() -> Path:
         for name in ("System", "c", "m", "iconv"):
             shutil.copy(folder / "zig/ziglang/lib/libc/darwin/libSystem.11.tbd", folder / f"usr/lib/lib{name}.tbd")
         shutil.rmtree(folder / "zig")
+        (folder / FRAMEWORK).parent.mkdir(parents=True)
+        (folder / FRAMEWORK).write_text(EMPTY_FRAMEWORK)
 
-    return cache.ensure("macos-libraries", [ZIG_WITH_MACOS_11], install)
+    return cache.ensure("macos-libraries", [ZIG_WITH_MACOS_11, EMPTY_FRAMEWORK], install)
 
 
 def environment(target: str) -> dict[str, str]:
@@ -68,6 +78,7 @@ def environment(target: str) -> dict[str, str]:
     else:
         # Without -S the linker lists the paths of the object files, and the binary's id depends on them.
         flags.append("-Clink-arg=-Wl,-S" if ON_MACOS else "-Clink-arg=-S")
+        flags.append("-Clink-arg=-Wl,-dead_strip_dylibs" if ON_MACOS else "-Clink-arg=-dead_strip_dylibs")
         env["MACOSX_DEPLOYMENT_TARGET"] = macho.MACOS_MIN
         if not ON_MACOS:
             flags.append("-Clinker=rust-lld")

@@ -13,7 +13,8 @@ public class CheckGolden {
     static final List<String> NAMES = List.of(
         "org.apache.kafka.common.message.%sData", "org.apache.kafka.common.message.%s",
         "org.apache.kafka.common.metadata.%s", "org.apache.kafka.coordinator.group.generated.%s",
-        "org.apache.kafka.coordinator.transaction.generated.%s", "org.apache.kafka.coordinator.share.generated.%s");
+        "org.apache.kafka.coordinator.transaction.generated.%s", "org.apache.kafka.coordinator.share.generated.%s",
+        "org.apache.kafka.server.log.remote.metadata.storage.generated.%s");
 
     static Message make(String name) throws Exception {
         for (String pattern : NAMES) {

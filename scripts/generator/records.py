@@ -12,6 +12,7 @@ use crate::codec::*;
 CONTROL = ["EndTxnMarker", "LeaderChangeMessage", "SnapshotHeaderRecord", "SnapshotFooterRecord", "KRaftVersionRecord",
            "VotersRecord"]
 CONSUMER = ["ConsumerProtocolSubscription", "ConsumerProtocolAssignment"]
+REMOTE_LOG = ["RemoteLogSegmentMetadataRecord", "RemoteLogSegmentMetadataUpdateRecord"]
 
 
 def module(title, messages, tail, version):
@@ -40,7 +41,7 @@ def files(jars, version):
     """jars: name -> {message name: Message}. Returns {file name: text}."""
     clients = jars["kafka-clients"]
     pick = lambda names: [clients[n] for n in names]
-    names = ["consumer_protocol", "control", "group", "metadata", "share", "transaction"]
+    names = ["consumer_protocol", "control", "group", "metadata", "remote_log", "share", "transaction"]
     mod = ("//! Codecs of what Kafka keeps in its own logs, one module for each family.\n//!\n"
            f"//! Written by `scripts/generate` from the message schemas of Apache Kafka {version}; do not edit.\n\n"
            "#![allow(missing_docs, clippy::field_reassign_with_default, clippy::nonminimal_bool)]\n\n"
@@ -49,6 +50,7 @@ def files(jars, version):
     families = {
         "consumer_protocol": pick(CONSUMER), "control": pick(CONTROL),
         "group": list(jars["kafka-group-coordinator"].values()), "metadata": list(jars["kafka-metadata"].values()),
+        "remote_log": [jars["kafka-storage"][name] for name in REMOTE_LOG],
         "share": list(jars["kafka-share-coordinator"].values()),
         "transaction": list(jars["kafka-transaction-coordinator"].values())}
     calls = "\n".join(f"            $f!({family}::{m.name});" for family, ms in families.items() for m in ms)
@@ -64,6 +66,7 @@ def files(jars, version):
             "Records of `__transaction_state`.", list(jars["kafka-transaction-coordinator"].values()), version),
         "share.rs": coordinator(
             "Records of `__share_group_state`.", list(jars["kafka-share-coordinator"].values()), version),
+        "remote_log.rs": module("Records of `__remote_log_metadata`.", families["remote_log"], "", version),
         "control.rs": module("Bodies of control records.", pick(CONTROL), "", version),
         "consumer_protocol.rs": module(
             "The consumer protocol that is embedded in JoinGroup and SyncGroup.", pick(CONSUMER), "", version),

@@ -26,6 +26,8 @@ pub const CONSUMER_OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 /// Name of the share coordinator's topic.
 pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
+/// The topic that says which segments are in remote storage. To clients it is no internal one.
+pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
 
 /// Whether clients other than the admin tools must not write to `topic` (`Topic.isInternal`).
 pub fn is_internal_topic(topic: &str) -> bool {

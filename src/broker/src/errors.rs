@@ -47,6 +47,7 @@ pub fn has_log_start_offset(failure: &AppendFailure) -> bool {
 pub fn read(error: &ReadError) -> KafkaError {
     match error {
         ReadError::OutOfRange { .. } => KafkaError::OffsetOutOfRange,
+        ReadError::Remote(_) => KafkaError::OffsetMovedToTieredStorage,
         ReadError::Storage(_) => KafkaError::KafkaStorageError,
         ReadError::Corrupt { .. } => KafkaError::CorruptMessage,
     }

@@ -2,7 +2,7 @@
 //!
 //! Floors, from the top; each uses those below it, never one above (a test reads the `use` lines): [`boot`] (puts a node together and
 //! ends it), [`server`] (sockets to handlers), [`share`] (share groups at leaders),
-//! [`node`] (what handlers share), [`coordinator`] (coordinators), [`replica`]
+//! [`node`] (what handlers share), [`remote`] (tiered storage), [`coordinator`] (coordinators), [`replica`]
 //! (partitions), [`controller`] (metadata and controller), [`limits`] (memory, connections, quotas), [`client`] (connections to other
 //! nodes), [`telemetry`], [`errors`], [`time`] (the clock).
 //!
@@ -17,6 +17,7 @@ pub mod coordinator;
 pub mod errors;
 pub mod limits;
 pub mod node;
+pub mod remote;
 pub mod replica;
 pub mod security;
 pub mod server;

@@ -17,5 +17,6 @@ pub mod metadata;
 pub mod partition;
 pub mod quota;
 pub mod raft;
+pub mod remote_log;
 pub mod share_partition;
 pub mod storage_tool;

@@ -16,6 +16,9 @@ use std::collections::BTreeMap;
 /// Bytes of requests and responses that a node holds at once unless `queued.max.request.bytes` says otherwise.
 pub const DEFAULT_MEMORY_BUDGET_BYTES: u64 = 256 * 1024 * 1024;
 
+/// Ottla's own key among those of the remote storage manager: all that tiered storage needs to be switched on.
+pub const STORAGE_URL: &str = "rsm.config.storage.url";
+
 /// A node's configuration.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {

@@ -319,6 +319,33 @@ const EFFECTIVE_BROKER: &[&str] = &[
     "metadata.log.max.snapshot.interval.ms",
     "controller.performance.sample.period.ms",
     "controller.performance.always.log.threshold.ms",
+    // Tiered storage.
+    "follower.fetch.last.tiered.offset.enable",
+    "log.local.retention.bytes",
+    "log.local.retention.ms",
+    "log.remote.copy.lag.bytes",
+    "log.remote.copy.lag.ms",
+    "remote.fetch.max.wait.ms",
+    "remote.list.offsets.request.timeout.ms",
+    "remote.log.index.file.cache.total.size.bytes",
+    "remote.log.manager.copier.thread.pool.size",
+    "remote.log.manager.copy.max.bytes.per.second",
+    "remote.log.manager.copy.quota.window.num",
+    "remote.log.manager.copy.quota.window.size.seconds",
+    "remote.log.manager.expiration.thread.pool.size",
+    "remote.log.manager.fetch.max.bytes.per.second",
+    "remote.log.manager.fetch.quota.window.num",
+    "remote.log.manager.fetch.quota.window.size.seconds",
+    "remote.log.manager.follower.thread.pool.size",
+    "remote.log.manager.task.interval.ms",
+    "remote.log.metadata.custom.metadata.max.bytes",
+    "remote.log.metadata.manager.class.name",
+    "remote.log.metadata.manager.impl.prefix",
+    "remote.log.reader.max.pending.tasks",
+    "remote.log.reader.threads",
+    "remote.log.storage.manager.class.name",
+    "remote.log.storage.manager.impl.prefix",
+    "remote.log.storage.system.enable",
 ];
 
 const EFFECTIVE_TOPIC: &[&str] = &[
@@ -352,6 +379,13 @@ const EFFECTIVE_TOPIC: &[&str] = &[
     "segment.index.bytes",
     "segment.jitter.ms",
     "segment.ms",
+    "local.retention.bytes",
+    "local.retention.ms",
+    "remote.copy.lag.bytes",
+    "remote.copy.lag.ms",
+    "remote.log.copy.disable",
+    "remote.log.delete.on.disable",
+    "remote.storage.enable",
 ];
 
 const EFFECTIVE_GROUP: &[&str] = &[
@@ -387,7 +421,7 @@ const METRICS: Effect = Effect::NoMeaning("there are no JMX metrics");
 const TELEMETRY: Effect = Effect::NoMeaning(
     "clients are not asked for metrics without a reporter, which is a Java class, as in Kafka without one",
 );
-const TIERED: Effect = Effect::NoEffectYet("tiered storage is not built");
+const BUILT_IN: Effect = Effect::NoMeaning("the plugins of tiered storage are built in");
 const GUARD: Effect = Effect::Refused("guard the cluster");
 const JAVA: Effect = Effect::NoMeaning("names a Java class, which this broker cannot load");
 const THREADS: Effect = Effect::NoMeaning("there are no such threads: one runtime serves everything");
@@ -399,13 +433,6 @@ const PURGATORY: Effect = Effect::NoMeaning("waiting requests are removed at onc
 /// Why the other keys have no effect. The first match holds.
 const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Topic, "preallocate", GROWS),
-    (
-        Scope::Topic,
-        "remote.storage.enable",
-        Effect::NoEffectYet("tiered storage is not built, and a topic with true is offline"),
-    ),
-    (Scope::Topic, "remote.*", TIERED),
-    (Scope::Topic, "local.*", TIERED),
     (Scope::Group, "consumer.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "share.assignor.offload.enable", OFFLOAD),
     (Scope::Group, "streams.assignor.offload.enable", OFFLOAD),
@@ -456,15 +483,20 @@ const REASONS: &[(Scope, &str, Effect)] = &[
         "log.cleaner.io.buffer.size",
         Effect::NoMeaning("a cleaning reads a megabyte at a time, or a batch"),
     ),
-    (Scope::Broker, "log.local.*", TIERED),
-    (Scope::Broker, "log.remote.*", TIERED),
+    (Scope::Broker, "remote.log.storage.manager.class.path", BUILT_IN),
+    (Scope::Broker, "remote.log.metadata.manager.class.path", BUILT_IN),
     (
         Scope::Broker,
-        "remote.log.storage.system.enable",
-        Effect::NoEffectYet("tiered storage is not built, and true stops the start"),
+        "remote.log.metadata.manager.listener.name",
+        Effect::NoMeaning("brokers read and write that topic on inter.broker.listener.name"),
     ),
-    (Scope::Broker, "remote.*", TIERED),
-    (Scope::Broker, "follower.fetch.last.tiered.offset.enable", TIERED),
+    (Scope::Broker, "remote.log.index.file.cache.ttl.ms", Effect::NoMeaning("indexes are cached in memory, by size")),
+    (
+        Scope::Broker,
+        "remote.log.manager.task.retry.*",
+        Effect::NoMeaning("a task that fails is run again at its interval"),
+    ),
+    (Scope::Broker, "remote.log.manager.thread.pool.size", THREADS),
     (Scope::Broker, "fetch.purgatory.purge.interval.requests", PURGATORY),
     (Scope::Broker, "producer.purgatory.purge.interval.requests", PURGATORY),
     (Scope::Broker, "delete.records.purgatory.purge.interval.requests", PURGATORY),

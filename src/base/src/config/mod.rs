@@ -42,7 +42,7 @@ mod validate;
 pub mod value;
 pub mod values;
 
-pub use broker::{BrokerConfig, RACK_AWARE_SELECTOR};
+pub use broker::{BrokerConfig, RACK_AWARE_SELECTOR, STORAGE_URL};
 pub use def::{ConfigDef, Scope, Type};
 pub use effect::Effect;
 pub use layers::{Origin, Settings, Sources, VOLUME_VARIABLE};

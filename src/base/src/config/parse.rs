@@ -26,6 +26,12 @@ impl BrokerConfig {
     fn checked(mut settings: Settings) -> Result<BrokerConfig, ConfigError> {
         let has_broker_id = settings.get("broker.id").is_some();
         populate_synonyms(&mut settings);
+        let tiering = super::keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE.name;
+        if let (Some(url), None) = (settings.get(super::broker::STORAGE_URL), settings.get(tiering))
+            && !url.value.trim().is_empty()
+        {
+            settings.set(tiering, "true", url.origin.without_value());
+        }
         // The sample has no controller listener: Kafka has no such mode, so its table requires one.
         let optional: &[&str] = if settings.has_file { &[] } else { &["controller.listener.names"] };
         let values = Values::parse_with(

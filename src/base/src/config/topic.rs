@@ -68,6 +68,34 @@ pub struct TopicSettings {
     pub message_timestamp_type: TimestampType,
     pub message_timestamp_before_max_ms: i64,
     pub message_timestamp_after_max_ms: i64,
+    /// With `remote.storage.enable`.
+    pub tiering: Option<Tiering>,
+}
+
+/// The keys of a tiered topic, with what −2 and −1 stand for put in. A negative value means no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tiering {
+    /// Segments are uploaded: `remote.log.copy.disable` is false, and the topic is not compacted.
+    pub copies: bool,
+    pub local_retention_ms: i64,
+    pub local_retention_bytes: i64,
+    pub copy_lag_ms: i64,
+    pub copy_lag_bytes: i64,
+}
+
+impl Tiering {
+    fn of(values: &Values, is_compacted: bool) -> Tiering {
+        let or = |key, unset, other| Some(values.long(key)).filter(|value| *value != unset).unwrap_or(other);
+        let local_retention_ms = or("local.retention.ms", -2, values.long("retention.ms"));
+        let local_retention_bytes = or("local.retention.bytes", -2, values.long("retention.bytes"));
+        Tiering {
+            copies: !values.boolean("remote.log.copy.disable") && !is_compacted,
+            local_retention_ms,
+            local_retention_bytes,
+            copy_lag_ms: or("remote.copy.lag.ms", -1, local_retention_ms),
+            copy_lag_bytes: or("remote.copy.lag.bytes", -1, local_retention_bytes),
+        }
+    }
 }
 
 impl TopicSettings {
@@ -122,6 +150,7 @@ impl TopicSettings {
             },
             message_timestamp_before_max_ms: values.long("message.timestamp.before.max.ms"),
             message_timestamp_after_max_ms: values.long("message.timestamp.after.max.ms"),
+            tiering: values.boolean("remote.storage.enable").then(|| Tiering::of(values, has_policy("compact"))),
         }
     }
 

@@ -13,17 +13,8 @@ const SELECTOR: &str = "replica.selector.class";
 
 impl BrokerConfig {
     /// Refuses what this build cannot do but must not ignore: Java classes that are to guard the cluster or to choose
-    /// replicas, and tiered storage.
+    /// replicas.
     pub fn check_supported(&self) -> Result<(), ConfigError> {
-        let tiering = super::keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE;
-        if self.values.of(tiering) {
-            let text = format!(
-                "{0} is true, and this broker has no tiered storage. To start without: --override {0}=false; topics with \
-                 remote.storage.enable=true are then offline, and their files stay as they are",
-                tiering.name
-            );
-            return Err(locate(ConfigError(text), &self.settings, [tiering.name]));
-        }
         let authorizer = self.values.string(AUTHORIZER);
         if !["", STANDARD_AUTHORIZER].contains(&authorizer) {
             let text = format!(

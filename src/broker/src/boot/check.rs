@@ -62,6 +62,9 @@ pub fn check(options: &Options) -> Verdict {
     verdict.role(&config);
     let is_supported = verdict.passes(config.check_supported()).is_some();
     verdict.differences.extend(config.notices().iter().map(ToString::to_string));
+    if let Some(Some(store)) = verdict.passes(super::config::remote_store(&config, &options.environment)) {
+        verdict.facts.push(format!("tiered storage in {store}, which is not asked"));
+    }
     let security = Security::new(&config, &options.environment);
     // A refused authorizer would be told twice.
     let security = if is_supported { verdict.passes(security) } else { security.ok() };
@@ -71,7 +74,9 @@ pub fn check(options: &Options) -> Verdict {
         return verdict;
     };
     verdict.features(&config, found.image());
-    verdict.tiered_topics(&config, found.image());
+    if !config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE) && config.roles.broker {
+        verdict.tiered_topics(&config, found.image());
+    }
     verdict.dynamic_configs(&config, found.image(), security.map(Arc::new));
     if config.roles.controller {
         let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
@@ -165,11 +170,14 @@ impl Verdict {
         }
         if !here.is_empty() {
             let names = listed(&here);
-            self.obstacles.push(format!("Ottla has no tiered storage, and replicas of these topics are here: {names}"));
+            self.obstacles.push(format!(
+                "remote.log.storage.system.enable is false, and replicas of these tiered topics are here: {names}"
+            ));
         }
         if !elsewhere.is_empty() {
             let names = listed(&elsewhere);
-            self.differences.push(format!("these topics are tiered, and must stay on Kafka's brokers: {names}"));
+            self.differences
+                .push(format!("these topics are tiered, and must stay on brokers with tiered storage: {names}"));
         }
     }
 
@@ -194,7 +202,7 @@ impl Verdict {
                 _ if *resource == ConfigResource::broker(config.node_id) => (Scope::Broker, "this node".to_owned()),
                 _ => continue,
             };
-            for key in set.keys().filter(|key| *key != keys::topic::REMOTE_STORAGE_ENABLE) {
+            for key in set.keys() {
                 let reason = match table::find(scope, key).map(|def| def.effect()) {
                     Some(Effect::NoEffectYet(reason) | Effect::NoMeaning(reason)) => reason,
                     Some(Effect::Refused(_)) => REFUSAL,

@@ -3,11 +3,13 @@
 use super::error::{StartError, failed};
 use super::options::Options;
 use crate::node::config::NodeConfig;
+use crate::remote::RemoteLogManager;
 use ottla_base::config::explain::{Explained, explain};
 use ottla_base::config::notices::Notice;
 use ottla_base::config::providers::{self, Machine};
 use ottla_base::config::{BrokerConfig, Settings, Sources};
 use ottla_os::host;
+use ottla_store::Store;
 use std::path::Path;
 use tracing::{info, warn};
 
@@ -75,6 +77,14 @@ pub(super) fn is_quorum_of_one(config: &NodeConfig) -> bool {
         [server] => !config.quorum.auto_join && is_own(server),
         _ => false,
     }
+}
+
+/// The store of tiered storage, if the node has one and all keys for it can be honoured.
+pub(super) fn remote_store(
+    config: &NodeConfig,
+    environment: &[(String, String)],
+) -> Result<Option<Store>, ottla_base::config::ConfigError> {
+    Store::of(config, environment)?.map(|store| RemoteLogManager::check(config).map(|()| store)).transpose()
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::coordinator::{Coordinators, GroupCoordinators, ShareCoordinators, Tra
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
 use crate::node::configs::DynamicMaps;
+use crate::remote::RemoteLogManager;
 use crate::replica::ReplicaManager;
 use crate::replica::fetchers::Fetchers;
 use crate::security::Security;
@@ -37,6 +38,8 @@ pub struct Publisher {
     pub controller: Arc<ControllerHandle>,
     /// The tasks with which followers fetch from their leaders.
     pub fetchers: Arc<Fetchers>,
+    /// With tiered storage.
+    pub remote: Option<Arc<RemoteLogManager>>,
     /// Group coordinators.
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
@@ -180,6 +183,7 @@ impl Publisher {
         self.listeners.reconfigure(&config);
         self.replicas.reconfigure_defaults(&config);
         self.fetchers.reconfigure(&config);
+        self.remote.iter().for_each(|remote| remote.reconfigure(&config));
         self.transactions.reconfigure(&config);
     }
 

@@ -32,6 +32,8 @@ pub struct RunningNode {
     /// Bound addresses by listener.
     pub(super) addresses: Vec<(String, SocketAddr)>,
     pub(super) data: Option<Runtime>,
+    /// That of tiered storage.
+    pub(super) remote: Option<Runtime>,
     pub(super) control: Option<Runtime>,
     pub(super) listeners: Arc<Listeners>,
     pub(super) metadata_source: MetadataSource,
@@ -152,6 +154,10 @@ impl RunningNode {
         self.listeners.close_all();
         self.node.coordinators.iter().for_each(|coordinators| coordinators.unload_all());
         self.node.replicas.stop_cleaning();
+        if let Some(runtime) = self.remote.take() {
+            // A thread of it may hang in the store. It can change no log that is closed.
+            runtime.shutdown_timeout(Duration::from_secs(1));
+        }
         // Nothing appends after this: connections are gone with their runtime.
         for runtime in [self.control.take(), self.data.take()].into_iter().flatten() {
             runtime.shutdown_timeout(Duration::from_secs(5));

@@ -6,7 +6,7 @@
 //! harnesses wait for, the ready file.
 
 use super::binding::{advertise, bind};
-use super::config::load_config;
+use super::config::{load_config, remote_store};
 use super::directories::Directories;
 use super::ephemeral;
 use super::error::{StartError, failed};
@@ -122,6 +122,8 @@ fn start_with(
         info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
     }
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
+    let store = remote_store(&config, &options.environment).map_err(failed)?;
+    let remote = store.as_ref().map(|_| remote_runtime(&options)).transpose()?;
     let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
     let release_rounds = Arc::new(ReleaseRounds::default());
     let data = data_runtime(&options, &release_rounds)?;
@@ -153,6 +155,7 @@ fn start_with(
         registration: &registration,
         control: control.handle(),
         data: data.handle(),
+        remote: store.zip(remote.as_ref().map(|runtime| runtime.handle().clone())),
         rng,
     };
     let mut wired = wiring.wire(config)?;
@@ -197,6 +200,7 @@ fn start_with(
         bootstrap: bootstrap_server(&registration),
         addresses,
         data: Some(data),
+        remote,
         control: Some(control),
         listeners,
         metadata_source: wired.metadata_source,
@@ -289,6 +293,7 @@ fn spawn_background_tasks(
     data.spawn(Arc::clone(&wired.effects).run_removals());
     node.coordinators.iter().cloned().for_each(Coordinators::keep_time);
     data.spawn(coordinators_follow_replication(Arc::clone(node)));
+    node.remote.iter().for_each(|remote| remote.start());
 }
 
 /// Tells the coordinators when followers have moved the high watermarks of their partitions. Runs until dropped.
@@ -320,6 +325,13 @@ fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Resul
         .enable_all()
         .build()
         .map_err(failed)
+}
+
+/// The runtime for tiered storage: a store that hangs is to hold none of the other threads.
+fn remote_runtime(options: &Options) -> Result<Runtime, StartError> {
+    let mut builder = Builder::new_multi_thread();
+    builder.thread_name("remote").on_thread_start(time::thread_start(options.clock.clone()));
+    builder.enable_all().build().map_err(failed)
 }
 
 fn disk(options: &Options) -> Arc<dyn Storage> {

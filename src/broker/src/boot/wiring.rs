@@ -22,6 +22,7 @@ use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::node::configs::DynamicMaps;
 use crate::node::lifecycle::SharedLifecycle;
+use crate::remote::{self, RemoteLogManager};
 use crate::replica::ReplicaManager;
 use crate::replica::effects::EffectRunner;
 use crate::replica::fetchers::Fetchers;
@@ -37,6 +38,7 @@ use ottla_core::broker_lifecycle::BrokerLifecycle;
 use ottla_core::fetch_session::FetchSessions;
 use ottla_registry::machine::RegistryConfig;
 use ottla_registry::settings::Level;
+use ottla_store::Store;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -68,6 +70,8 @@ pub(super) struct Wiring<'a> {
     pub registration: &'a Registration,
     pub control: &'a Handle,
     pub data: &'a Handle,
+    /// With tiered storage: its store, and its runtime.
+    pub remote: Option<(Store, Handle)>,
     pub rng: Rng,
 }
 
@@ -102,7 +106,7 @@ impl Wiring<'_> {
         } else {
             MetadataSource::Observed(self.start_observer(&config, notices.clone())?)
         };
-        let node = Arc::new(self.node(config, replicas, &metadata_source, limits));
+        let node = Arc::new(self.node(config, replicas, &metadata_source, limits)?);
         let publisher = self.publisher(&node);
         let thread = std::thread::Builder::new().name("metadata".into());
         let publisher = thread.spawn(move || publisher.run(&incoming)).map_err(failed)?;
@@ -181,7 +185,7 @@ impl Wiring<'_> {
         replicas: Arc<ReplicaManager>,
         source: &MetadataSource,
         limits: ConnectionLimits,
-    ) -> Node {
+    ) -> Result<Node, StartError> {
         let id = config.node_id;
         let metadata = MetadataCache::new();
         let controller = Arc::new(ControllerHandle::new(
@@ -199,6 +203,11 @@ impl Wiring<'_> {
             runtime: self.data.clone(),
             dialer: Arc::clone(&self.security.brokers),
         };
+        let remote = self.remote.take().map(|(store, runtime)| {
+            let host = Host { runtime, ..host.clone() };
+            let (replicas, controller, rng) = (Arc::clone(&replicas), Arc::clone(&controller), self.rng.fork());
+            RemoteLogManager::new(&config, remote::Parts { store, host, replicas, controller, rng }).map_err(failed)
+        });
         let api_support = Arc::new(ApiSupport::new(&config, &host));
         let share_coordinators =
             ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), self.rng.fork());
@@ -222,8 +231,9 @@ impl Wiring<'_> {
             vec![groups.clone(), transactions.shards.clone(), share_coordinators.clone(), schemas.clone()];
         let budget_bytes = usize::try_from(config.sockets.memory_budget_bytes).unwrap_or(usize::MAX);
         let session_partitions_max = FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES);
-        Node {
+        Ok(Node {
             id,
+            remote: remote.transpose()?,
             cluster_id: self.dirs.cluster_id.clone(),
             clock: Arc::clone(&self.clock),
             skipped: Arc::clone(&self.skipped),
@@ -259,7 +269,7 @@ impl Wiring<'_> {
             redirected_ms: AtomicU64::new(0),
             creating: Arc::default(),
             config,
-        }
+        })
     }
 
     /// The publisher holds the parts that follow the metadata, and not the node itself.
@@ -271,6 +281,7 @@ impl Wiring<'_> {
             Arc::clone(&node.replicas),
             Arc::clone(&node.controller),
             Arc::clone(&node.security.brokers),
+            node.remote.clone().map(|remote| remote as _),
         );
         Publisher {
             node_id: node.id,
@@ -278,6 +289,7 @@ impl Wiring<'_> {
             replicas: Arc::clone(&node.replicas),
             controller: Arc::clone(&node.controller),
             fetchers,
+            remote: node.remote.clone(),
             groups: Arc::clone(&node.groups),
             transactions: Arc::clone(&node.transactions),
             share_coordinators: Arc::clone(&node.share_coordinators),

@@ -11,6 +11,7 @@ mod end_offsets;
 pub mod groups;
 mod markers;
 pub mod persister;
+pub mod producing;
 pub mod re2;
 pub mod schemas;
 pub mod shards;

@@ -20,6 +20,7 @@ use crate::coordinator::{
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;
+use crate::remote::{RemoteLogManager, Source};
 use crate::replica::{Replica, ReplicaManager};
 use crate::security::Security;
 use crate::telemetry::metrics::Metrics;
@@ -30,6 +31,7 @@ use ottla_base::clock::{Clock, Now, Skipped};
 use ottla_base::rng::Rng;
 use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::FetchSessions;
+use ottla_core::log::LogSnapshot;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -66,6 +68,8 @@ pub struct Node {
     pub metadata: Arc<MetadataCache>,
     /// Local replicas.
     pub replicas: Arc<ReplicaManager>,
+    /// With tiered storage.
+    pub remote: Option<Arc<RemoteLogManager>>,
     /// The way to the controller.
     pub controller: Arc<ControllerHandle>,
     /// Group coordinators.
@@ -115,6 +119,14 @@ impl Node {
     /// A client is told that another broker leads what it asked for.
     pub fn sends_on(&self) {
         self.redirected_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);
+    }
+
+    /// Where a reader who takes `max_bytes` at a time finds the records of `log`, a view of `replica`, from `offset` on.
+    pub fn source(&self, replica: &Arc<Replica>, log: &LogSnapshot, offset: i64, max_bytes: u32) -> Source {
+        match &self.remote {
+            Some(remote) if log.is_remote(offset) => remote.source(replica, log, offset, max_bytes as usize),
+            _ => Source::Local(offset),
+        }
     }
 
     /// A local replica by its topic's name: UNKNOWN_TOPIC_OR_PARTITION, or why it is not here.

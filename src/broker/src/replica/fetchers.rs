@@ -44,6 +44,14 @@ const PATIENCE: Duration = Duration::from_millis(100);
 /// A replica that is refused for so long is named in the log, and a fetcher names one no more often.
 const REFUSAL_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Has followers begin behind what their leaders have in remote storage.
+pub trait RemoteStart: std::fmt::Debug + Send + Sync {
+    /// Whether a follower with an empty log leaves out all that is there (KIP-1023).
+    fn skips_tiered(&self) -> bool;
+    /// Returns at once. When it is done, the replica has another position.
+    fn begin(self: Arc<Self>, replica: Arc<Replica>, asked: FetchPosition);
+}
+
 /// What a node's fetchers share.
 #[derive(Debug)]
 pub struct Fetchers {
@@ -58,6 +66,7 @@ pub struct Fetchers {
     replicas: Arc<ReplicaManager>,
     controller: Arc<ControllerHandle>,
     dialer: Arc<Dialer>,
+    remote: Option<Arc<dyn RemoteStart>>,
     state: Mutex<State>,
 }
 
@@ -109,6 +118,7 @@ impl Fetchers {
         replicas: Arc<ReplicaManager>,
         controller: Arc<ControllerHandle>,
         dialer: Arc<Dialer>,
+        remote: Option<Arc<dyn RemoteStart>>,
     ) -> Arc<Fetchers> {
         let int = |key: ottla_base::config::Key<i32>| config.values.of(key);
         let millis = |key| Duration::from_millis(u64::try_from(int(key)).unwrap_or(0));
@@ -128,6 +138,7 @@ impl Fetchers {
             replicas,
             controller,
             dialer,
+            remote,
             state: Mutex::new(State { per_leader: per_leader(config), ..State::default() }),
         })
     }
@@ -432,7 +443,17 @@ impl Fetcher {
                 continue;
             };
             let high_watermark = partition.high_watermark;
-            let follow = match KafkaError::from_code(partition.error) {
+            let error = KafkaError::from_code(partition.error);
+            if let (Some(error), Some(remote)) = (error, &self.shared.remote)
+                && (error == KafkaError::OffsetMovedToTieredStorage
+                    || error == KafkaError::OffsetOutOfRange && asked.fetch_offset == 0 && remote.skips_tiered())
+                && replica.settings().tiering.is_some()
+            {
+                Arc::clone(remote).begin(replica, asked);
+                self.delay(key, error);
+                continue;
+            }
+            let follow = match error {
                 Some(KafkaError::None) => {
                     let throttle = &self.shared.replicas.throttles().follower;
                     if throttle.covers(&replica) {

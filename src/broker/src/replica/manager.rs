@@ -24,6 +24,7 @@ use super::local::{LocalReplicas, TopicReplicas};
 use super::moves::Moves;
 use super::replica::Replica;
 use super::throttles::Throttles;
+use crate::telemetry::metrics::Metrics;
 use ottla_base::clock::Clock;
 use ottla_base::config::{BrokerConfig, TopicDefaults, keys};
 use ottla_base::ids::Uuid;
@@ -252,6 +253,11 @@ impl ReplicaManager {
     /// Partitions of coordinators whose high watermark followers have moved since the last call; waits until there is one.
     pub async fn replicated_coordinators(&self) -> BTreeSet<(Uuid, i32)> {
         self.effects.take_replicated().await
+    }
+
+    /// What the node counts.
+    pub fn metrics(&self) -> &Metrics {
+        &self.effects.metrics
     }
 
     /// Syncs and removals.

@@ -60,5 +60,6 @@ pub fn log_config(settings: &TopicSettings) -> LogConfig {
         timestamp_before_max_ms: settings.message_timestamp_before_max_ms,
         timestamp_after_max_ms: settings.message_timestamp_after_max_ms,
         preallocate: settings.preallocate,
+        tiering: settings.tiering,
     }
 }

@@ -18,7 +18,8 @@ use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::{Slot, Watch};
 use ottla_core::log::moving::MoveError;
 use ottla_core::log::{
-    AppendError, AppendInfo, FlushToken, Log, LogEffect, LogError, Producer, ReadError, StorageError, TxnCheck,
+    AppendError, AppendInfo, EpochCache, FlushToken, Log, LogEffect, LogError, Producer, ReadError, StorageError,
+    TxnCheck,
 };
 use ottla_core::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
@@ -26,6 +27,7 @@ use ottla_core::partition::{
 };
 use parking_lot::Mutex;
 use smallvec::SmallVec;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::oneshot;
@@ -563,6 +565,16 @@ impl Replica {
     /// The leader's log lies from `start` to `end`, and not where it was asked for.
     pub fn on_out_of_range(&self, asked: &FetchPosition, start: i64, end: i64) -> Result<Follow, FollowError> {
         self.following(|partition, now| partition.on_out_of_range(asked, start, end, now))
+    }
+
+    /// See [`Partition::start_behind_remote`].
+    pub fn start_behind_remote(
+        &self,
+        asked: &FetchPosition,
+        remote: Range<i64>,
+        below: (EpochCache, &[u8]),
+    ) -> Result<(), FollowError> {
+        self.following(|partition, now| partition.start_behind_remote(asked, remote, below, now))
     }
 
     /// Cuts the log, as [`Follow::Truncate`] said.

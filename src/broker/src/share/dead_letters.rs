@@ -5,29 +5,23 @@
 
 mod records;
 
-use crate::errors;
+use crate::coordinator::producing::Producer;
 use crate::node::Node;
-use crate::replica::validation::validate;
-use crate::telemetry::metrics::{BatchSize, TopicMeter};
+use crate::remote::Source;
 use crate::time::{self, Instant};
-use bytes::Bytes;
 use ottla_base::config::keys;
 use ottla_base::ids::uuid_to_text;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::coordinator::group::modern::group_setting;
 use ottla_core::coordinator::share_state::SharePartitionKey;
 use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_core::metadata::features::SHARE_VERSION;
 use ottla_core::metadata::{ConfigResource, MetadataImage, TopicImage};
-use ottla_core::partition::{Acks, PartitionAppend};
 use ottla_core::share_partition::DlqRange;
-use ottla_protocol::messages::ProduceRequest;
-use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use records::DlqRecords;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::Semaphore;
 
 /// The first `share.version` with dead letters.
 const SINCE_SHARE_VERSION: i16 = 2;
@@ -38,9 +32,8 @@ const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
 const RETRY_TIME: Duration = Duration::from_secs(15);
 /// Between attempts: at first, and at most.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
-/// For the in-sync replicas, and for the controller.
+/// For the controller, and for remote storage.
 const TIMEOUT_MS: u16 = 30_000;
-const PRODUCE_VERSION: i16 = 13;
 
 /// Batches that are in memory at once.
 static TURNS: Semaphore = Semaphore::const_new(16);
@@ -86,19 +79,26 @@ async fn send_some(node: &Node, letters: &DlqRecords) -> Result<i64, ApiError> {
     let copies = is_true(of_group(&image, &key.group_id, COPY_RECORD));
     let wall_ms = node.data_time().wall_ms;
     let built = match node.replicas.get(key.topic_id, key.partition).filter(|_| copies) {
-        None => letters.batch(None, bytes_max, wall_ms),
+        None => letters.batch(None, None, bytes_max, wall_ms),
         Some(source) => {
-            let letters = letters.clone();
-            let read = move || letters.batch(Some(&source.view().log), bytes_max, wall_ms);
+            let (letters, log) = (letters.clone(), Arc::clone(&source.view().log));
+            let first = letters.ranges.first().map_or(0, |range| range.offsets.first).max(log.log_start_offset);
+            let deadline = Instant::now() + Duration::from_millis(TIMEOUT_MS.into());
+            let window = match &node.remote {
+                Some(remote) if log.is_remote(first) => match remote.source_by(&source, first, deadline).await {
+                    Source::Remote(window) => Some(window),
+                    Source::Local(_) | Source::Pending => None,
+                },
+                _ => None,
+            };
+            let read = move || letters.batch(Some(&log), window.as_deref(), bytes_max, wall_ms);
             tokio::task::spawn_blocking(read).await.ok().flatten()
         }
     };
     let (batch, last_offset) = built.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
     let index = key.partition % i32::try_from(topic.partition_count()).unwrap_or(i32::MAX).max(1);
-    let code = match topic.partition(index).map_or(-1, |partition| partition.leader) {
-        leader if leader == node.id => append(node, &topic, index, batch).await,
-        leader => produce(node, leader, &topic, index, batch).await,
-    };
+    let producer = Producer { node_id: node.id, replicas: &node.replicas, brokers: &node.dead_letter_leaders };
+    let code = producer.send(&topic, index, batch, node.data_time()).await;
     code.map(|()| last_offset).map_err(|error| match error {
         KafkaError::TopicAuthorizationFailed => {
             ApiError::new(error, format!("The principal of broker {} needs WRITE on topic '{}'.", node.id, topic.name))
@@ -151,39 +151,6 @@ async fn create(node: &Node, name: &str) -> Result<(), ApiError> {
     };
     let failure = created.pop().map(|topic| topic.error);
     failure.filter(|it| it.is_failure() && it.error != KafkaError::TopicAlreadyExists).map_or(Ok(()), Err)
-}
-
-/// To a partition that this node leads, by the rules for any producer.
-async fn append(node: &Node, topic: &TopicImage, index: i32, records: Bytes) -> Result<(), KafkaError> {
-    let replica = node.replicas.get(topic.id, index).ok_or(KafkaError::NotLeaderOrFollower)?;
-    replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
-    let validated = validate(&replica, &replica.settings(), &records, PRODUCE_VERSION, node.data_time()).await;
-    let validated = validated.ok_or(KafkaError::UnknownServerError)?.map_err(|error| error_of(error.code.code()))?;
-    let batch = AppendBatch { header: validated.header, pinned: validated.payload.len(), records: validated.payload };
-    let (size, (token, appended)) = (BatchSize::of(&batch), oneshot::channel());
-    let (origin, txn) = (AppendOrigin::Client, TxnCheck::None);
-    replica.append(PartitionAppend { batches: [batch].into(), origin, txn, acks: Acks::All, token }).await;
-    match time::timeout(Duration::from_millis(TIMEOUT_MS.into()), appended).await {
-        Ok(Ok(result)) => result.map(|_| replica.meters.appended(size)).map_err(|failure| errors::append(&failure)),
-        Ok(Err(_)) | Err(_) => Err(KafkaError::RequestTimedOut),
-    }
-}
-
-async fn produce(node: &Node, leader: i32, topic: &TopicImage, index: i32, records: Bytes) -> Result<(), KafkaError> {
-    let partition = PartitionProduceData::default().with_index(index).with_records(Some(records));
-    let topic = TopicProduceData::default().with_topic_id(topic.id).with_partition_data(vec![partition]);
-    let request =
-        ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS.into()).with_topic_data(vec![topic]);
-    let response = node.dead_letter_leaders.ask(leader, &request, PRODUCE_VERSION..=PRODUCE_VERSION).await?;
-    let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
-    match partition.map_or(KafkaError::UnknownServerError, |partition| error_of(partition.error_code)) {
-        KafkaError::None => Ok(()),
-        error => Err(error),
-    }
-}
-
-fn error_of(code: i16) -> KafkaError {
-    KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)
 }
 
 /// Empty if it is not set.

@@ -7,6 +7,7 @@ use crate::coordinator::persister;
 use crate::node::Node;
 use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
+use crate::time::Instant;
 use ottla_core::coordinator::share_state::ShareState;
 use ottla_core::errors::{ApiError, KafkaError};
 use ottla_core::partition::PartitionView;
@@ -45,7 +46,7 @@ pub(super) async fn state(
         persister::initialize(node, key, state.state_epoch, state.start_offset).await.map_err(told)?;
     }
     if is_new {
-        state.start_offset = first_offset(node, replica, &key.group_id)?;
+        state.start_offset = first_offset(node, replica, &key.group_id).await?;
     }
     if is_new || is_cut {
         persister::write(node, key, state.as_update(leader_epoch)).await.map_err(told)?;
@@ -54,7 +55,7 @@ pub(super) async fn state(
 }
 
 /// Where a group begins that has never read this partition.
-fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Result<i64, KafkaError> {
+async fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Result<i64, KafkaError> {
     let view = replica.view();
     let time = match Reset::of_group(&node.metadata.image(), group_id) {
         Reset::Earliest => return Ok(view.log.log_start_offset),
@@ -63,8 +64,16 @@ fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Result<i
         Reset::Latest => return Ok(view.log.high_watermark),
         Reset::Ago(ms) => node.data_time().wall_ms.saturating_sub(ms).max(0),
     };
-    let found = view.log.offset_for_timestamp(time);
-    let found = found.map_err(|error| node.replicas.report_read(replica, view.log.log_start_offset, &error))?;
+    let start = view.log.log_start_offset;
+    let found = match node.remote.as_ref().filter(|_| view.log.is_remote(start)) {
+        Some(remote) => {
+            let found = remote.search(replica, time).found_by(Instant::now() + remote.list_offsets_time_max()).await;
+            found.map_err(|_| KafkaError::OffsetNotAvailable)?
+        }
+        None => {
+            view.log.offset_for_timestamp(time).map_err(|error| node.replicas.report_read(replica, start, &error))?
+        }
+    };
     found.map(|it| it.offset).filter(|offset| *offset < view.log.high_watermark).ok_or(KafkaError::OffsetNotAvailable)
 }
 

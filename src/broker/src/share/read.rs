@@ -3,12 +3,17 @@
 use super::partitions::run_effects;
 use crate::node::Node;
 use crate::node::shares::{Phase, SharePartitionHandle};
+use crate::remote::Source;
 use crate::replica::Replica;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::{FetchPlan, ReadError};
 use ottla_core::partition::{PartitionView, ReadBound};
 use ottla_core::share_partition::{AcquireRequest, Acquired, LogBatch, Settings, SharePartition, Span};
+use ottla_record::batch::BatchHeader;
 use std::sync::Arc;
+
+/// What is loaded from remote storage at a time.
+const REMOTE_BYTES: u32 = 1 << 20;
 
 /// What a member has got of one partition.
 #[derive(Debug, Default)]
@@ -48,7 +53,7 @@ impl Reading<'_> {
             }
             return Ok(Taken::default());
         };
-        let taken = self.read(partition, next, view);
+        let taken = self.read(partition, next, replica, view);
         run_effects(self.node, handle, state, self.settings);
         let taken = taken.map_err(|error| self.node.replicas.report_read(replica, next, &error))?;
         self.wanted.max_records -= taken.acquired.iter().map(|it| it.offsets.count()).sum::<i64>();
@@ -57,16 +62,34 @@ impl Reading<'_> {
         Ok(taken)
     }
 
-    fn read(&self, partition: &mut SharePartition, next: i64, view: &PartitionView) -> Result<Taken, ReadError> {
+    fn read(
+        &self,
+        partition: &mut SharePartition,
+        next: i64,
+        replica: &Arc<Replica>,
+        view: &PartitionView,
+    ) -> Result<Taken, ReadError> {
         let (log, settings) = (&view.log, self.settings);
         let max_bytes = u32::try_from(self.max_bytes).unwrap_or(u32::MAX);
-        let plan = log.read(next, max_bytes, view.bound(settings.bound), self.is_first)?;
-        let headers = log.headers(&plan, next, partition.reach(next, &self.wanted, settings))?;
-        let aborted = match headers.last() {
-            Some(last) if settings.bound == ReadBound::LastStableOffset => {
-                log.aborted_transactions(next, last.next_offset())?
+        let (bound, reach) = (view.bound(settings.bound), partition.reach(next, &self.wanted, settings));
+        let is_committed = settings.bound == ReadBound::LastStableOffset;
+        // A member takes few records at a time, whatever bytes it allows.
+        let (plan, headers, aborted) = match self.node.source(replica, log, next, max_bytes.min(REMOTE_BYTES)) {
+            Source::Local(offset) => {
+                let plan = log.read(offset, max_bytes, bound, self.is_first)?;
+                let headers = log.headers(&plan, next, reach)?;
+                let end = headers.last().filter(|_| is_committed).map(BatchHeader::next_offset);
+                let aborted = end.map(|end| log.aborted_transactions(next, end)).transpose()?;
+                (plan, headers, aborted.unwrap_or_default())
             }
-            _ => Vec::new(),
+            Source::Remote(window) => {
+                let (plan, end) = window.read(next, max_bytes, bound, self.is_first);
+                let end = end.min(next.max(plan.base_offset).saturating_add(reach));
+                let headers = window.batches(next).map(|(header, _)| header);
+                let headers = headers.take_while(|header| plan.size > 0 && header.base_offset < end).collect();
+                (plan, headers, if is_committed { window.aborted_in(next..i64::MAX) } else { Vec::new() })
+            }
+            Source::Pending => return Ok(Taken::default()),
         };
         let mut batches = Vec::<LogBatch>::with_capacity(headers.len());
         for header in &headers {

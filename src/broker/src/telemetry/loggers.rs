@@ -102,6 +102,7 @@ const LOGGERS: &[(&str, &str)] = &[
     ("org.apache.kafka.image.loader.MetadataLoader", "ottla_core::metadata"),
     ("org.apache.kafka.raft.KafkaRaftClient", "ottla_core::raft"),
     ("org.apache.kafka.raft.KafkaRaftClient", "raft"),
+    ("org.apache.kafka.server.log.remote.storage.RemoteLogManager", "ottla_broker::remote"),
     ("org.apache.kafka.server.logger.LoggingController", "ottla_broker::telemetry"),
     ("org.apache.kafka.storage.internals.log.UnifiedLog", "ottla_core::log"),
     // Kafka's own log4j2.yaml declares these, and so runbooks set their levels.

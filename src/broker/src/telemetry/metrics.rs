@@ -29,12 +29,22 @@ pub enum TopicMeter {
     FailedProduceRequests,
     TotalFetchRequests,
     FailedFetchRequests,
+    RemoteCopyBytes,
+    RemoteCopyRequests,
+    RemoteCopyErrors,
+    RemoteFetchBytes,
+    RemoteFetchRequests,
+    RemoteFetchErrors,
+    RemoteDeleteRequests,
+    RemoteDeleteErrors,
+    BuildRemoteLogAuxStateRequests,
+    BuildRemoteLogAuxStateErrors,
 }
 
-const TOPIC_METERS: usize = 8;
+const TOPIC_METERS: usize = 18;
 
 impl TopicMeter {
-    pub const ALL: [TopicMeter; TOPIC_METERS] = [
+    pub const LOCAL: [TopicMeter; 8] = [
         Self::MessagesIn,
         Self::BytesIn,
         Self::BytesOut,
@@ -43,6 +53,19 @@ impl TopicMeter {
         Self::FailedProduceRequests,
         Self::TotalFetchRequests,
         Self::FailedFetchRequests,
+    ];
+    /// Those that exist only with tiered storage.
+    pub const REMOTE: [TopicMeter; 10] = [
+        Self::RemoteCopyBytes,
+        Self::RemoteCopyRequests,
+        Self::RemoteCopyErrors,
+        Self::RemoteFetchBytes,
+        Self::RemoteFetchRequests,
+        Self::RemoteFetchErrors,
+        Self::RemoteDeleteRequests,
+        Self::RemoteDeleteErrors,
+        Self::BuildRemoteLogAuxStateRequests,
+        Self::BuildRemoteLogAuxStateErrors,
     ];
 }
 
@@ -161,6 +184,15 @@ impl Metrics {
             if let Some(meter) = usize::try_from(kind - 1).ok().and_then(|at| self.share_acknowledgements.get(at)) {
                 meter.mark(usize::try_from(offsets.last.saturating_sub(offsets.first)).map_or(0, |more| more + 1));
             }
+        }
+    }
+
+    /// Counts for a topic that may have no replica here, or be deleted: then for the node alone.
+    pub fn mark_topic(&self, id: Uuid, meter: TopicMeter, count: usize) {
+        let mut topics = self.topics.lock();
+        match topics.by_id.get(&id) {
+            Some((_, meters)) => meters.mark(meter, count),
+            None => topics.deleted[meter as usize] += count as u64,
         }
     }
 

@@ -271,7 +271,8 @@ impl ControllerCore {
 
     /// Takes a message of another voter. One that does not fit is dropped.
     pub fn step(&mut self, message: PeerMessage, now: Now) -> Result<(), ControllerError> {
-        let is_inherited = |snapshot: &PeerSnapshot| inheritance::end_offset_of(snapshot.index, snapshot.term).is_some();
+        let is_inherited =
+            |snapshot: &PeerSnapshot| inheritance::end_offset_of(snapshot.index, snapshot.term).is_some();
         if message.snapshot.as_ref().is_some_and(|snapshot| self.node.is_inheriting() || is_inherited(snapshot)) {
             self.keep_inherited_state(now)?;
         }

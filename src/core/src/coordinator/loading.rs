@@ -42,7 +42,7 @@ impl LoadError {
     /// another node. What is wrong in the log stays so.
     pub fn passes(&self) -> bool {
         match self {
-            LoadError::Read(_, ReadError::Storage(_) | ReadError::OutOfRange { .. }) => true,
+            LoadError::Read(_, ReadError::Storage(_) | ReadError::OutOfRange { .. } | ReadError::Remote(_)) => true,
             LoadError::Read(_, ReadError::Corrupt { .. }) | LoadError::Batch(..) | LoadError::Record(..) => false,
         }
     }

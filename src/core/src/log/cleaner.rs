@@ -126,7 +126,7 @@ impl Candidate {
         checkpoint: Option<i64>,
         now_ms: i64,
     ) -> Result<Candidate, ReadError> {
-        let start = log.log_start_offset;
+        let start = log.local_start_offset;
         let checkpoint = checkpoint.unwrap_or(start);
         let reset_checkpoint = checkpoint < start || checkpoint > log.log_end_offset;
         let first_dirty_offset = if reset_checkpoint { start } else { checkpoint };

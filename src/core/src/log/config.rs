@@ -1,6 +1,7 @@
 //! The topic configuration that a log obeys, parsed to numbers. Defaults are Kafka's; the broker's table of
 //! definitions is elsewhere.
 
+use ottla_base::config::topic::Tiering;
 use ottla_record::batch::TimestampType;
 
 /// Numbers of the topic keys. Milliseconds and bytes.
@@ -48,6 +49,8 @@ pub struct LogConfig {
     pub timestamp_after_max_ms: i64,
     /// `preallocate`. Accepted without effect: files grow as they are written.
     pub preallocate: bool,
+    /// With `remote.storage.enable`: the log may start below its first segment.
+    pub tiering: Option<Tiering>,
 }
 
 impl Default for LogConfig {
@@ -74,6 +77,7 @@ impl Default for LogConfig {
             timestamp_before_max_ms: i64::MAX,
             timestamp_after_max_ms: 3_600_000,
             preallocate: false,
+            tiering: None,
         }
     }
 }
@@ -86,6 +90,11 @@ impl LogConfig {
         } else {
             self.segment_ms
         }
+    }
+
+    /// The keys of tiering, while segments are uploaded.
+    pub fn copying(&self) -> Option<Tiering> {
+        self.tiering.filter(|tiering| tiering.copies)
     }
 
     /// Entries that fit the offset index.

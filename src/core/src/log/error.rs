@@ -205,7 +205,7 @@ impl ReadError {
     pub fn storage(&self) -> Option<&StorageError> {
         match self {
             ReadError::Storage(error) => Some(error),
-            ReadError::OutOfRange { .. } | ReadError::Corrupt { .. } => None,
+            ReadError::OutOfRange { .. } | ReadError::Remote(_) | ReadError::Corrupt { .. } => None,
         }
     }
 }
@@ -300,6 +300,9 @@ pub enum ReadError {
         /// One past the last.
         log_end_offset: i64,
     },
+    /// OFFSET_MOVED_TO_TIERED_STORAGE.
+    #[error("offset {0} is in remote storage only")]
+    Remote(i64),
     /// KAFKA_STORAGE_ERROR.
     #[error(transparent)]
     Storage(#[from] StorageError),

@@ -106,8 +106,9 @@ impl Log {
             segments: Arc::new(loaded.segments),
             active: Active::default(),
             log_start_offset,
+            copied_end: 0,
             log_end_offset: loaded.log_end_offset,
-            high_watermark: log_start_offset,
+            high_watermark: log_start_offset.max(loaded.first_base_offset),
             flushed_end_offset: loaded.recovery_point.max(loaded.first_base_offset),
             recovery_point: loaded.recovery_point.max(loaded.first_base_offset),
             last_flush_mono_ms: now.mono_ms,
@@ -272,7 +273,8 @@ impl Loader<'_> {
             self.params.recovery_point.min(log_end_offset)
         };
         let first = segments.first().map_or(start, |s| s.base_offset);
-        let (log_start_offset, first_base_offset) = (start.max(first), first);
+        // What a tiered log has below its first segment is in remote storage (KAFKA-15351).
+        let log_start_offset = if self.config.tiering.is_some() { start } else { start.max(first) };
         epochs.truncate_from_end(log_end_offset);
         epochs.truncate_from_start(start);
         epochs_changed |= epochs != before;
@@ -290,7 +292,7 @@ impl Loader<'_> {
         }
         Ok(Loaded {
             segments,
-            first_base_offset,
+            first_base_offset: first,
             log_start_offset,
             log_end_offset,
             recovery_point,

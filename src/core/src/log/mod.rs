@@ -8,7 +8,7 @@
 //! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
 //! - Damage: `reader` and `walk` (stepping over it), `damage` (where a log goes on behind it), `damaged_markers` and
 //!   `abort_check` (transactions whose marker or index entry is damaged).
-//! - [`cleaner`] (compaction) and [`moving`] (to another log directory).
+//! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote storage).
 //!
 //! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the
 //! owner publishes. Writes go to the page cache inline. What may block for long leaves as a [`LogEffect`]: syncs (whose
@@ -22,8 +22,7 @@
 //!   costs the batch that it is in.
 //! - Messages of formats 0 and 1 stay as they are until they are compacted; nothing writes any.
 //!
-//! Deliberately absent: tiered storage, splitting of segments whose offsets overflow
-//! (KAFKA-6264; such a log is reported as corrupt).
+//! Deliberately absent: splitting of segments whose offsets overflow (KAFKA-6264; such a log is reported as corrupt).
 
 mod abort_check;
 pub mod append;
@@ -51,6 +50,7 @@ mod roll;
 mod segment;
 pub mod snapshot;
 mod tail;
+mod tiering;
 pub mod topic_id;
 mod truncation;
 mod txn_index;
@@ -82,8 +82,13 @@ pub use load::OpenParams;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
 pub use tail::TailCache;
+pub use tiering::{ClosedSegment, SegmentData};
 pub use txn_index::AbortedTxn;
 pub use verification::{Producer, TxnCheck, VerificationGuard};
+pub(crate) use {
+    index::{OffsetEntry, TimeEntry},
+    snapshot::first_record,
+};
 
 use crate::invariant::Violation;
 use cleaner::Guard;
@@ -139,6 +144,8 @@ pub struct Log {
     segments: Arc<Vec<Arc<Segment>>>,
     active: Active,
     log_start_offset: i64,
+    /// Remote storage has everything from the local start up to here.
+    copied_end: i64,
     log_end_offset: i64,
     high_watermark: i64,
     /// All records below this offset are synced.
@@ -199,6 +206,9 @@ impl Log {
         if !config.compact {
             // Nothing more goes because of its key.
             self.abort_cleaning();
+        }
+        if config.tiering.is_some() != self.config.tiering.is_some() {
+            self.give_up_remote();
         }
         self.config = config;
     }
@@ -269,7 +279,7 @@ impl Log {
 
     /// Takes note of the high watermark, clamped to the log. Returns what it became.
     pub fn set_high_watermark(&mut self, high_watermark: i64) -> i64 {
-        let clamped = high_watermark.max(self.log_start_offset).min(self.log_end_offset);
+        let clamped = high_watermark.max(self.local_start_offset()).min(self.log_end_offset);
         if clamped != self.high_watermark {
             self.high_watermark = clamped;
             self.producers.on_high_watermark(clamped);
@@ -296,6 +306,7 @@ impl Log {
             active_size: self.active.size,
             tail: self.tail.clone(),
             log_start_offset: self.log_start_offset,
+            local_start_offset: self.local_start_offset(),
             log_end_offset: self.log_end_offset,
             high_watermark: self.high_watermark,
             last_stable_offset: self.last_stable_offset(),

@@ -105,7 +105,12 @@ impl FutureLog {
     /// this view.
     pub fn copy(&mut self, current: &LogSnapshot, now: Now) -> Result<u64, MoveError> {
         self.align(current, now)?;
-        if self.log.log_end_offset < current.log_start_offset {
+        let (start, local_start) = (current.log_start_offset, current.local_start_offset);
+        if start < local_start && (self.log.log_end_offset < local_start || self.log.log_start_offset > start) {
+            // A transaction that began in remote storage may be aborted in what is copied.
+            let producers = current.producers_at(local_start).map_err(MoveError::Source)?;
+            self.log.start_behind_remote(start..local_start, (*current.epochs).clone(), &producers, now)?;
+        } else if self.log.log_end_offset < current.log_start_offset {
             self.log.truncate_fully_and_start_at(current.log_start_offset, None, now)?;
         }
         let copied = self.copy_batches(current, now)?;

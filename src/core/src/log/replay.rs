@@ -71,7 +71,11 @@ fn index_of(segments: &[Arc<Segment>], offset: i64) -> usize {
 }
 
 /// Replays a segment's batches from the state's end up to `end`.
-fn replay_segment(producers: &mut ProducerStateManager, segment: &Segment, end: i64) -> Result<(), ReadError> {
+pub(super) fn replay_segment(
+    producers: &mut ProducerStateManager,
+    segment: &Segment,
+    end: i64,
+) -> Result<(), ReadError> {
     let (size, label) = (segment.size(), segment.files.label());
     let Some(first) = segment.position_of(producers.map_end_offset(), size)? else { return Ok(()) };
     let mut scan = segment.scan(first, size)?;

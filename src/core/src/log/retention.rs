@@ -36,7 +36,8 @@ impl Log {
     }
 
     /// Deletes the segments below the log start offset and, with `cleanup.policy=delete`, those beyond
-    /// `retention.bytes` or `retention.ms`. Segments that reach above the high watermark stay. Returns how many were
+    /// `retention.bytes` or `retention.ms`; of a log that is copied to remote storage, those that are there and beyond
+    /// `local.retention.*`. Segments that reach above the high watermark stay. Returns how many were
     /// deleted. A log without an append since the last call also releases its files and memory.
     pub fn delete_old_segments(&mut self, now: Now) -> Result<usize, LogError> {
         let deleted = self.delete_by_retention(now);
@@ -56,10 +57,12 @@ impl Log {
         }
         let start = self.log_start_offset;
         let mut deleted = self.delete_while(now, |_, next| Ok(next.is_some_and(|base| base <= start)))?;
-        if !self.config.delete {
-            return Ok(deleted);
-        }
-        let limit = u64::try_from(self.config.retention_bytes).ok();
+        let (retention_bytes, retention_ms) = match self.config.copying() {
+            Some(tiering) => (tiering.local_retention_bytes, tiering.local_retention_ms),
+            None if self.config.delete => (self.config.retention_bytes, self.config.retention_ms),
+            None => return Ok(deleted),
+        };
+        let limit = u64::try_from(retention_bytes).ok();
         let size: u64 = self.segments.iter().map(|s| s.size()).sum();
         if let Some(mut excess) = limit.and_then(|limit| size.checked_sub(limit)) {
             deleted += self.delete_while(now, |segment, _| {
@@ -70,8 +73,7 @@ impl Log {
                 Ok(fits)
             })?;
         }
-        if self.config.retention_ms >= 0 {
-            let retention_ms = self.config.retention_ms;
+        if retention_ms >= 0 {
             deleted += self.delete_while(now, |segment, _| {
                 Ok(now.wall_ms.saturating_sub(segment.ages_from_ms()?) > retention_ms)
             })?;
@@ -85,7 +87,8 @@ impl Log {
         now: Now,
         mut condition: impl FnMut(&Segment, Option<i64>) -> Result<bool, StorageError>,
     ) -> Result<usize, LogError> {
-        let mut count = 0;
+        let (mut count, mut awaits_roll) = (0, false);
+        let is_copied = self.config.copying().is_some();
         for (index, segment) in self.segments.iter().enumerate() {
             let next = self.segments.get(index + 1).map(|s| s.base_offset);
             let upper_bound = next.unwrap_or(self.log_end_offset);
@@ -95,7 +98,18 @@ impl Log {
             {
                 break;
             }
+            if is_copied && upper_bound > self.copied_end.max(self.log_start_offset) {
+                awaits_roll = next.is_none();
+                break;
+            }
             count += 1;
+        }
+        if awaits_roll {
+            // Only closed segments are uploaded.
+            match self.roll(None, now) {
+                Err(error) if error.is_disk_full() => {}
+                rolled => rolled?,
+            }
         }
         if count == 0 {
             return Ok(0);
@@ -111,9 +125,11 @@ impl Log {
         }
         let Some(new_start) = self.segments.get(count).map(|s| s.base_offset) else { return Ok(0) };
         // The log start offset moves first, so that no reader looks for records that are about to go.
-        if new_start > self.log_start_offset {
+        if new_start > self.log_start_offset && !is_copied {
             self.increment_log_start_offset(new_start)?;
         }
+        // The log start offset does not say that these are gone, so after a power cut they would be taken for whole.
+        let must_stay_away = is_copied && self.flushed_end_offset < new_start;
         self.recovery_point = self.recovery_point.max(new_start);
         self.flushed_end_offset = self.flushed_end_offset.max(new_start);
         let segments = Arc::make_mut(&mut self.segments);
@@ -121,6 +137,9 @@ impl Log {
         let removed = std::mem::replace(segments, rest);
         self.snapshot = None;
         self.delete_segments(&removed, now)?;
+        if must_stay_away {
+            self.files.storage.sync_dir(&self.files.dir()).map_err(|error| self.files.error("", error))?;
+        }
         let bases: Vec<i64> = removed.iter().map(|s| s.base_offset).collect();
         tracing::info!("[LocalLog partition={}] Deleting segments {bases:?}", self.label);
         Ok(count)

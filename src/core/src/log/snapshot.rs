@@ -26,6 +26,8 @@ pub struct LogSnapshot {
     pub(crate) tail: Arc<Tail>,
     /// First offset that may be read.
     pub log_start_offset: i64,
+    /// First offset that may be read from the segments. What lies below is in remote storage.
+    pub local_start_offset: i64,
     /// One past the last offset.
     pub log_end_offset: i64,
     /// What consumers may read up to.
@@ -140,6 +142,9 @@ impl LogSnapshot {
                 log_start_offset: self.log_start_offset,
                 log_end_offset: self.log_end_offset,
             });
+        }
+        if fetch_offset < self.local_start_offset {
+            return Err(ReadError::Remote(fetch_offset));
         }
         let upper_bound = upper_bound.min(self.log_end_offset);
         if fetch_offset >= upper_bound {
@@ -291,7 +296,7 @@ impl LogSnapshot {
             return Ok(Some(0));
         }
         let (a, b) = (segment(from), if to >= self.log_end_offset { self.segments.len() - 1 } else { segment(to) });
-        if a != b {
+        if a != b || self.is_remote(from) {
             return Ok(None);
         }
         let size = self.size_of(a);
@@ -302,6 +307,11 @@ impl LogSnapshot {
     pub fn segment_base_offset(&self, offset: i64) -> i64 {
         let index = self.segments.partition_point(|s| s.base_offset <= offset).saturating_sub(1);
         self.segments.get(index).map_or(0, |s| s.base_offset)
+    }
+
+    /// Whether `offset` is in the log, and in remote storage only.
+    pub fn is_remote(&self, offset: i64) -> bool {
+        (self.log_start_offset..self.local_start_offset).contains(&offset)
     }
 
     /// Base offset of the first segment.
@@ -356,6 +366,11 @@ impl LogSnapshot {
     pub fn earliest(&self) -> TimestampAndOffset {
         let epoch = self.epochs.earliest().filter(|e| e.start_offset <= self.log_start_offset).map(|e| e.epoch);
         TimestampAndOffset { timestamp: -1, offset: self.log_start_offset, leader_epoch: epoch }
+    }
+
+    /// An offset with its epoch, as ListOffsets answers those of tiered storage.
+    pub fn with_epoch(&self, offset: i64) -> TimestampAndOffset {
+        TimestampAndOffset { timestamp: -1, offset, leader_epoch: self.epochs.epoch_for_offset(offset) }
     }
 
     /// ListOffsets -1, for a follower: where the log ends.
@@ -417,24 +432,34 @@ impl LogSnapshot {
             let mut bytes = vec![0; batch.header.size_in_bytes()];
             let file = segment.log_file().map_err(|e| segment.error(e))?;
             file.read_exact_at(&mut bytes, batch.position).map_err(|e| segment.error(e))?;
-            let corrupt = |e: BatchError| segment.corrupt(batch.position, e.to_string());
-            if batch.header.is_legacy() {
-                bytes = legacy::upgrade(&bytes, MAX_DECOMPRESSED_BYTES).map_err(corrupt)?.into();
-            }
-            let header = BatchHeader::parse(&bytes).map_err(corrupt)?;
-            // Only a piece is in memory at a time, so what Kafka has taken may be larger than what is taken here.
-            let mut records = RecordStream::new(&bytes, usize::MAX).map_err(corrupt)?;
-            while let Some(record) = records.next_meta() {
-                let record = record.map_err(corrupt)?;
-                let offset = header.record_offset(record.offset_delta);
-                let timestamp = header.record_timestamp(record.timestamp_delta);
-                if record_matches(offset, timestamp) {
-                    let epoch = header.partition_leader_epoch;
-                    let leader_epoch = (epoch >= 0).then_some(epoch);
-                    return Ok(Some(TimestampAndOffset { timestamp, offset, leader_epoch }));
-                }
+            let found = first_record(&batch.header, &bytes, &record_matches);
+            if let Some(found) = found.map_err(|error| segment.corrupt(batch.position, error.to_string()))? {
+                return Ok(Some(found));
             }
         }
         Ok(None)
     }
+}
+
+/// The first record of a stored batch whose offset and timestamp match.
+pub(crate) fn first_record(
+    stored: &BatchHeader,
+    batch: &[u8],
+    matches: &dyn Fn(i64, i64) -> bool,
+) -> Result<Option<TimestampAndOffset>, BatchError> {
+    let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, MAX_DECOMPRESSED_BYTES)).transpose()?;
+    let batch = upgraded.as_deref().unwrap_or(batch);
+    let header = BatchHeader::parse(batch)?;
+    // Only a piece is in memory at a time, so what Kafka has taken may be larger than what is taken here.
+    let mut records = RecordStream::new(batch, usize::MAX)?;
+    while let Some(record) = records.next_meta() {
+        let record = record?;
+        let offset = header.record_offset(record.offset_delta);
+        let timestamp = header.record_timestamp(record.timestamp_delta);
+        if matches(offset, timestamp) {
+            let epoch = header.partition_leader_epoch;
+            return Ok(Some(TimestampAndOffset { timestamp, offset, leader_epoch: (epoch >= 0).then_some(epoch) }));
+        }
+    }
+    Ok(None)
 }

@@ -2,11 +2,13 @@
 //!
 //! A truncation that fails halfway takes the log offline: only opening it again can tell what its files hold.
 
-use super::Log;
 use super::error::{LogError, ReadError, StorageError, check_offset, log_error_of_read};
-use super::files::{INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists};
+use super::files::{
+    INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists,
+};
 use super::replay::restore_producer_state;
 use super::segment::{BatchPosition, Segment};
+use super::{EpochCache, Log};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 
@@ -48,6 +50,7 @@ impl Log {
     fn truncate_within(&mut self, offset: i64, now: Now) -> Result<(), LogError> {
         self.abort_cleaning();
         self.generation += 1;
+        self.copied_end = 0;
         self.lower_recovery_point(offset);
         self.tail.clear();
         let keep = self.segments.partition_point(|s| s.base_offset <= offset);
@@ -128,22 +131,51 @@ impl Log {
         log_start_offset: Option<i64>,
         now: Now,
     ) -> Result<(), LogError> {
+        self.truncate_fully(offset, log_start_offset, None, now)
+    }
+
+    /// The same; the log then knows the leader epochs and the producers (as a snapshot's bytes) of what lies below `offset`.
+    pub(super) fn truncate_fully(
+        &mut self,
+        offset: i64,
+        log_start_offset: Option<i64>,
+        below: Option<(EpochCache, &[u8])>,
+        now: Now,
+    ) -> Result<(), LogError> {
         self.check_online()?;
         check_offset(&self.label, offset)?;
         self.abort_cleaning();
         self.generation += 1;
-        let result = self.restart_at(offset, log_start_offset, now);
+        self.copied_end = 0;
+        let result = self.restart_at(offset, log_start_offset, below, now);
         self.finish_truncation(&result);
         result
     }
 
-    fn restart_at(&mut self, offset: i64, log_start_offset: Option<i64>, now: Now) -> Result<(), LogError> {
+    fn restart_at(
+        &mut self,
+        offset: i64,
+        log_start_offset: Option<i64>,
+        below: Option<(EpochCache, &[u8])>,
+        now: Now,
+    ) -> Result<(), LogError> {
         self.tail.clear();
         let removed = std::mem::take(&mut self.segments);
         self.delete_segments(&removed, now)?;
         // The old checkpoint would mislead, and the disk may have no room for a new one.
         let epochs = self.files.path(LEADER_EPOCH_CHECKPOINT);
         remove_if_exists(self.files.storage.as_ref(), &epochs).map_err(|e| StorageError::new(&epochs, e))?;
+        if let Some((epochs, producers)) = &below {
+            // A start that finds no segment discards these, and one that finds the segment finds them too.
+            let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
+            cleared.map_err(|e| self.files.error("producer snapshot", e))?;
+            self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.files.error("", e))?;
+            let (epochs, snapshot) = (epochs.encode(), file_name(offset, SNAPSHOT_SUFFIX));
+            for (name, content) in [(LEADER_EPOCH_CHECKPOINT, epochs.as_bytes()), (&snapshot, producers)] {
+                let written = self.files.storage.write_atomically(&self.files.path(name), content);
+                written.map_err(|e| self.files.error(name, e))?;
+            }
+        }
         let segment = Segment::create(self.files.clone(), offset, now.wall_ms)?;
         // After a power cut, the deleted segments must not come back beside the new one.
         let dir = self.files.dir();
@@ -158,11 +190,17 @@ impl Log {
         self.flushed_end_offset = offset;
         self.high_watermark = offset;
         self.note_change(None);
+        self.snapshot = None;
+        if let Some((epochs, _)) = below {
+            self.epochs = Arc::new(epochs);
+            self.producers.add_snapshot(offset);
+            let offsets = self.log_start_offset..offset;
+            return restore_producer_state(&mut self.producers, &self.files, &self.segments, offsets, now);
+        }
         Arc::make_mut(&mut self.epochs).clear();
         self.write_epochs_if_room()?;
         let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
         cleared.map_err(|e| self.files.error("producer snapshot", e))?;
-        self.snapshot = None;
         Ok(())
     }
 }

@@ -11,10 +11,11 @@
 //! - An answer counts only for the role, epoch and position that it was asked for.
 
 use super::{FetchWait, Partition, ReadBound, Role};
-use crate::log::{AppendError, LogError, OffsetAndEpoch, StorageError};
+use crate::log::{AppendError, EpochCache, LogError, OffsetAndEpoch, StorageError};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_record::batch::BatchHeader;
+use std::ops::Range;
 use thiserror::Error;
 
 /// Where a follower goes on reading.
@@ -172,7 +173,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// `offset` on (`UnifiedLog.truncateTo`) it would lack what the leader has before, and could lead without that. One that ends where it
     /// starts has seen everything before deleted: it stays there, for it may be in sync, and would lead with offsets that were given away.
     fn cut_at(&self, offset: i64, leader_start: i64) -> Follow {
-        let is_outside = offset < self.log.log_start_offset() && leader_start >= 0;
+        let is_outside = offset < self.log.local_start_offset() && leader_start >= 0;
         Follow::Truncate(if is_outside { offset.min(leader_start) } else { offset })
     }
 
@@ -196,6 +197,21 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.check_follower();
         }
         Ok(Follow::On)
+    }
+
+    /// The leader has the offset that was asked for in remote storage only. This log begins anew, with `remote` there.
+    pub fn start_behind_remote(
+        &mut self,
+        asked: &FetchPosition,
+        remote: Range<i64>,
+        (epochs, producers): (EpochCache, &[u8]),
+        now: Now,
+    ) -> Result<(), FollowError> {
+        if self.fetch_position() == Some(*asked) && self.log.config().tiering.is_some() {
+            self.log.start_behind_remote(remote, epochs, producers, now)?;
+            self.check_follower();
+        }
+        Ok(())
     }
 
     /// Cuts the log as [`Follow::Truncate`] said, unless the replica has another role or epoch by now.

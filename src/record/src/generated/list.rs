@@ -84,6 +84,8 @@ macro_rules! each_record {
         $f!(metadata::UnregisterControllerRecord);
         $f!(metadata::UserScramCredentialRecord);
         $f!(metadata::ZkMigrationStateRecord);
+        $f!(remote_log::RemoteLogSegmentMetadataRecord);
+        $f!(remote_log::RemoteLogSegmentMetadataUpdateRecord);
         $f!(share::ShareSnapshotKey);
         $f!(share::ShareSnapshotValue);
         $f!(share::ShareUpdateKey);

@@ -10,5 +10,6 @@ pub mod group;
 #[cfg(test)]
 pub(crate) mod list;
 pub mod metadata;
+pub mod remote_log;
 pub mod share;
 pub mod transaction;

@@ -25,7 +25,9 @@ impl Decoder {
     /// `None` if keys and values are not to be printed.
     pub fn of(options: &Options) -> Outcome<Option<Decoder>> {
         if options.has("remote-log-metadata-decoder") {
-            return Err(Failure::said("--remote-log-metadata-decoder is not supported: there is no tiered storage."));
+            return Err(Failure::said(
+                "--remote-log-metadata-decoder is not supported. Apache Kafka's kafka-dump-log.sh reads these files.",
+            ));
         }
         let own = [
             ("offsets-decoder", Decoder::Coordinator(tables::GROUP)),

@@ -137,7 +137,7 @@ fn a_directory_that_is_not_there_is_not_made() {
 fn what_stops_a_start_is_an_obstacle() {
     let dir = Directory::new();
     for (overrides, told) in [
-        (&["remote.log.storage.system.enable=true"][..], "no tiered storage"),
+        (&["remote.log.storage.system.enable=true"][..], "tiered storage needs"),
         (&["authorizer.class.name=com.example.Authorizer"], "cannot load its Java class"),
         (&["create.topic.policy.class.name=com.example.Policy"], "cannot load its Java class"),
         (&["listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"], "GSSAPI is not supported"),
@@ -156,12 +156,12 @@ fn what_stops_a_start_is_an_obstacle() {
 fn keys_without_effect_are_differences() {
     let mut dir = Directory::new();
     dir.add_topic("orders", 1);
-    dir.set(ConfigResource::topic("orders"), "local.retention.ms", "5");
+    dir.set(ConfigResource::topic("orders"), "preallocate", "true");
     dir.set(ConfigResource::cluster(), "num.io.threads", "12");
     dir.set(ConfigResource::broker(1), "log.retention.ms", "soon");
     let text = dir.check(BROKER, &["num.network.threads=5"]);
     assert_line(&text, "differs: num.network.threads", "no effect");
-    assert_line(&text, "differs: local.retention.ms (set for topic orders)", "no effect");
+    assert_line(&text, "differs: preallocate (set for topic orders)", "no effect");
     assert_line(&text, "differs: num.io.threads (set for all brokers)", "no effect");
     assert_line(&text, "differs: the dynamic value of log.retention.ms", "would not be in force");
     assert!(text.ends_with(CAN), "{text}");

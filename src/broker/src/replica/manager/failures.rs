@@ -34,6 +34,7 @@ impl ReplicaManager {
     pub fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, error: &ReadError) -> KafkaError {
         match error {
             ReadError::OutOfRange { .. } => return KafkaError::OffsetOutOfRange,
+            ReadError::Remote(_) => return KafkaError::OffsetMovedToTieredStorage,
             ReadError::Storage(error) if error.damage() == Damage::Directory => self.report(replica, error),
             ReadError::Storage(_) => {}
             ReadError::Corrupt { .. } => {

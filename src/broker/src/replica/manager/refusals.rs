@@ -12,7 +12,7 @@ use ottla_core::metadata::image::{ConfigResource, MetadataImage};
 use std::collections::BTreeSet;
 
 impl ReplicaManager {
-    /// Refuses a log that must not be opened: that of a tiered topic, or one whose directory belongs to another topic.
+    /// Refuses a log that must not be opened: that of a tiered topic on a broker without tiered storage, or one whose directory belongs to another topic.
     pub(super) fn check_servable(
         &self,
         change: &LocalPartition,
@@ -21,12 +21,13 @@ impl ReplicaManager {
     ) -> Result<(), LogError> {
         let topic = &change.topic;
         let tiering = image.topic_configs(topic).and_then(|configs| configs.get(keys::topic::REMOTE_STORAGE_ENABLE));
-        if tiering.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-            // The log would begin at its first local segment, and Kafka would then delete everything below from the
+        let has_tiering = self.config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE);
+        if !has_tiering && tiering.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+            // The log would begin at its first local segment, and everything below would then be deleted from the
             // remote store.
             return Err(LogError::Refused(format!(
-                "{topic} has remote.storage.enable=true, and this broker has no tiered storage. The log is left as it is, for Apache \
-                 Kafka to serve. To serve the local records here, and give up for good those that are only in the remote store, set \
+                "{topic} has remote.storage.enable=true, and remote.log.storage.system.enable is false on this broker. The log is left as it \
+                 is. To serve the local records here, and give up for good those that are only in the remote store, set \
                  remote.storage.enable=false,remote.log.delete.on.disable=true on the topic"
             )));
         }

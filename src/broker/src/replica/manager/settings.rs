@@ -3,6 +3,7 @@
 use super::ReplicaManager;
 use ottla_base::config::topic::{self, TopicOverrides};
 use ottla_base::config::{BrokerConfig, TopicSettings, keys};
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_core::metadata::image::MetadataImage;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -13,14 +14,19 @@ impl ReplicaManager {
     pub fn settings(&self, topic: &str, image: &MetadataImage) -> TopicSettings {
         let overrides: TopicOverrides =
             image.topic_configs(topic).into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect();
-        match TopicSettings::resolve(&overrides, &self.defaults.read()) {
+        let mut settings = match TopicSettings::resolve(&overrides, &self.defaults.read()) {
             Ok(settings) => settings,
             Err(error) => {
                 tracing::warn!(topic, %error, "a value of the topic's configuration is not valid and left out");
                 TopicSettings::resolve(&valid_overrides(overrides), &self.defaults.read())
                     .unwrap_or_else(|_| self.config.topic_settings.clone())
             }
-        }
+        };
+        // Brokers read these from their own disks.
+        settings.tiering.take_if(|_| {
+            is_internal_topic(topic) || [REMOTE_LOG_METADATA_TOPIC, ottla_registry::TOPIC].contains(&topic)
+        });
+        settings
     }
 
     /// Takes over changed configurations of topics.

@@ -5,6 +5,8 @@
 //! - Waits up to `max_wait_ms` for `min_bytes`; an error in any partition is answered at once.
 //! - Only partitions that have records or have changed are read ([`ottla_core::fetch_session`]).
 //! - Records are empty, never null.
+//! - Records in remote storage are waited for up to `remote.fetch.max.wait.ms`, unless other partitions have enough. What has not come by
+//!   then is answered empty, without an error. A follower is told OFFSET_MOVED_TO_TIERED_STORAGE.
 //! - A throttled replica that is not in sync gets no records while the leader's replication quota is exceeded.
 //! - A replica id that is not among a partition's replicas is NOT_LEADER_OR_FOLLOWER: nobody becomes a follower by
 //!   saying so (CVE-2018-1288). A follower needs CLUSTER_ACTION.
@@ -40,7 +42,7 @@ use read::Reads;
 use respond::{encoded, respond};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use wait::{Waited, wait};
+use wait::{Waited, wait, wait_for_store};
 
 /// Registry entry.
 pub const API: Api = Api {
@@ -123,7 +125,8 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let mut reads = Reads::default();
     reads.pass(&context, &params, &mut opened);
     let deadline = time::Instant::now() + params.max_wait;
-    while !reads.respond_now && reads.bytes < params.min_bytes && time::Instant::now() < deadline {
+    while !reads.respond_now && !reads.awaits_store && reads.bytes < params.min_bytes && time::Instant::now() < deadline
+    {
         let waited = wait(node, &params, &mut opened, &mut reads, deadline).await;
         if waited != Waited::Needlessly {
             reads.pass(&context, &params, &mut opened);
@@ -131,6 +134,9 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         if waited != Waited::ForRecords {
             break;
         }
+    }
+    if reads.awaits_store {
+        Box::pin(wait_for_store(&context, &params, &mut opened, &mut reads)).await;
     }
     respond(&context, &params, &opened, reads)
 }

@@ -2,18 +2,20 @@
 //!
 //! Behaviour
 //! - Special timestamps: −1 latest (by isolation), −2 earliest, −3 the record with the largest timestamp, −4 earliest
-//!   local, −5 latest tiered and −6 earliest pending upload (both −1 here, as in Kafka without tiering). One that the
+//!   local, −5 latest tiered and −6 earliest pending upload (both −1 without tiering). One that the
 //!   version does not know is UNSUPPORTED_VERSION for its partition.
 //! - A partition that occurs twice in the request is INVALID_REQUEST, once.
 //! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
 //!   below version 5).
 //! Versions
-//! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for remote look-ups (there are none). 11: −6.
+//! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
 
 use super::typed_api;
 use crate::errors;
+use crate::remote::Search;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
+use crate::time::Instant;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::TimestampAndOffset;
@@ -23,6 +25,7 @@ use ottla_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 typed_api!("ListOffsets", 2, 1..=11, ListOffsetsRequest, handle; Describe Topic);
 
@@ -46,31 +49,36 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
             *times_asked.entry((&topic.name, partition.partition_index)).or_default() += 1;
         }
     }
-    let mut response = ListOffsetsResponse::default();
+    let (mut response, mut searches) = (ListOffsetsResponse::default(), Vec::new());
     let is_isolation_known = (0..=1).contains(&request.isolation_level);
     for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
         let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
-        let partitions = topic
-            .partitions
-            .iter()
-            .filter_map(|p| {
-                if let Err(error) =
-                    allowed.and_then(|()| context.injected(Met::Partition(&topic.name, p.partition_index)))
-                {
-                    return Some(answer(p.partition_index, Err(error)));
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for p in &topic.partitions {
+            let partition = (&*topic.name, p.partition_index);
+            let found = match allowed.and_then(|()| context.injected(Met::Partition(&topic.name, p.partition_index))) {
+                Err(error) => Err(error),
+                Ok(()) if !is_isolation_known => Err(KafkaError::UnknownServerError),
+                Ok(()) if times_asked.get(&partition).copied().unwrap_or(0) <= 1 => {
+                    let mut search = None;
+                    let found = look_up(&context, &request, &topic.name, p, &mut search);
+                    searches.extend(search.map(|search| (response.topics.len(), partitions.len(), search)));
+                    found
                 }
-                if !is_isolation_known {
-                    return Some(answer(p.partition_index, Err(KafkaError::UnknownServerError)));
-                }
-                let partition = (&*topic.name, p.partition_index);
-                if times_asked.get(&partition).copied().unwrap_or(0) > 1 {
-                    let is_first = refused.insert(partition);
-                    return is_first.then(|| answer(p.partition_index, Err(KafkaError::InvalidRequest)));
-                }
-                Some(answer(p.partition_index, look_up(&context, &request, &topic.name, p)))
-            })
-            .collect();
+                Ok(()) if refused.insert(partition) => Err(KafkaError::InvalidRequest),
+                Ok(()) => continue,
+            };
+            partitions.push(answer(p.partition_index, found));
+        }
         response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
+    }
+    if let Some(remote) = &context.node().remote {
+        let limit = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        let deadline = Instant::now() + limit.unwrap_or_else(|| remote.list_offsets_time_max());
+        for (topic, partition, (search, shown)) in searches {
+            let place = &mut response.topics[topic].partitions[partition];
+            *place = answer(place.partition_index, search.found_by(deadline).await.and_then(|found| shown.of(found)));
+        }
     }
     if context.version() < 4 {
         for partition in response.topics.iter_mut().flat_map(|t| &mut t.partitions) {
@@ -105,11 +113,30 @@ fn is_supported(timestamp: i64, version: i16) -> bool {
     }
 }
 
+/// What of a search's result may be told.
+#[derive(Clone, Copy)]
+struct Shown {
+    below: i64,
+    /// The error if nothing is found there.
+    otherwise: Option<KafkaError>,
+}
+
+impl Shown {
+    fn of(self, found: Option<TimestampAndOffset>) -> Result<Option<TimestampAndOffset>, KafkaError> {
+        match found.filter(|found| found.offset < self.below) {
+            None => self.otherwise.map_or(Ok(None), Err),
+            found => Ok(found),
+        }
+    }
+}
+
+/// If that takes remote storage, it begins a `search`, whose result is the answer.
 fn look_up(
     context: &RequestContext,
     request: &ListOffsetsRequest,
     topic: &str,
     asked: &ListOffsetsPartition,
+    search: &mut Option<(Search, Shown)>,
 ) -> Result<Option<TimestampAndOffset>, KafkaError> {
     let version = context.version();
     if !is_supported(asked.timestamp, version) {
@@ -131,6 +158,21 @@ fn look_up(
     let not_available =
         view.is_leader && bound != ReadBound::LogEndOffset && view.leader_start_offset > view.log.high_watermark;
     let unavailable = if version >= 5 { KafkaError::OffsetNotAvailable } else { KafkaError::LeaderNotAvailable };
+    let shown = Shown { below: last_fetchable, otherwise: not_available.then_some(unavailable) };
+    if let Some(remote) = node.remote.as_ref().filter(|_| replica.settings().tiering.is_some()) {
+        match asked.timestamp {
+            EARLIEST_LOCAL => return Ok(Some(view.log.with_epoch(view.log.local_start_offset))),
+            LATEST_TIERED => return shown.of(Some(remote.with_tiered(&replica, &view.log, |it| it.latest_tiered()))),
+            EARLIEST_PENDING_UPLOAD => {
+                return shown.of(Some(remote.with_tiered(&replica, &view.log, |it| it.earliest_pending_upload())));
+            }
+            0.. if view.log.is_remote(view.log.log_start_offset) => {
+                *search = Some((remote.search(&replica, asked.timestamp), shown));
+                return Ok(None);
+            }
+            _ => {}
+        }
+    }
     let found = match asked.timestamp {
         LATEST if not_available => return Err(unavailable),
         LATEST => {
@@ -151,11 +193,7 @@ fn look_up(
         node.replicas.report_read(&replica, view.log.log_start_offset, &error);
         errors::read(&error)
     });
-    match found? {
-        Some(found) if found.offset < last_fetchable => Ok(Some(found)),
-        _ if not_available => Err(unavailable),
-        _ => Ok(None),
-    }
+    shown.of(found?)
 }
 
 /// Whether the replica may answer, and whether the client knows its leader epoch (`Partition.localLogWithEpochOrThrow`).

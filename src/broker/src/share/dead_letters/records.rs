@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use ottla_core::coordinator::share_state::SharePartitionKey;
 use ottla_core::log::LogSnapshot;
+use ottla_core::remote_log::Window;
 use ottla_core::share_partition::DlqRange;
 use ottla_record::batch::builder::Record;
 use ottla_record::batch::stream::for_each_record;
@@ -26,12 +27,18 @@ pub struct DlqRecords {
 
 impl DlqRecords {
     /// A batch with as many of the first records as fit, at least one, and the last source offset in it. Keys and
-    /// values are copied from `source`, which may block. They are left out where the source record is gone, unreadable,
+    /// values are copied from `source`, which may block, and from its `remote` part. They are left out where the source record is gone, unreadable,
     /// or too large for the topic.
-    pub fn batch(&self, source: Option<&LogSnapshot>, bytes_max: usize, wall_ms: i64) -> Option<(Bytes, i64)> {
+    pub fn batch(
+        &self,
+        source: Option<&LogSnapshot>,
+        remote: Option<&Window>,
+        bytes_max: usize,
+        wall_ms: i64,
+    ) -> Option<(Bytes, i64)> {
         let (ranges, builder) = (&*self.ranges, BatchBuilder::new(0));
         let mut batch = DlqBatchBuilder { letters: self, ranges, last_offset: -1, builder, bytes_max, wall_ms };
-        while source.and_then(|log| batch.copy_from(log)).is_some() {}
+        while source.and_then(|log| batch.copy_from(log, remote)).is_some() {}
         batch.fill_below(i64::MAX);
         Some((batch.builder.build().ok()?, batch.last_offset))
     }
@@ -54,9 +61,18 @@ impl DlqBatchBuilder<'_> {
     }
 
     /// Goes on through one batch of the log. `None` when there is none, or no letter is left to add.
-    fn copy_from(&mut self, log: &LogSnapshot) -> Option<()> {
+    fn copy_from(&mut self, log: &LogSnapshot, remote: Option<&Window>) -> Option<()> {
         let from = self.next_offset()?.max(log.log_start_offset);
-        let stored = log.read(from, 1, log.high_watermark, true).ok()?.read_all().ok()?;
+        let plan = match remote.filter(|window| from < window.offsets.end) {
+            Some(window) => window.read(from, 1, log.high_watermark, true).0,
+            None if log.is_remote(from) && !self.builder.is_empty() => {
+                // The next batch begins with another window.
+                self.ranges = &[];
+                return None;
+            }
+            None => log.read(from, 1, log.high_watermark, true).ok()?,
+        };
+        let stored = plan.read_all().ok()?;
         let header = BatchHeader::parse_stored(&stored).ok().filter(|header| header.next_offset() > from)?;
         let read = for_each_record::<BatchError>(&stored, MAX_DECOMPRESSED_BYTES, |of, record| {
             let offset = of.record_offset(record.offset_delta);

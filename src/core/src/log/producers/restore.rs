@@ -27,6 +27,12 @@ impl ProducerStateManager {
         self.snapshots.contains(&offset)
     }
 
+    /// The next [`Self::reload`] takes the state from a snapshot that somebody else has written.
+    pub fn add_snapshot(&mut self, offset: i64) {
+        self.snapshots.insert(offset);
+        self.invalidate();
+    }
+
     pub fn remove_snapshots(&mut self, files: &LogFiles, offsets: impl RangeBounds<i64>) -> io::Result<()> {
         while let Some(offset) = self.snapshots.range((offsets.start_bound(), offsets.end_bound())).next().copied() {
             self.snapshots.remove(&offset);
@@ -66,7 +72,7 @@ impl ProducerStateManager {
         Ok(())
     }
 
-    fn start_from(&mut self, offset: i64, entries: Vec<ProducerStateEntry>) {
+    pub fn start_from(&mut self, offset: i64, entries: Vec<ProducerStateEntry>) {
         self.clear();
         for mut entry in entries {
             entry.unread_below = entry.batches.first().map_or(0, BatchMetadata::first_offset);

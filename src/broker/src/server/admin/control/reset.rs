@@ -10,8 +10,10 @@ use super::{controls_of, decide, refused, settings, snapshots};
 use crate::node::Node;
 use crate::server::admin::fields::Fields;
 use crate::server::http::{Answer, Refusal};
+use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC;
 use ottla_core::controller::requests::{DeleteTopics, Request, Response};
 use ottla_core::errors::KafkaError;
+use ottla_core::metadata::TopicImage;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +62,9 @@ pub async fn reset(nodes: &mut Nodes, body: Value) -> Answer {
 async fn delete_topics(node: &Node) -> Answer<()> {
     const WHAT: &str = "topics cannot be deleted";
     for _ in 0..ROUNDS_MAX {
-        let all: Vec<_> = node.metadata.latest().topics().map(|topic| (None, topic.id)).collect();
+        // By that one the remote segments of the others are deleted.
+        let goes = |topic: &&Arc<TopicImage>| node.remote.is_none() || &*topic.name != REMOTE_LOG_METADATA_TOPIC;
+        let all: Vec<_> = node.metadata.latest().topics().filter(goes).map(|topic| (None, topic.id)).collect();
         if all.is_empty() {
             return Ok(());
         }

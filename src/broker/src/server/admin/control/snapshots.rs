@@ -14,7 +14,7 @@ use super::{decide, refused};
 use crate::node::Node;
 use crate::server::admin::fields::{Fields, wrong};
 use crate::server::http::{Answer, Refusal};
-use ottla_base::ids::is_internal_topic;
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::metadata::{MetadataImage, TopicImage};
 use parking_lot::Mutex;
@@ -92,7 +92,7 @@ pub async fn take_step(node: &Arc<Node>, kept: &Mutex<Kept>, step: Step) -> Answ
 }
 
 fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
-    image.topics().filter(|topic| !is_internal_topic(&topic.name))
+    image.topics().filter(|topic| !is_internal_topic(&topic.name) && &*topic.name != REMOTE_LOG_METADATA_TOPIC)
 }
 
 fn missing(name: &str) -> Refusal {

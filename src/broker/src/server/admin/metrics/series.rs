@@ -4,14 +4,16 @@
 use super::page::{Counter, Gauge, Page};
 use super::{groups, lag};
 use crate::node::Node;
+use crate::remote::RemoteLogManager;
 use crate::replica::Replica;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_core::broker_lifecycle::Phase;
 use ottla_core::metadata::MetadataImage;
 use ottla_core::metadata::partition::PartitionRegistration;
 use ottla_core::partition::PartitionView;
+use ottla_core::remote_log::Census;
 use ottla_os::file::{self, Space};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -31,6 +33,7 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         let local: Vec<Local> = node.replicas.all().into_iter().filter_map(|r| Local::of(r, &image)).collect();
         broker(page, node, &image)?;
         topics(page, node)?;
+        node.remote.iter().try_for_each(|remote| tiered_storage(page, remote))?;
         replica_manager(page, node, &local)?;
         partitions(page, &local)?;
         transactions(page, node, &local)?;
@@ -139,7 +142,7 @@ fn broker(page: &mut Page<'_>, node: &Node, image: &MetadataImage) -> fmt::Resul
 
 fn topics(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     let metrics = &node.metrics;
-    for meter in TopicMeter::ALL {
+    for meter in TopicMeter::LOCAL.into_iter().chain(TopicMeter::REMOTE.into_iter().filter(|_| node.remote.is_some())) {
         let (all, each) = metrics.of_topics(meter);
         let each = each.into_iter().map(|(topic, count)| (vec![("topic", topic.to_string())], count as f64));
         let mut samples = [(Vec::new(), all as f64)].into_iter().chain(each);
@@ -153,6 +156,28 @@ fn topics(page: &mut Page<'_>, node: &Node) -> fmt::Result {
         ("kafka.server:ReplicaManager:FailedIsrUpdatesPerSec", &metrics.failed_isr_updates),
     ];
     meters.into_iter().try_for_each(|(name, meter)| page.counter(name, meter.count() as f64))
+}
+
+fn tiered_storage(page: &mut Page<'_>, remote: &RemoteLogManager) -> fmt::Result {
+    let values: [(&str, fn(&Census) -> u64); 6] = [
+        ("RemoteCopyLagBytes", |census| census.copy_lag_bytes),
+        ("RemoteCopyLagSegments", |census| census.copy_lag_segments),
+        ("RemoteDeleteLagBytes", |census| census.delete_lag_bytes),
+        ("RemoteDeleteLagSegments", |census| census.delete_lag_segments),
+        ("RemoteLogMetadataCount", |census| census.segments),
+        ("RemoteLogSizeBytes", |census| census.bytes),
+    ];
+    let censuses = remote.censuses();
+    for (name, value) in values {
+        let mut topics: BTreeMap<&str, u64> = BTreeMap::new();
+        censuses.iter().for_each(|(topic, census)| *topics.entry(topic).or_default() += value(census));
+        let each = topics.iter().map(|(topic, sum)| (vec![("topic", (*topic).to_owned())], *sum as f64));
+        let mut samples = [(Vec::new(), topics.values().sum::<u64>() as f64)].into_iter().chain(each);
+        page.family(&format!("kafka.server:BrokerTopicMetrics:{name}"), Gauge, &mut samples)?;
+    }
+    let queue = "org.apache.kafka.storage.internals.log:RemoteStorageThreadPool:RemoteLogReaderTaskQueueSize";
+    page.gauge(queue, remote.pending_reads() as f64)?;
+    page.counter("kafka.server:DelayedRemoteFetchMetrics:ExpiresPerSec", remote.expired_fetches.count() as f64)
 }
 
 /// A replica here, at one moment.

@@ -5,6 +5,7 @@
 
 use super::encode::Partition;
 use super::{Opened, Params, served};
+use crate::remote::Source;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
 use crate::server::handlers::list_offsets::check_leader;
@@ -14,7 +15,7 @@ use ottla_base::ids::ZERO_UUID;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::{FetchPartition, PartitionRequest, Wanted, Watch};
-use ottla_core::log::ReadError;
+use ottla_core::log::{FetchPlan, ReadError};
 use ottla_core::partition::{FollowerFetch, PartitionView, ReadBound};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -30,6 +31,8 @@ pub(super) struct Reads {
     pub bytes: i64,
     /// Whether something was found that ends a wait: an error, for one.
     pub respond_now: bool,
+    /// Whether some partition's records are being loaded from remote storage.
+    pub awaits_store: bool,
 }
 
 /// One partition as it was read.
@@ -47,6 +50,10 @@ pub(super) enum Found {
     Settled,
     /// Records, of which the limits may have let none into the response.
     Records,
+    /// Records in remote storage, which end a wait however few they are.
+    Remote,
+    /// The same, and they are not at hand yet.
+    Pending,
     /// An error, a throttle, or advice to go elsewhere.
     Other,
 }
@@ -70,7 +77,7 @@ impl Reads {
         self.all.resize_with(opened.partitions.len(), || None);
         self.order = opened.order();
         self.bytes = 0;
-        self.respond_now = false;
+        (self.respond_now, self.awaits_store) = (false, false);
         // In Kafka's order: what was read, ids that are unknown, partitions that are unknown or denied.
         let mut unknown_ids = Vec::new();
         let mut unknown_partitions = Vec::new();
@@ -101,6 +108,8 @@ impl Reads {
             let size = response.size();
             self.respond_now |=
                 response.error != 0 || response.diverging_epoch.is_some() || response.preferred_read_replica >= 0;
+            self.respond_now |= read.found == Found::Remote;
+            self.awaits_store |= read.found == Found::Pending;
             self.bytes += i64::try_from(size).unwrap_or(i64::MAX);
             allowance.min_one_message &= size == 0;
             allowance.bytes = allowance.bytes.saturating_sub(i32::try_from(size).unwrap_or(i32::MAX)).max(0);
@@ -234,6 +243,9 @@ fn read_one(
         && let Some(end) = diverging(&view, epoch, asked.fetch_offset)?
     {
         out.diverging_epoch = Some(end);
+    } else if from_follower && view.log.is_remote(asked.fetch_offset) {
+        (out.error, out.high_watermark) = (KafkaError::OffsetMovedToTieredStorage.code(), view.log.high_watermark);
+        return Ok((out, found));
     } else if let Some(near) = near_replica(context, params, replica, &view, asked.fetch_offset) {
         out.preferred_read_replica = near;
     } else {
@@ -243,18 +255,35 @@ fn read_one(
             return Err(KafkaError::UnknownServerError);
         }
         let max_bytes = u32::try_from(limit).unwrap_or(0);
-        let plan = view.log.read(asked.fetch_offset, max_bytes, bound, allowance.min_one_message).map_err(failed)?;
-        if !is_throttled && (plan.first_entry_incomplete || plan.size > 0) {
-            found = Found::Records;
-        } else if !is_throttled && asked.fetch_offset >= bound {
-            found = Found::Settled;
-        }
-        if !plan.first_entry_incomplete && plan.size > 0 && !is_throttled {
-            if params.bound == ReadBound::LastStableOffset {
-                let end = view.log.upper_bound_of(&plan).min(bound);
-                let aborted = view.log.aborted_transactions(asked.fetch_offset, end).map_err(failed)?;
-                out.aborted = Some(aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
+        let (is_committed, min_one) = (params.bound == ReadBound::LastStableOffset, allowance.min_one_message);
+        let mut aborted = Vec::new();
+        let plan = match context.node().source(replica, &view.log, asked.fetch_offset, asked.max_bytes.unsigned_abs()) {
+            Source::Local(offset) => {
+                let plan = view.log.read(offset, max_bytes, bound, min_one).map_err(failed)?;
+                if !is_throttled && (plan.first_entry_incomplete || plan.size > 0) {
+                    found = Found::Records;
+                } else if !is_throttled && asked.fetch_offset >= bound {
+                    found = Found::Settled;
+                }
+                if is_committed && !plan.first_entry_incomplete && plan.size > 0 {
+                    let end = view.log.upper_bound_of(&plan).min(bound);
+                    aborted = view.log.aborted_transactions(offset, end).map_err(failed)?;
+                }
+                plan
             }
+            Source::Remote(window) => {
+                let (plan, end) = window.read(asked.fetch_offset, max_bytes, bound, min_one);
+                aborted = window.aborted_in(asked.fetch_offset..end);
+                found = if plan.size > 0 { Found::Remote } else { Found::Other };
+                plan
+            }
+            Source::Pending => {
+                found = Found::Pending;
+                FetchPlan::default()
+            }
+        };
+        if !plan.first_entry_incomplete && plan.size > 0 && !is_throttled {
+            out.aborted = is_committed.then(|| aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
             out.records = served::parts_of(plan, context.node(), replica);
         }
     }

@@ -6,6 +6,7 @@
 use super::read::{Found, Reads};
 use super::{Opened, Params, moment};
 use crate::node::Node;
+use crate::server::context::RequestContext;
 use crate::time::{self, Instant};
 use ottla_core::fetch_session::Change;
 use smallvec::SmallVec;
@@ -59,6 +60,25 @@ pub(super) async fn wait(
             return Waited::ToTheEnd;
         }
     }
+}
+
+/// Reads again whenever remote storage or a replica may have more, until there is something to answer (`DelayedRemoteFetch`).
+pub(super) async fn wait_for_store(context: &RequestContext, params: &Params, opened: &mut Opened, reads: &mut Reads) {
+    let Some(remote) = &context.node().remote else { return };
+    let waits = |reads: &Reads| reads.awaits_store && !reads.respond_now && reads.bytes < params.min_bytes.max(1);
+    let (mut loads, deadline, mut is_over) = (remote.loads(), Instant::now() + remote.fetch_wait_max(), false);
+    // The first pass is for a load that has ended before anybody listened.
+    while waits(reads) {
+        reads.pass(context, params, opened);
+        if is_over || !waits(reads) {
+            break;
+        }
+        is_over = tokio::select! {
+            () = loads.next() => Instant::now() >= deadline,
+            waited = wait(context.node(), params, opened, reads, deadline) => waited != Waited::ForRecords,
+        };
+    }
+    remote.expired_fetches.mark((is_over && waits(reads)).into());
 }
 
 /// Bytes that a fetch could read, by the position of their partition.

@@ -80,6 +80,8 @@ pub(super) async fn gather(
             }
         });
         is_over |= Instant::now() >= asked.deadline;
+        let is_remote = |it: &Seen| it.next.is_some_and(|next| it.view.log.is_remote(next));
+        let mut loads = node.remote.as_ref().filter(|_| seen.iter().any(is_remote)).map(|remote| remote.loads());
         let missing = asked.min_bytes.saturating_sub(seen.iter().map(|it| available(asked, it)).sum());
         if is_over || missing == 0 && seen.iter().any(|it| it.next.is_some()) {
             let mut taken = take(context, asked, &sources, &seen);
@@ -99,7 +101,13 @@ pub(super) async fn gather(
                 replica.park(Arc::clone(&waiter.0), bound, view.bound(bound)).await;
             }
         }
-        is_over = time::timeout_at(asked.deadline, waiter.0.ready()).await.is_err();
+        let woken = async {
+            match &mut loads {
+                Some(loads) => tokio::select! { () = loads.next() => {}, () = waiter.0.ready() => {} },
+                None => waiter.0.ready().await,
+            }
+        };
+        is_over = time::timeout_at(asked.deadline, woken).await.is_err();
         if !node.shares.sessions.lock().is_current(asked.member, asked.turn) {
             return found;
         }

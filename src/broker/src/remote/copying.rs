@@ -1,0 +1,102 @@
+//! A leader uploads its closed segments (`RLMCopyTask`): "started" is recorded, then the objects are written, then "finished".
+//!
+//! A copy that has failed is tried again under the same id, so a store that is away for a week adds one record, and not one for each round.
+
+use super::manager::{RemoteLogManager, key_of};
+use crate::replica::{Replica, log_config};
+use crate::telemetry::metrics::TopicMeter;
+use crate::time;
+use ottla_base::ids::random_uuid;
+use ottla_core::log::SegmentData;
+use ottla_core::remote_log::{Event, RemoteSegment, SegmentKey, State, TieredLog, Update};
+use ottla_store::{Error, Result};
+use std::sync::Arc;
+use std::time::Duration;
+
+const QUOTA_PAUSE: Duration = Duration::from_millis(200);
+
+impl RemoteLogManager {
+    /// Copies all that is due.
+    pub(super) async fn copy(&self, replica: &Arc<Replica>) -> Result<()> {
+        let tasks = self.tasks_of(replica);
+        let Ok(_alone) = tasks.copying.try_lock() else { return Ok(()) };
+        let mut copied = None;
+        loop {
+            let limits = self.limits.load_full();
+            let _turn = limits.copiers.acquire().await?;
+            while self.copy_quota.lock().is_exceeded(self.clock.now().mono_ms) {
+                time::sleep(QUOTA_PAUSE).await;
+            }
+            let Some((leader_epoch, next, data)) = self.next_copy(replica).await? else {
+                *tasks.attempt.lock() = None;
+                return Ok(());
+            };
+            if copied.replace((leader_epoch, next.offsets.clone())) == Some((leader_epoch, next.offsets.clone())) {
+                return Err(Error(format!("the copy of the offsets {:?} has not been taken", next.offsets)));
+            }
+            let known = self.metadata.segments(key_of(replica));
+            let goes_on = |(epoch, begun): &(i32, Arc<RemoteSegment>)| {
+                let is_open = known.get(begun.key.id).is_some_and(|known| known.state == State::CopyStarted);
+                is_open && (*epoch, &begun.offsets, begun.size) == (leader_epoch, &next.offsets, next.size)
+            };
+            let begun = tasks.attempt.lock().clone().filter(goes_on);
+            let is_new = begun.is_none();
+            let segment = begun.map_or_else(|| Arc::new(next), |(_, begun)| begun);
+            *tasks.attempt.lock() = Some((leader_epoch, Arc::clone(&segment)));
+            if is_new {
+                self.metadata.record(&Event::Added((*segment).clone())).await?;
+            }
+            self.upload(replica, &segment, &data).await?;
+            *tasks.attempt.lock() = None;
+            // A round tells what fails here.
+            let _ = self.align(replica);
+            self.take_census(replica);
+        }
+    }
+
+    /// With the epoch in which this replica leads.
+    async fn next_copy(&self, replica: &Arc<Replica>) -> Result<Option<(i32, RemoteSegment, SegmentData)>> {
+        let (view, config) = (replica.view(), log_config(&replica.settings()));
+        let remote = self.metadata.segments(key_of(replica));
+        let id = random_uuid(&mut self.rng.lock());
+        let key =
+            SegmentKey { topic: Arc::clone(&replica.topic), topic_id: replica.topic_id, partition: replica.index, id };
+        let (node_id, wall_ms) = (self.node_id, self.clock.now().wall_ms);
+        // Indexes are read.
+        let find = move || {
+            let next = TieredLog { log: &view.log, remote: &remote }.next_copy(&config, wall_ms)?;
+            let Some(local) = next.filter(|_| view.is_leader) else { return Ok(None) };
+            let data = view.log.data_of(&local)?;
+            let content = (local.max_timestamp()?, data.txn_index.is_empty());
+            let segment = RemoteSegment::starting(key, &local, content, &view.log.epochs, (node_id, wall_ms));
+            Ok(segment.map(|segment| (view.leader_epoch, segment, data)))
+        };
+        tokio::task::spawn_blocking(find).await?
+    }
+
+    async fn upload(&self, replica: &Replica, segment: &RemoteSegment, data: &SegmentData) -> Result<()> {
+        replica.meters.mark(TopicMeter::RemoteCopyRequests, 1);
+        self.copy_quota.lock().record(segment.size as usize, self.clock.now().mono_ms);
+        let finished = match self.store.copy(segment, data).await {
+            Ok(custom_metadata) => {
+                let update = segment.update(State::CopyFinished, self.node_id, self.clock.now().wall_ms);
+                self.metadata.record(&Event::Updated(Update { custom_metadata, ..update })).await
+            }
+            Err(error) => self.metadata.catch_up(key_of(replica)).await.and(Err(error)),
+        };
+        let state = self.metadata.segments(key_of(replica)).get(segment.key.id).map(|known| known.state);
+        if state.is_none_or(|state| state >= State::DeleteStarted) && self.metadata.topic().is_some() {
+            // Its deletion has overtaken the upload, so nobody else knows of these objects.
+            return self.store.delete(segment).await;
+        }
+        finished?;
+        replica.meters.mark(TopicMeter::RemoteCopyBytes, segment.size as usize);
+        let (topic, index, offsets) = (&replica.topic, replica.index, &segment.offsets);
+        tracing::info!(
+            "Copied the offsets {} to {} of {topic}-{index} to remote storage",
+            offsets.start,
+            offsets.end - 1
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! A follower that its leader has sent to remote storage begins behind a segment there, with that segment's epochs and producers
+//! (`TierStateMachine`). Its fetcher goes on with the other replicas meanwhile.
+//!
+//! Invariant: the leader has confirmed that the segment is wholly of its log.
+
+use super::manager::{FOLLOW, RemoteLogManager, key_of};
+use super::metadata::{check, list_offset};
+use crate::replica::Replica;
+use crate::replica::fetchers::RemoteStart;
+use crate::telemetry::metrics::TopicMeter;
+use ottla_core::errors::KafkaError;
+use ottla_core::log::EpochCache;
+use ottla_core::partition::FetchPosition;
+use ottla_core::remote_log::RemoteSegment;
+use ottla_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use ottla_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest, TopicName};
+use ottla_store::{Error, Index, Result};
+use std::sync::Arc;
+
+const EARLIEST: i64 = -2;
+const EARLIEST_LOCAL: i64 = -4;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
+
+impl RemoteStart for RemoteLogManager {
+    fn skips_tiered(&self) -> bool {
+        self.limits.load().follower_skips_tiered
+    }
+
+    fn begin(self: Arc<Self>, replica: Arc<Replica>, asked: FetchPosition) {
+        let Ok(alone) = Arc::clone(&self.tasks_of(&replica).following).try_lock_owned() else { return };
+        self.runtime.clone().spawn(async move {
+            let limits = self.limits.load_full();
+            let _held = (alone, limits.followers.acquire().await);
+            if replica.fetch_position() == Some(asked) {
+                replica.meters.mark(TopicMeter::BuildRemoteLogAuxStateRequests, 1);
+                if let Err(error) = self.begin_behind_store(&replica, asked).await {
+                    self.failed_for(FOLLOW, &replica, &error);
+                }
+            }
+        });
+    }
+}
+
+fn refusal(error: KafkaError) -> Error {
+    Error(format!("its leader answers {}", error.name()))
+}
+
+impl RemoteLogManager {
+    async fn begin_behind_store(&self, replica: &Arc<Replica>, asked: FetchPosition) -> Result<()> {
+        let (leader, partition) = ((asked.leader, asked.leader_epoch), (&*replica.topic, replica.index));
+        let list = |timestamp| list_offset(&self.brokers, leader, partition, self.node_id, timestamp);
+        let (start, local_start) =
+            (list(EARLIEST).await.map_err(refusal)?, list(EARLIEST_LOCAL).await.map_err(refusal)?);
+        // Kafka before 4.2 does not know it.
+        let pending = list(EARLIEST_PENDING_UPLOAD).await.unwrap_or(-1);
+        self.metadata.catch_up(key_of(replica)).await?;
+        let segments = self.metadata.segments(key_of(replica));
+        // After an unclean election the segment below the local start may go on with another history, and a later one is needed.
+        let skips = self.skips_tiered() && asked.fetch_offset == 0;
+        let targets = if skips { [pending, local_start] } else { [local_start, pending] };
+        for target in targets.into_iter().filter(|target| *target > start.max(asked.fetch_offset)) {
+            for segment in segments.finished_at(target - 1) {
+                if self.is_of_leader(replica, leader, segment).await.map_err(refusal)? {
+                    return self.blame(segment, self.begin_behind(replica, asked, start, segment).await);
+                }
+            }
+        }
+        if start == local_start {
+            // Nothing is in remote storage alone.
+            return Ok(replica.on_out_of_range(&asked, start, i64::MAX).map(drop)?);
+        }
+        Err(Error(format!("no segment of the leader's log has offset {}", local_start - 1)))
+    }
+
+    async fn is_of_leader(
+        &self,
+        replica: &Replica,
+        leader: (i32, i32),
+        segment: &RemoteSegment,
+    ) -> std::result::Result<bool, KafkaError> {
+        let partition =
+            OffsetForLeaderPartition::default().with_partition(replica.index).with_current_leader_epoch(leader.1);
+        let topic = OffsetForLeaderTopic::default().with_topic(TopicName(ottla_client::text(&replica.topic)));
+        let topic = topic.with_partitions(vec![partition.with_leader_epoch(segment.last_epoch())]);
+        let request =
+            OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(self.node_id)).with_topics(vec![topic]);
+        let response = self.brokers.ask(leader.0, &request, 3..=4).await?;
+        let end =
+            response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(KafkaError::UnknownServerError)?;
+        check(end.error_code)
+            .map(|()| end.leader_epoch == segment.last_epoch() && end.end_offset >= segment.offsets.end)
+    }
+
+    async fn begin_behind(
+        &self,
+        replica: &Arc<Replica>,
+        asked: FetchPosition,
+        start: i64,
+        segment: &RemoteSegment,
+    ) -> Result<()> {
+        let (end, epochs) = (segment.offsets.end, self.index(segment, Index::LeaderEpochs).await?);
+        let epochs = std::str::from_utf8(&epochs).ok().and_then(EpochCache::parse);
+        let epochs =
+            epochs.filter(|epochs| epochs.epoch_for_offset(end - 1).is_none_or(|it| it == segment.last_epoch()));
+        let epochs = epochs.ok_or_else(|| Error("its leader epochs are damaged".to_owned()))?;
+        let (producers, replica) = (self.index(segment, Index::ProducerSnapshot).await?, Arc::clone(replica));
+        let begin = move || replica.start_behind_remote(&asked, start..end, (epochs, &producers));
+        Ok(tokio::task::spawn_blocking(begin).await??)
+    }
+}

@@ -1,0 +1,89 @@
+//! The first record at or after a time, in a log that begins in remote storage (KIP-1075).
+//!
+//! Invariant: a segment that cannot be read is not passed over. The search is repeated until whoever asked gives up.
+
+use super::manager::{READ, RemoteLogManager, no_segment};
+use super::windows::{FAILURE_PAUSE, WINDOW_BYTES_MIN};
+use crate::replica::Replica;
+use crate::time::{self, Instant};
+use ottla_core::errors::KafkaError;
+use ottla_core::log::TimestampAndOffset;
+use ottla_core::remote_log::{Part, TieredLog};
+use ottla_store::{Index, Result};
+use std::sync::Arc;
+use tokio::task::JoinHandle;
+
+type Found = std::result::Result<Option<TimestampAndOffset>, KafkaError>;
+
+/// A search that runs while this is kept.
+#[derive(Debug)]
+pub struct Search(JoinHandle<Found>);
+
+impl Search {
+    pub async fn found_by(mut self, deadline: Instant) -> Found {
+        time::timeout_at(deadline, &mut self.0)
+            .await
+            .ok()
+            .and_then(|ended| ended.ok())
+            .unwrap_or(Err(KafkaError::RequestTimedOut))
+    }
+}
+
+impl Drop for Search {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl RemoteLogManager {
+    pub fn search(self: &Arc<Self>, replica: &Arc<Replica>, timestamp: i64) -> Search {
+        let (this, replica) = (Arc::clone(self), Arc::clone(replica));
+        Search(self.runtime.spawn(async move {
+            loop {
+                match this.search_once(&replica, timestamp).await {
+                    Ok(found) => return found,
+                    Err(error) => this.failed_for(READ, &replica, &error),
+                }
+                time::sleep(FAILURE_PAUSE).await;
+            }
+        }))
+    }
+
+    async fn search_once(&self, replica: &Arc<Replica>, timestamp: i64) -> Result<Found> {
+        let (log, remote) = self.look(replica, 0).await?;
+        for part in (TieredLog { log: &log, remote: &remote }).parts_from(log.log_start_offset) {
+            let part = part.map_err(no_segment)?;
+            if part.segment.max_timestamp >= timestamp {
+                let limits = self.limits.load_full();
+                let _turn = limits.readers.acquire().await?;
+                if let Some(found) = self.blame(&part.segment, self.search_in(replica, &part, timestamp).await)? {
+                    return Ok(Ok(Some(found)));
+                }
+            }
+        }
+        let start = log.local_start_offset;
+        let found = tokio::task::spawn_blocking(move || log.offset_for_timestamp(timestamp)).await?;
+        Ok(found.map_err(|error| self.replicas.report_read(replica, start, &error)))
+    }
+
+    async fn search_in(&self, replica: &Replica, whole: &Part, timestamp: i64) -> Result<Option<TimestampAndOffset>> {
+        let older = whole.segment.older_than(timestamp, &self.index(&whole.segment, Index::Time).await?);
+        let mut older = older.filter(|(offset, _)| whole.offsets.contains(offset));
+        let (mut part, mut after) = (whole.clone(), None);
+        part.offsets.start = older.map_or(whole.offsets.start, |(offset, _)| offset);
+        while !part.offsets.is_empty() {
+            let window = self.cut(replica, &part, WINDOW_BYTES_MIN, after).await?;
+            let first = window.batches(part.offsets.start).next().map(|(header, _)| header.max_timestamp);
+            if older.take().is_some_and(|(_, indexed)| first != Some(indexed)) {
+                // The index is not that of these batches.
+                part = whole.clone();
+                continue;
+            }
+            if let Some(found) = window.offset_for_timestamp(timestamp)? {
+                return Ok(Some(found));
+            }
+            (part.offsets.start, after) = (window.offsets.end, Some(window.next));
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,164 @@
+//! A log that begins in remote storage (KIP-405): its local start, what an upload takes of a segment, and a new beginning behind what is remote.
+//!
+//! Invariants
+//! - The leader epochs reach back to the log start offset. They tell which remote segments are of this log.
+//! - Retention deletes a local segment of a log that is copied only below what [`Log::set_copied_end`] has said.
+
+use super::error::{LogError, ReadError, StorageError};
+use super::files::{SNAPSHOT_SUFFIX, file_name};
+use super::producers::{ProducerStateManager, decode_snapshot, encode_snapshot};
+use super::replay::replay_segment;
+use super::segment::Segment;
+use super::{EpochCache, EpochEntry, Log, LogSnapshot};
+use bytes::Bytes;
+use ottla_base::clock::Now;
+use ottla_base::storage::File;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A local segment that nothing is appended to.
+#[derive(Clone, Debug)]
+pub struct ClosedSegment {
+    segment: Arc<Segment>,
+    /// Up to the base offset of the next one.
+    pub offsets: Range<i64>,
+    pub size: u64,
+}
+
+impl ClosedSegment {
+    /// Of its newest record; without timestamps, when it was written.
+    pub fn max_timestamp(&self) -> Result<i64, StorageError> {
+        self.segment.largest_timestamp()
+    }
+}
+
+/// What is uploaded of a segment (`LogSegmentData`). The indexes are as in their files.
+#[derive(Clone, Debug)]
+pub struct SegmentData {
+    pub log: Arc<dyn File>,
+    pub offset_index: Bytes,
+    pub time_index: Bytes,
+    /// Empty if no transaction is aborted in it.
+    pub txn_index: Bytes,
+    /// At the base offset of the next segment.
+    pub producer_snapshot: Bytes,
+    /// All up to the segment's end.
+    pub leader_epochs: Bytes,
+}
+
+impl Log {
+    /// First offset that may be read from the segments.
+    pub fn local_start_offset(&self) -> i64 {
+        let first = self.segments.first().filter(|_| self.config.tiering.is_some());
+        self.log_start_offset.max(first.map_or(0, |first| first.base_offset.min(self.log_end_offset)))
+    }
+
+    /// Remote storage has all from the local start up to `offset`, and that is recorded.
+    pub fn set_copied_end(&mut self, offset: i64) {
+        self.copied_end = offset;
+    }
+
+    /// Puts epochs in front of those that are known: their checkpoint was lost, and the local batches do not go back as far.
+    pub fn restore_epochs(&mut self, older: &[EpochEntry]) -> Result<(), StorageError> {
+        self.check_online()?;
+        let mut epochs = EpochCache::default();
+        for entry in older.iter().chain(self.epochs.entries()) {
+            epochs.assign(entry.epoch, entry.start_offset);
+        }
+        epochs.truncate_from_start(self.log_start_offset);
+        (self.epochs, self.snapshot) = (Arc::new(epochs), None);
+        self.write_epochs_if_room()
+    }
+
+    /// Deletes all records. The log then has `remote` in remote storage, with these epochs and these producers at its end
+    /// (`TierStateMachine`). A stop at any moment leaves that, or a log that has to begin anew once more.
+    pub fn start_behind_remote(
+        &mut self,
+        remote: Range<i64>,
+        mut epochs: EpochCache,
+        producer_snapshot: &[u8],
+        now: Now,
+    ) -> Result<(), LogError> {
+        if decode_snapshot(producer_snapshot).is_none() {
+            return Err(LogError::Refused(format!("the producer snapshot at offset {} is damaged", remote.end)));
+        }
+        epochs.truncate_from_end(remote.end);
+        epochs.truncate_from_start(remote.start);
+        tracing::info!(
+            "[UnifiedLog partition={}] Beginning anew at offset {}, behind remote storage",
+            self.label,
+            remote.end
+        );
+        self.truncate_fully(remote.end, Some(remote.start), Some((epochs, producer_snapshot)), now)
+    }
+
+    /// Tiering is switched on or off: from now on the log starts with its first segment, and nothing counts as copied.
+    pub(super) fn give_up_remote(&mut self) {
+        self.copied_end = 0;
+        if let Err(error) = self.increment_log_start_offset(self.local_start_offset()) {
+            tracing::error!("{}: the log start offset cannot be raised: {error}", self.label);
+        }
+    }
+}
+
+impl LogSnapshot {
+    /// Those that reach beyond `offset`, in order.
+    pub fn closed_segments(&self, offset: i64) -> impl Iterator<Item = ClosedSegment> {
+        let first = self.segments.partition_point(|s| s.base_offset <= offset).saturating_sub(1);
+        self.segments[first..].windows(2).map(|pair| ClosedSegment {
+            segment: Arc::clone(&pair[0]),
+            offsets: pair[0].base_offset..pair[1].base_offset,
+            size: pair[0].size(),
+        })
+    }
+
+    /// Bytes of the segments that begin at `offset` or later.
+    pub fn size_from(&self, offset: i64) -> u64 {
+        let first = self.segments.partition_point(|s| s.base_offset < offset);
+        (first..self.segments.len()).map(|index| self.size_of(index)).sum()
+    }
+
+    /// Reads the indexes of a closed segment, and opens its records. It may block.
+    pub fn data_of(&self, closed: &ClosedSegment) -> Result<SegmentData, ReadError> {
+        let segment = &closed.segment;
+        let (offsets, times) =
+            segment.with_indexes(|indexes, files| Ok((indexes.offset.all(files)?, indexes.time.all(files)?)))?;
+        let mut epochs = (*self.epochs).clone();
+        epochs.truncate_from_end(closed.offsets.end);
+        Ok(SegmentData {
+            log: segment.log_file().map_err(|error| segment.error(error))?,
+            offset_index: offsets.into_flattened().into(),
+            time_index: times.into_flattened().into(),
+            txn_index: segment.aborted()?.iter().flat_map(|txn| txn.encode()).collect(),
+            producer_snapshot: self.producers_at(closed.offsets.end)?.into(),
+            leader_epochs: epochs.encode().into(),
+        })
+    }
+
+    /// The producer snapshot at the base offset of a segment. One that is missing or damaged is made from an earlier one and the batches
+    /// behind it; no file is written.
+    pub(super) fn producers_at(&self, base_offset: i64) -> Result<Vec<u8>, ReadError> {
+        let segments = &self.segments[..self.segments.partition_point(|s| s.base_offset <= base_offset)];
+        let mut producers = ProducerStateManager::new(Default::default(), i64::MAX);
+        let mut replayed = segments;
+        for (index, segment) in segments.iter().enumerate().rev() {
+            let name = file_name(segment.base_offset, SNAPSHOT_SUFFIX);
+            let bytes = match segment.files.storage.read(&segment.files.path(&name)) {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                read => read.map_err(|error| segment.files.error(&name, error))?,
+            };
+            match decode_snapshot(&bytes) {
+                Some(_) if segment.base_offset == base_offset => return Ok(bytes),
+                Some(entries) => producers.start_from(segment.base_offset, entries),
+                None => continue,
+            }
+            replayed = &segments[index..];
+            break;
+        }
+        for pair in replayed.windows(2) {
+            producers.set_map_end_offset(pair[0].base_offset);
+            replay_segment(&mut producers, &pair[0], pair[1].base_offset)?;
+        }
+        Ok(encode_snapshot(producers.producers()))
+    }
+}

@@ -1,0 +1,131 @@
+//! What is due for a tiered log: the next copy, the start that retention leaves, and the segments to delete (`RemoteLogManager`'s tasks).
+//!
+//! Precondition: all records of `__remote_log_metadata` that were committed when this process started have been replayed.
+
+use super::{RemoteSegment, State, TieredLog};
+use crate::log::{ClosedSegment, EpochEntry, LogConfig, StorageError};
+use ottla_base::ids::Uuid;
+use std::sync::Arc;
+
+/// What is to be done if no remote segment has the log start offset, although the local ones do not have it either.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Mending {
+    /// The checkpoint of the epochs was lost. These come before the known ones.
+    Epochs(Vec<EpochEntry>),
+    /// The log had started here before a crash, or at its former leader.
+    Start(i64),
+    /// Records of `__remote_log_metadata` are lost. To give up the offsets is for people to decide.
+    Impossible,
+}
+
+/// For the metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Census {
+    pub copy_lag_bytes: u64,
+    pub copy_lag_segments: u64,
+    pub delete_lag_bytes: u64,
+    pub delete_lag_segments: u64,
+    pub segments: u64,
+    pub bytes: u64,
+}
+
+impl TieredLog<'_> {
+    /// `None` if all is well. After each step there may be another one.
+    pub fn mending(&self) -> Option<Mending> {
+        let (start, local_start) = (self.log.log_start_offset, self.log.local_start_offset);
+        if start == local_start || self.part_at(start).is_some() {
+            return None;
+        }
+        let earliest = self.log.epochs.earliest();
+        let known_from = earliest.map_or(local_start, |entry| entry.start_offset);
+        let older = |segment: &Arc<RemoteSegment>| {
+            let older: Vec<_> = segment.epochs.iter().filter(|it| it.start_offset < known_from).copied().collect();
+            older.last().is_some_and(|last| earliest.is_none_or(|it| last.epoch <= it.epoch)).then_some(older)
+        };
+        // Of two histories, that of the later leader has gone on.
+        let before = self.remote.finished_at(known_from - 1).filter(|_| known_from > start).filter_map(older);
+        if let Some(older) = before.max_by_key(|older| older.last().map(|last| last.epoch)) {
+            return Some(Mending::Epochs(older));
+        }
+        let mut shared =
+            self.remote.finished_from(start).filter(|it| self.shared_end(it) > it.offsets.start.max(start));
+        let first = shared.next().map_or(local_start, |segment| segment.offsets.start).min(local_start);
+        let passed = first.min(known_from.max(self.remote.deleted_end));
+        Some(if passed > start { Mending::Start(passed) } else { Mending::Impossible })
+    }
+
+    /// The closed segments that are not wholly copied.
+    fn uncopied(&self) -> impl Iterator<Item = ClosedSegment> {
+        self.log.closed_segments(self.copied_end())
+    }
+
+    /// The segment that a leader uploads now. All its transactions are decided.
+    pub fn next_copy(&self, config: &LogConfig, wall_ms: i64) -> Result<Option<ClosedSegment>, StorageError> {
+        let next = self.uncopied().next().filter(|next| next.offsets.end <= self.log.last_stable_offset);
+        let (Some(tiering), Some(next)) = (config.copying(), next) else { return Ok(None) };
+        let (lag_ms, lag_bytes) = (tiering.copy_lag_ms, tiering.copy_lag_bytes);
+        let age_ms = wall_ms.saturating_sub(next.max_timestamp()?);
+        let is_due = lag_ms == 0
+            || lag_bytes == 0
+            || (lag_ms > 0 && !(0..lag_ms).contains(&age_ms))
+            || (lag_bytes > 0 && self.log.size_from(next.offsets.end) >= lag_bytes.unsigned_abs());
+        Ok(is_due.then_some(next))
+    }
+
+    /// The finished segments of this log, each with its end and its bytes. Offsets that two have count once.
+    fn retained(&self) -> impl Iterator<Item = (&Arc<RemoteSegment>, i64, u64)> {
+        let mut counted_end = 0;
+        self.remote.finished_from(self.log.log_start_offset).filter_map(move |segment| {
+            let (from, end) = (segment.offsets.start.max(counted_end), self.shared_end(segment));
+            let share = u128::try_from(end - from).ok().filter(|share| *share > 0)?;
+            counted_end = end;
+            let bytes = u128::from(segment.size) * share / (segment.offsets.end - segment.offsets.start) as u128;
+            Some((segment, end, bytes as u64))
+        })
+    }
+
+    /// Where `retention.ms` and `retention.bytes` have a leader's log start. That comes before any segment is deleted.
+    pub fn retained_start(&self, config: &LogConfig, wall_ms: i64) -> i64 {
+        let mut start = self.log.log_start_offset;
+        let (remote_bytes, remote_end) = self.retained().fold((0, 0), |(sum, _), (_, end, bytes)| (sum + bytes, end));
+        let total = remote_bytes + self.log.size_from(remote_end);
+        let mut excess = u64::try_from(config.retention_bytes).map_or(0, |limit| total.saturating_sub(limit));
+        for (segment, end, bytes) in self.retained().filter(|_| config.delete) {
+            let is_old =
+                config.retention_ms >= 0 && wall_ms.saturating_sub(segment.max_timestamp) > config.retention_ms;
+            if !(is_old || excess >= bytes.max(1)) || end > self.log.high_watermark {
+                break;
+            }
+            (start, excess) = (start.max(end), excess.saturating_sub(bytes));
+        }
+        start
+    }
+
+    /// The segments that the leader of `leader_epoch` deletes, oldest first. It may be uploading one.
+    pub fn garbage(&self, leader_epoch: i32, uploading: Option<Uuid>) -> impl Iterator<Item = &Arc<RemoteSegment>> {
+        let start = self.log.log_start_offset;
+        self.remote.all().filter(move |segment| {
+            let (from, end) = (segment.offsets.start.max(start), segment.offsets.end);
+            // A leader that does not know yet that it is none must leave its successor's alone.
+            let is_another_matter = segment.last_epoch() > leader_epoch || Some(segment.key.id) == uploading;
+            match segment.state {
+                State::DeleteStarted | State::DeleteFinished => true,
+                _ if is_another_matter => false,
+                State::CopyFinished => end <= start,
+                // A former leader may finish it before its deletion is recorded, and replicas would rely on it.
+                State::CopyStarted => self.covered_end(from, end) >= end,
+            }
+        })
+    }
+
+    /// Of a leader.
+    pub fn census(&self, config: &LogConfig, leader_epoch: i32) -> Census {
+        let sum = |(count, sum): (u64, u64), bytes: u64| (count + 1, sum + bytes);
+        let waiting = self.uncopied().filter(|_| config.copying().is_some());
+        let (copy_lag_segments, copy_lag_bytes) = waiting.map(|segment| segment.size).fold((0, 0), sum);
+        let (delete_lag_segments, delete_lag_bytes) =
+            self.garbage(leader_epoch, None).map(|it| it.size).fold((0, 0), sum);
+        let (segments, bytes) = self.remote.all().map(|segment| segment.size).fold((0, 0), sum);
+        Census { copy_lag_bytes, copy_lag_segments, delete_lag_bytes, delete_lag_segments, segments, bytes }
+    }
+}

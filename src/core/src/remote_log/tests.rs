@@ -1,0 +1,595 @@
+//! Three replicas of a tiered partition on simulated disks, from a seed: elections (also unclean ones), former leaders that go on with their
+//! tasks, kills and power cuts in any write, lost files, and a store that fails or gives wrong bytes. Each task is cut into its steps.
+//!
+//! - A reader gets exactly the replica's history from its log start on, or nothing; in calm, all of it. Aborted records are known as such.
+//! - The log start passes no record that retention keeps.
+//! - A replica that has begun behind remote storage knows the producers.
+//! - In the end the store has no object that is not needed.
+//!
+//! `OTTLA_SEEDS` asks for more seeds, `OTTLA_SEED` for one.
+
+use super::*;
+use crate::log::{EpochCache, EpochEntry, Log, LogConfig, LogEffect, LogError, OpenParams, SegmentData};
+use bytes::Bytes;
+use ottla_base::clock::Now;
+use ottla_base::config::topic::Tiering;
+use ottla_base::ids::Uuid;
+use ottla_base::rng::Rng;
+use ottla_base::storage::Storage;
+use ottla_base::storage::sim::SimStorage;
+use ottla_record::batch::{BatchBuilder, BatchHeader, stored_batches};
+use ottla_record::control::ControlRecord;
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Arc;
+
+const SEEDS: u64 = 60;
+const STEPS: usize = 900;
+const RETENTION_BYTES: usize = 5_000;
+const DIR: &str = "/t-0";
+
+/// Kafka's, by their numbers. They are planted in what the decisions are given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Bug {
+    /// 20732.
+    CountsLocalBytesTwice,
+    /// 17062.
+    CountsFailedUploads,
+    /// 15351.
+    StartsAtLocalStart,
+    /// 15479.
+    CountsEachEpoch,
+    /// 15241.
+    IgnoresEpochs,
+    /// 15260 and 15181.
+    TakesNoMetadataForNoSegments,
+    /// 15802.
+    ReliesOnUnfinished,
+    /// 15352.
+    DeletesBeforeTheStartMoves,
+}
+
+struct Replica {
+    disk: SimStorage,
+    log: Log,
+    /// All batches that its log is to have, from offset 0 on.
+    history: Vec<Bytes>,
+    /// The epoch in which it believes to lead.
+    leads: Option<i32>,
+    /// What it has read of the metadata, and how many records that is.
+    remote: (RemoteSegments, usize),
+    copying: Option<(RemoteSegment, SegmentData, Bytes)>,
+    checkpointed_start: i64,
+}
+
+struct World {
+    rng: Rng,
+    bug: Option<Bug>,
+    replicas: Vec<Replica>,
+    leader: (usize, i32),
+    records: Vec<Bytes>,
+    objects: BTreeMap<Uuid, (Bytes, SegmentData)>,
+    now: Now,
+    is_calm: bool,
+    /// Retention, or a user, has let a log start here.
+    start_allowed: i64,
+    seen: BTreeSet<&'static str>,
+}
+
+fn config() -> LogConfig {
+    let tiering = Tiering {
+        copies: true,
+        local_retention_ms: -1,
+        local_retention_bytes: 1_500,
+        copy_lag_ms: 0,
+        copy_lag_bytes: 0,
+    };
+    let (retention_ms, retention_bytes, tiering) = (-1, RETENTION_BYTES as i64, Some(tiering));
+    LogConfig {
+        segment_bytes: 600,
+        index_interval_bytes: 150,
+        retention_ms,
+        retention_bytes,
+        tiering,
+        ..LogConfig::default()
+    }
+}
+
+fn header(batch: &[u8]) -> BatchHeader {
+    BatchHeader::parse(batch).unwrap()
+}
+
+fn end_of(history: &[Bytes]) -> i64 {
+    history.last().map_or(0, |last| header(last).next_offset())
+}
+
+/// A producer's last sequence, and whether its transaction is open.
+fn producer_in(history: &[Bytes], id: i64) -> (i32, bool) {
+    let own = || history.iter().rev().map(|batch| header(batch)).filter(|it| it.producer_id == id);
+    (
+        own().find(|it| !it.is_control()).map_or(-1, |it| it.last_sequence()),
+        own().next().is_some_and(|it| !it.is_control()),
+    )
+}
+
+/// Markers of aborts have an odd timestamp.
+fn is_aborted(history: &[Bytes], of: &BatchHeader) -> bool {
+    let mut later = history.iter().map(|batch| header(batch)).filter(|it| it.base_offset > of.base_offset);
+    later.find(|it| it.is_control() && it.producer_id == of.producer_id).is_some_and(|it| it.max_timestamp % 2 == 1)
+}
+
+fn settle(log: &mut Log, now: Now) {
+    for effect in log.take_effects() {
+        if let LogEffect::Flush(request) = effect
+            && request.run().is_ok()
+        {
+            log.on_flushed(request.token(), now);
+        }
+    }
+}
+
+impl World {
+    fn new(seed: u64, bug: Option<Bug>) -> World {
+        let now = Now { mono_ms: 0, wall_ms: 1_000_000, ahead_ms: 0 };
+        let replica = |_| {
+            let disk = SimStorage::new();
+            let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), config(), OpenParams::default(), now).unwrap();
+            disk.sync_dir(Path::new("/")).unwrap();
+            Replica {
+                disk,
+                log,
+                history: Vec::new(),
+                leads: None,
+                remote: Default::default(),
+                copying: None,
+                checkpointed_start: 0,
+            }
+        };
+        let mut world = World {
+            rng: Rng::from_seed(seed),
+            bug,
+            replicas: (0..3).map(replica).collect(),
+            leader: (0, 0),
+            records: Vec::new(),
+            objects: BTreeMap::new(),
+            now,
+            is_calm: false,
+            start_allowed: 0,
+            seen: BTreeSet::new(),
+        };
+        world.elect(0);
+        world
+    }
+
+    fn fails(&mut self) -> bool {
+        !self.is_calm && self.rng.one_in(5)
+    }
+
+    fn elect(&mut self, at: usize) {
+        self.leader = (at, self.leader.1 + 1);
+        let replica = &mut self.replicas[at];
+        replica.leads = Some(self.leader.1);
+        replica.log.assign_epoch_start_offset(self.leader.1, replica.log.log_end_offset()).unwrap();
+    }
+
+    fn produce(&mut self) -> Result<(), LogError> {
+        let (replica, id) = (&mut self.replicas[self.leader.0], self.rng.below(3) as i64);
+        let (sequence, is_open) = producer_in(&replica.history, id);
+        let mut batch = BatchBuilder::new(end_of(&replica.history));
+        batch.partition_leader_epoch(self.leader.1).transactional(id > 0);
+        if id > 0 && is_open && (self.is_calm || self.rng.one_in(3)) {
+            let (aborts, coordinator_epoch) = (self.rng.one_in(2), 0);
+            let marker = if aborts {
+                ControlRecord::Abort { coordinator_epoch }
+            } else {
+                ControlRecord::Commit { coordinator_epoch }
+            };
+            marker.append_to(batch.producer(id, 0, -1), self.now.wall_ms + i64::from(aborts)).unwrap();
+        } else if id == 0 || !self.is_calm {
+            batch.producer(id, 0, sequence + 1);
+            for _ in 0..=self.rng.below(3) {
+                batch.append_kv(self.now.wall_ms, None, Some(&self.rng.next_u64().to_be_bytes()));
+            }
+        } else {
+            return Ok(());
+        }
+        replica.append(batch.build().unwrap(), self.now)
+    }
+
+    fn catch_up(&mut self, at: usize) {
+        let (remote, read) = &mut self.replicas[at].remote;
+        for value in &self.records[std::mem::replace(read, self.records.len())..] {
+            let mut event = Event::decode(value).unwrap().unwrap();
+            if let Event::Added(segment) = &mut event {
+                match self.bug {
+                    Some(Bug::CountsEachEpoch) => segment.size *= segment.epochs.len() as u64,
+                    Some(Bug::IgnoresEpochs) => {
+                        let epoch = self.leader.1;
+                        segment.epochs = vec![EpochEntry { epoch, start_offset: segment.offsets.start }];
+                    }
+                    Some(Bug::ReliesOnUnfinished) => {
+                        remote.apply(Event::Added(segment.clone()));
+                        event = Event::Updated(segment.update(State::CopyFinished, 0, 0));
+                    }
+                    _ => {}
+                }
+            }
+            remote.apply(event);
+        }
+    }
+
+    /// Whether its writer learns that it is written.
+    fn record(&mut self, at: usize, event: &Event) -> bool {
+        if !self.fails() {
+            self.records.push(event.encode().unwrap());
+            self.catch_up(at);
+            return !self.fails();
+        }
+        false
+    }
+
+    fn follow(&mut self, at: usize) -> Result<(), LogError> {
+        self.replicas[at].leads = None;
+        self.catch_up(at);
+        let (view, theirs) =
+            (self.replicas[self.leader.0].log.snapshot(), self.replicas[self.leader.0].history.clone());
+        let (fails, replica) = (self.fails(), &mut self.replicas[at]);
+        let agreed = replica.history.iter().zip(&theirs).take_while(|(own, other)| own == other).count();
+        let end = end_of(&theirs[..agreed]);
+        if agreed < replica.history.len() {
+            let to = if end < replica.log.local_start_offset() { end.min(view.log_start_offset) } else { end };
+            replica.log.truncate_to(to, self.now)?;
+            replica.log.sync_truncation()?;
+            replica.history.retain(|batch| header(batch).next_offset() <= to);
+            self.seen.insert("a log is cut");
+        } else if end < view.log_start_offset {
+            replica.history =
+                theirs.iter().filter(|it| header(it).next_offset() <= view.log_start_offset).cloned().collect();
+            replica.log.truncate_fully_and_start_at(view.log_start_offset, None, self.now)?;
+        } else if end < view.local_start_offset {
+            let of_leader = TieredLog { log: &view, remote: &replica.remote.0 };
+            let targets = [view.local_start_offset, of_leader.earliest_pending_upload().offset];
+            let mut segments = targets.into_iter().flat_map(|target| replica.remote.0.finished_at(target - 1));
+            let segment = segments.find(|it| of_leader.shared_end(it) == it.offsets.end).cloned();
+            let Some((segment, (_, data))) =
+                segment.and_then(|it| Some((it.clone(), self.objects.get(&it.key.id).filter(|_| !fails)?)))
+            else {
+                return Ok(());
+            };
+            let (epochs, end) =
+                (EpochCache::parse(str::from_utf8(&data.leader_epochs).unwrap()).unwrap(), segment.offsets.end);
+            let result =
+                replica.log.start_behind_remote(view.log_start_offset..end, epochs, &data.producer_snapshot, self.now);
+            replica.history = theirs.iter().filter(|it| header(it).next_offset() <= end).cloned().collect();
+            self.seen.insert(if result.is_ok() { "a follower begins behind the store" } else { "that is interrupted" });
+            result?;
+            let known = replica.log.producer(0).map(|producer| producer.last_seq());
+            assert!(known.is_none_or(|sequence| sequence == producer_in(&replica.history, 0).0), "another sequence");
+            self.seen.extend(known.map(|_| "it knows a producer"));
+        } else {
+            for batch in theirs[agreed..].iter().take(1 + self.rng.below(12) as usize) {
+                replica.append(batch.clone(), self.now)?;
+            }
+            let mark = replica.log.set_high_watermark(view.high_watermark.max(replica.log.high_watermark()));
+            replica.log.increment_log_start_offset(view.log_start_offset.min(mark))?;
+        }
+        Ok(())
+    }
+
+    /// What the broker does at the beginning of a round.
+    fn align(&mut self, at: usize) -> Result<(), LogError> {
+        let Replica { log, remote: (_, read), .. } = &mut self.replicas[at];
+        if self.bug == Some(Bug::TakesNoMetadataForNoSegments) && *read == 0 {
+            log.increment_log_start_offset(log.local_start_offset())?;
+        }
+        self.catch_up(at);
+        let Replica { log, remote: (remote, _), .. } = &mut self.replicas[at];
+        loop {
+            let view = log.snapshot();
+            let tiered = TieredLog { log: &view, remote };
+            log.set_copied_end(tiered.copied_end());
+            match tiered.mending() {
+                Some(Mending::Epochs(older)) => {
+                    self.seen.insert("epochs are restored");
+                    log.restore_epochs(&older)?;
+                }
+                Some(Mending::Start(offset)) => {
+                    self.seen.insert("a start is mended");
+                    log.increment_log_start_offset(offset)?;
+                }
+                Some(Mending::Impossible) | None => return Ok(()),
+            }
+        }
+    }
+
+    /// One step of the copy task.
+    fn copy(&mut self, at: usize) {
+        if let Some((segment, data, bytes)) = self.replicas[at].copying.take() {
+            let is_uploaded = !self.fails();
+            let bytes = if is_uploaded { bytes } else { bytes.slice(..bytes.len() / 2) };
+            self.objects.insert(segment.key.id, (bytes, data));
+            if is_uploaded {
+                self.record(at, &Event::Updated(segment.update(State::CopyFinished, 0, 0)));
+            }
+            self.catch_up(at);
+            if self.replicas[at].remote.0.get(segment.key.id).is_none_or(|known| known.state >= State::DeleteStarted) {
+                self.seen.insert("a deletion overtakes an upload");
+                self.objects.remove(&segment.key.id);
+            }
+            return;
+        }
+        let (id, replica) = (Uuid::from_u128(self.rng.next_u64().into()), &mut self.replicas[at]);
+        let view = replica.log.snapshot();
+        let next = TieredLog { log: &view, remote: &replica.remote.0 }.next_copy(&config(), self.now.wall_ms);
+        let Some(local) = next.ok().flatten().filter(|_| replica.leads.is_some()) else { return };
+        let (Ok(data), Ok(newest)) = (view.data_of(&local), local.max_timestamp()) else { return };
+        let mut bytes = vec![0; local.size as usize];
+        let key = SegmentKey { topic: "t".into(), topic_id: Uuid::from_u128(1), partition: 0, id };
+        let segment =
+            RemoteSegment::starting(key, &local, (newest, data.txn_index.is_empty()), &view.epochs, (0, 0)).unwrap();
+        if data.log.read_exact_at(&mut bytes, 0).is_ok() && self.record(at, &Event::Added(segment.clone())) {
+            self.replicas[at].copying = Some((segment, data, bytes.into()));
+        }
+    }
+
+    /// Retention, and one step of a deletion.
+    fn expire(&mut self, at: usize) -> Result<(), LogError> {
+        let replica = &mut self.replicas[at];
+        let Some(epoch) = replica.leads else { return Ok(()) };
+        let (view, remote) = (replica.log.snapshot(), replica.remote.0.clone());
+        let miscounted = match self.bug {
+            Some(Bug::CountsLocalBytesTwice) => view.size(),
+            Some(Bug::CountsFailedUploads) => {
+                remote.all().filter(|it| it.state == State::CopyStarted).map(|it| it.size).sum()
+            }
+            _ => 0,
+        };
+        let config =
+            LogConfig { retention_bytes: (RETENTION_BYTES as u64).saturating_sub(miscounted) as i64, ..config() };
+        let start = TieredLog { log: &view, remote: &remote }.retained_start(&config, self.now.wall_ms);
+        if start > view.log_start_offset {
+            let kept: usize = replica.history.iter().filter(|it| header(it).base_offset >= start).map(Bytes::len).sum();
+            // The bytes of segments that overlap are shared out by their offsets.
+            assert!(kept + 150 >= RETENTION_BYTES, "retention leaves {kept} bytes");
+            self.start_allowed = self.start_allowed.max(start);
+            self.seen.insert("retention moves the start");
+        }
+        let mut moved = (*view).clone();
+        moved.log_start_offset = start;
+        if self.bug != Some(Bug::DeletesBeforeTheStartMoves) {
+            replica.log.increment_log_start_offset(start)?;
+        }
+        let uploading = replica.copying.as_ref().map(|(segment, ..)| segment.key.id);
+        let Some(segment) = TieredLog { log: &moved, remote: &remote }.garbage(epoch, uploading).next().cloned() else {
+            return Ok(());
+        };
+        let is_read = segment.state == State::CopyFinished && segment.offsets.end > replica.log.log_start_offset();
+        assert!(!is_read, "a segment goes that readers are sent to");
+        if segment.state != State::DeleteStarted {
+            self.record(at, &Event::Updated(segment.update(State::DeleteStarted, 0, 0)));
+        } else if !self.fails() {
+            self.objects.remove(&segment.key.id);
+            self.record(at, &Event::Updated(segment.update(State::DeleteFinished, 0, 0)));
+        }
+        Ok(())
+    }
+
+    /// As the store gives them: now and then with a flipped bit, or of another segment.
+    fn stored(&mut self, id: Uuid) -> Option<(Bytes, SegmentData)> {
+        let (bytes, data) = self.objects.get(&id)?.clone();
+        if !self.fails() {
+            return Some((bytes, data));
+        }
+        let mut flipped = bytes.to_vec();
+        let (_, range) = stored_batches(&bytes).flatten().nth(self.rng.below(3) as usize)?;
+        // Behind what no checksum covers.
+        flipped[range.start + 17 + self.rng.below(range.len() as u64 - 17) as usize] ^= 4;
+        let others = self
+            .objects
+            .values()
+            .filter(|(other, _)| other.len() > 8 && header(other).base_offset > end_of_object(&bytes));
+        let other = others.take(1 + self.rng.below(3) as usize).last().cloned();
+        Some(match (self.rng.below(3), other) {
+            (0, Some((other, _))) => (other, data),
+            (1, Some((_, other))) => (bytes, SegmentData { offset_index: other.offset_index, ..data }),
+            _ => (flipped.into(), data),
+        })
+    }
+
+    fn window(&mut self, tiered: TieredLog<'_>, offset: i64) -> Option<Window> {
+        let part = tiered.part_at(offset)?;
+        let (bytes, data) = self.stored(part.segment.key.id)?;
+        let (mut position, mut is_exact) = (part.segment.position_of(offset, &data.offset_index), false);
+        let mut end = position + 1 + self.rng.below(400);
+        let mut window = loop {
+            let read =
+                bytes.get(position as usize..end.min(part.segment.size) as usize).map(|it| bytes.slice_ref(it))?;
+            match Window::cut(&part, position, is_exact, read)
+                .inspect_err(|_| drop(self.seen.insert("wrong bytes are found")))
+                .ok()?
+            {
+                Cut::Window(window) => break window,
+                Cut::Needs(next) => {
+                    (is_exact, position, end) = (is_exact || next.start > position, next.start, next.end)
+                }
+            }
+        };
+        let mut search = AbortSearch::new(window.offsets.clone());
+        for part in tiered.parts_from(offset) {
+            let part = part.ok()?;
+            search.take_index(&part, &self.objects.get(&part.segment.key.id)?.1.txn_index).unwrap();
+        }
+        search.take(tiered.log.aborted_transactions(offset, window.offsets.end).ok()?);
+        window.aborted = search.found;
+        Some(window)
+    }
+
+    /// Reads what the leader has in remote storage. Whether it has got all.
+    fn read(&mut self) -> bool {
+        let replica = &mut self.replicas[self.leader.0];
+        let (view, remote, history) = (replica.log.snapshot(), replica.remote.0.clone(), replica.history.clone());
+        assert!(view.log_start_offset <= self.start_allowed, "the log starts at {}", view.log_start_offset);
+        let mut offset = view.log_start_offset;
+        while view.is_remote(offset) {
+            let Some(window) = self.window(TieredLog { log: &view, remote: &remote }, offset) else { return false };
+            let (plan, end) = window.read(offset, self.rng.below(300) as u32, i64::MAX, true);
+            let expected = history.iter().filter(|it| (offset + 1..=end).contains(&header(it).next_offset()));
+            assert!(
+                end > offset && plan.read_all().unwrap() == expected.clone().cloned().collect::<Vec<_>>().concat(),
+                "other records"
+            );
+            for batch in expected.map(|it| header(it)).filter(|it| it.is_transactional() && !it.is_control()) {
+                let is_listed = window.aborted_in(offset..end).iter().any(|txn| {
+                    txn.producer_id == batch.producer_id
+                        && (txn.first_offset..txn.last_offset).contains(&batch.last_offset())
+                });
+                assert_eq!(is_listed, is_aborted(&history, &batch), "the transaction at {}", batch.base_offset);
+                self.seen.extend(is_listed.then_some("an aborted record is read"));
+            }
+            offset = end;
+        }
+        true
+    }
+
+    fn restart(&mut self, at: usize) {
+        let replica = &mut self.replicas[at];
+        if self.rng.one_in(2) {
+            replica.disk.crash(&mut self.rng)
+        } else {
+            replica.disk.kill()
+        }
+        if self.rng.one_in(4) {
+            let _ = replica.disk.remove_file(&Path::new(DIR).join("leader-epoch-checkpoint"));
+        }
+        let params = OpenParams {
+            clean_shutdown: false,
+            log_start_offset: replica.checkpointed_start,
+            is_replicated: true,
+            ..OpenParams::default()
+        };
+        let tiering = config().tiering.filter(|_| self.bug != Some(Bug::StartsAtLocalStart));
+        replica.log = Log::open(
+            Arc::new(replica.disk.clone()),
+            Path::new(DIR),
+            LogConfig { tiering, ..config() },
+            params,
+            self.now,
+        )
+        .unwrap();
+        replica.log.set_config(config());
+        let end = replica.log.log_end_offset();
+        replica.history.retain(|batch| header(batch).next_offset() <= end);
+        (replica.leads, replica.remote, replica.copying) = (None, Default::default(), None);
+        if at == self.leader.0 {
+            self.elect(at);
+        }
+    }
+
+    fn act(&mut self, at: usize, action: u64) -> Result<(), LogError> {
+        let leader = self.leader.0;
+        match action {
+            0..30 => self.produce()?,
+            30..48 if at != leader => self.follow(at)?,
+            30..55 => {
+                let log = &mut self.replicas[leader].log;
+                log.set_high_watermark(log.log_end_offset());
+            }
+            55..72 => self.copy(at),
+            72..80 => {
+                self.align(at)?;
+                self.replicas[at].log.delete_old_segments(self.now)?;
+            }
+            80..92 => {
+                self.align(at)?;
+                self.expire(at)?;
+            }
+            92..94 => self.replicas[at].checkpointed_start = self.replicas[at].log.log_start_offset(),
+            94..96 => drop(self.read()),
+            _ if self.is_calm => {}
+            // One that is far behind could not lead on: what it lacks may have been deleted.
+            96 if self.replicas[at].log.log_start_offset() + 20 < self.replicas[at].log.log_end_offset() => {
+                self.elect(at)
+            }
+            97 => self.replicas[at].disk.stop_at(self.replicas[at].disk.ops() + self.rng.below(25)),
+            98 if self.rng.one_in(3) => self.restart(at),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn step(&mut self) {
+        self.now = self.now.plus_ms(2);
+        let at = if self.rng.one_in(2) { self.leader.0 } else { self.rng.below(3) as usize };
+        let action = self.rng.below(99);
+        // The third replica is away most of the time.
+        let is_away = at == 2 && at != self.leader.0 && !self.is_calm && self.now.mono_ms % 700 < 500;
+        let result = if is_away { Ok(()) } else { self.act(at, action) };
+        assert!(result.is_ok() || self.replicas.iter().any(|it| it.disk.is_stopped()), "{result:?}");
+        for at in 0..3 {
+            settle(&mut self.replicas[at].log, self.now);
+            if self.replicas[at].disk.is_stopped() {
+                self.restart(at);
+            }
+        }
+    }
+}
+
+impl Replica {
+    fn append(&mut self, batch: Bytes, now: Now) -> Result<(), LogError> {
+        // A write that fails may have reached the disk.
+        self.history.push(batch.clone());
+        self.log
+            .append_as_follower(&batch, i32::MAX, now)
+            .map(drop)
+            .map_err(|error| LogError::Refused(error.to_string()))
+    }
+}
+
+fn end_of_object(bytes: &[u8]) -> i64 {
+    stored_batches(bytes).flatten().last().map_or(i64::MAX, |(header, _)| header.next_offset())
+}
+
+fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
+    let mut world = World::new(seed, bug);
+    (0..STEPS).for_each(|_| world.step());
+    world.is_calm = true;
+    world.replicas.iter().for_each(|replica| replica.disk.calm());
+    (0..STEPS / 2).for_each(|_| world.step());
+    let leader = world.leader.0;
+    for action in (0..40).flat_map(|_| [50, 55, 80]) {
+        world.act(leader, action).unwrap();
+    }
+    assert!(world.read(), "the log cannot be read");
+    let Replica { log, remote: (remote, _), .. } = &world.replicas[leader];
+    let is_needed = |id: &Uuid| remote.get(*id).is_some_and(|it| it.offsets.end > log.log_start_offset());
+    assert!(world.objects.keys().all(is_needed), "objects stay");
+    world.seen
+}
+
+#[test]
+fn nothing_is_lost_between_the_disks_and_a_failing_store() {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let seeds = number("OTTLA_SEED").map_or(0..number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
+    let of_seed = |seed| catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("OTTLA_SEED={seed}"));
+    let seen: BTreeSet<_> = seeds.clone().flat_map(of_seed).collect();
+    assert!(seeds.count() < SEEDS as usize || seen.len() == 10, "{seen:#?}");
+}
+
+#[test]
+fn kafkas_bugs_are_found_when_they_are_planted() {
+    use Bug::*;
+    let bugs = [
+        CountsLocalBytesTwice,
+        CountsFailedUploads,
+        StartsAtLocalStart,
+        CountsEachEpoch,
+        IgnoresEpochs,
+        TakesNoMetadataForNoSegments,
+        ReliesOnUnfinished,
+        DeletesBeforeTheStartMoves,
+    ];
+    for bug in bugs {
+        assert!((0..SEEDS).any(|seed| catch_unwind(AssertUnwindSafe(|| run(seed, Some(bug)))).is_err()), "{bug:?}");
+    }
+}

@@ -1,0 +1,91 @@
+//! A replica's log together with its partition's remote segments: which of them are of this log, and where an offset is.
+//!
+//! An epoch has one leader, and that has one history. So where a segment and the log have the same epoch at an offset, they have the same
+//! records up to there.
+
+use super::{RemoteSegment, RemoteSegments};
+use crate::log::{LogSnapshot, TimestampAndOffset};
+use std::ops::Range;
+use std::sync::Arc;
+
+#[derive(Clone, Copy, Debug)]
+pub struct TieredLog<'a> {
+    pub log: &'a LogSnapshot,
+    pub remote: &'a RemoteSegments,
+}
+
+/// Offsets of the log, and a finished segment that has them.
+#[derive(Clone, Debug)]
+pub struct Part {
+    pub segment: Arc<RemoteSegment>,
+    pub offsets: Range<i64>,
+}
+
+impl TieredLog<'_> {
+    /// Up to where `segment` has this log's records; its start if it has none.
+    pub(super) fn shared_end(&self, segment: &RemoteSegment) -> i64 {
+        let shared = |(epoch, offsets): (i32, Range<i64>)| {
+            let own = self.log.end_offset_for_epoch(epoch).filter(|own| own.epoch == epoch)?;
+            // For an epoch before all that it knows, the cache answers as if it knew it.
+            let is_known = self.log.epochs.earliest().is_some_and(|earliest| earliest.epoch <= epoch);
+            is_known.then_some(offsets.end.min(own.offset))
+        };
+        segment.spans().rev().find_map(shared).unwrap_or(0).max(segment.offsets.start)
+    }
+
+    /// The segment that has the most of the log from `offset` on.
+    pub fn part_at(&self, offset: i64) -> Option<Part> {
+        let ends = self.remote.finished_at(offset).map(|segment| (segment, self.shared_end(segment)));
+        let (segment, end) = ends.max_by_key(|(_, end)| *end).filter(|(_, end)| *end > offset)?;
+        Some(Part { segment: Arc::clone(segment), offsets: offset..end })
+    }
+
+    /// What follows from `offset` up to the local start. It ends with the first offset that no segment has.
+    pub fn parts_from(self, offset: i64) -> impl Iterator<Item = Result<Part, i64>> {
+        let mut next = Some(offset);
+        std::iter::from_fn(move || {
+            let offset = next.filter(|offset| *offset < self.log.local_start_offset)?;
+            let part = self.part_at(offset);
+            next = part.as_ref().map(|part| part.offsets.end);
+            Some(part.ok_or(offset))
+        })
+    }
+
+    /// The first offset from `offset` on that is in no finished segment which is wholly of this log. A follower can begin only behind such a one.
+    pub(super) fn covered_end(&self, mut offset: i64, until: i64) -> i64 {
+        for segment in self.remote.finished_from(offset) {
+            if segment.offsets.start > offset || offset >= until {
+                break;
+            }
+            if self.shared_end(segment) == segment.offsets.end {
+                offset = offset.max(segment.offsets.end);
+            }
+        }
+        offset
+    }
+
+    /// Up to where the local records are in remote storage too.
+    pub fn copied_end(&self) -> i64 {
+        self.covered_end(self.log.local_start_offset, i64::MAX)
+    }
+
+    /// The highest offset of this log that was ever copied, or −1. Deletion does not lower it.
+    fn highest_offset(&self) -> i64 {
+        let copied = self.log.epochs.entries().iter().rev().find_map(|entry| {
+            let end = *self.remote.epoch_ends.get(&entry.epoch)?;
+            Some(end.min(self.log.end_offset_for_epoch(entry.epoch)?.offset))
+        });
+        copied.unwrap_or(0) - 1
+    }
+
+    /// ListOffsets −5.
+    pub fn latest_tiered(&self) -> TimestampAndOffset {
+        self.log.with_epoch(self.highest_offset())
+    }
+
+    /// ListOffsets −6 (KIP-1023): −1 while it is not known.
+    pub fn earliest_pending_upload(&self) -> TimestampAndOffset {
+        let is_unknown = self.highest_offset() < 0 && self.log.log_start_offset < self.log.local_start_offset;
+        self.log.with_epoch(if is_unknown { -1 } else { self.copied_end() })
+    }
+}

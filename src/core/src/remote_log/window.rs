@@ -1,0 +1,218 @@
+//! Reads of remote segments: where to begin, and whole batches out of the bytes that a store has given.
+//!
+//! Invariant: a store is not believed. What a reader gets has its checksums, lies in its segment's offsets in order, and leaves out no batch
+//! between the offset that was asked for and its first one.
+
+use super::{Part, RemoteSegment};
+use crate::log::{AbortedTxn, FetchPlan, OffsetEntry, PlanPart, TimeEntry, TimestampAndOffset, first_record};
+use bytes::Bytes;
+use ottla_base::ids::Uuid;
+use ottla_record::batch::{BatchError, BatchHeader, stored_batches, verify_stored_crc};
+use std::ops::Range;
+use thiserror::Error;
+
+/// A length above this is taken for damage, and no memory is spent on it.
+const BATCH_BYTES_MAX: usize = 256 << 20;
+
+/// Why bytes of a store are not what was uploaded.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub struct Wrong(String);
+
+impl RemoteSegment {
+    /// Where a read of `offset` begins in the segment, by its offset index.
+    pub fn position_of(&self, offset: i64, index: &[u8]) -> u64 {
+        let entries = index.as_chunks().0;
+        let is_before =
+            |entry: &[u8; 8]| i64::from(OffsetEntry::decode(entry).relative_offset) <= offset - self.offsets.start;
+        let floor = entries[..entries.partition_point(is_before)].last();
+        floor.and_then(|entry| OffsetEntry::decode(entry).position.try_into().ok()).unwrap_or(0)
+    }
+
+    /// An offset up to which all records are older than `timestamp`, and the largest timestamp of the batch that has it, by the time index.
+    pub fn older_than(&self, timestamp: i64, index: &[u8]) -> Option<(i64, i64)> {
+        let entries = index.as_chunks().0;
+        let older =
+            entries[..entries.partition_point(|entry| TimeEntry::decode(entry).timestamp < timestamp)].last()?;
+        let TimeEntry { timestamp, relative_offset } = TimeEntry::decode(older);
+        Some((self.offsets.start + i64::from(relative_offset), timestamp))
+    }
+}
+
+/// What bytes of a segment have given.
+#[derive(Debug)]
+pub enum Cut {
+    Window(Window),
+    /// No whole batch that is wanted. The next one lies here.
+    Needs(Range<u64>),
+}
+
+/// Batches of one remote segment that follow each other, in memory.
+#[derive(Debug)]
+pub struct Window {
+    /// It has all batches with one of these. After compaction that may be none.
+    pub offsets: Range<i64>,
+    /// Of the last of them, as the log had it.
+    pub leader_epoch: Option<i32>,
+    /// The segment, and the position in it of what follows.
+    pub next: (Uuid, u64),
+    /// Those with records here, once [`AbortSearch`] has found them.
+    pub aborted: Vec<AbortedTxn>,
+    pub has_transactions: bool,
+    bytes: Bytes,
+    /// For each batch the offset behind it, and where it ends in `bytes`.
+    ends: Vec<(i64, usize)>,
+}
+
+impl Window {
+    /// The batches of `part` in `bytes`, which lie at `position` of its segment. `is_exact`: a batch before `part` is known to end there.
+    pub fn cut(part: &Part, position: u64, is_exact: bool, bytes: Bytes) -> Result<Cut, Wrong> {
+        let Part { segment, offsets } = part;
+        let (mut next, mut from, mut at) = (segment.offsets.start, 0, 0);
+        let (mut ends, mut has_transactions, mut is_at_end) = (Vec::new(), false, false);
+        let wrong =
+            |at: usize, why: &dyn std::fmt::Display| Wrong(format!("at position {}: {why}", position + at as u64));
+        let mut stop = Ok(1);
+        for batch in stored_batches(&bytes) {
+            let checked = batch.and_then(|(header, range)| verify_stored_crc(&bytes[range]).map(|()| header));
+            let header = match checked {
+                Ok(header) => header,
+                Err(error) => {
+                    stop = if let BatchError::Truncated { needed, .. } = error {
+                        Ok(needed)
+                    } else {
+                        Err(wrong(at, &error))
+                    };
+                    break;
+                }
+            };
+            let skips =
+                at == 0 && position > 0 && !is_exact && header.base_offset > offsets.start && !header.is_legacy();
+            let last = header.base_offset.saturating_add(header.last_offset_delta.into());
+            if skips || header.base_offset < next || !(header.base_offset..segment.offsets.end).contains(&last) {
+                // No checksum covers an offset, so it may be that of the batch before that is wrong.
+                ends.pop();
+                stop = Err(wrong(at, &format_args!("a batch begins at offset {}", header.base_offset)));
+                break;
+            }
+            if last >= offsets.end {
+                is_at_end = true;
+                break;
+            }
+            (next, at) = (last + 1, at + header.size_in_bytes());
+            if next <= offsets.start {
+                from = at;
+            } else {
+                has_transactions |= header.is_transactional();
+                ends.push((next, at - from));
+            }
+        }
+        let behind = position + at as u64;
+        let (end, len) = match (ends.last(), stop) {
+            (Some(last), _) => *last,
+            (None, Err(wrong)) => return Err(wrong),
+            (None, Ok(_)) if is_at_end || (behind == segment.size && (at > 0 || is_exact || position == 0)) => {
+                (offsets.end, 0)
+            }
+            (None, Ok(needed)) if position + bytes.len() as u64 >= segment.size || needed > BATCH_BYTES_MAX => {
+                return Err(wrong(at, &format_args!("there is no batch of {needed} bytes")));
+            }
+            (None, Ok(needed)) => return Ok(Cut::Needs(behind..segment.size.min(behind + needed as u64))),
+        };
+        Ok(Cut::Window(Window {
+            offsets: offsets.start..end,
+            leader_epoch: None,
+            next: (segment.key.id, position + (from + len) as u64),
+            aborted: Vec::new(),
+            has_transactions,
+            bytes: bytes.slice(from..from + len),
+            ends,
+        }))
+    }
+
+    pub fn size(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// The index of the batch that has `offset` or follows it, and where it begins.
+    fn locate(&self, offset: i64) -> (usize, usize) {
+        let index = self.ends.partition_point(|(next, _)| *next <= offset);
+        (index, index.checked_sub(1).map_or(0, |before| self.ends[before].1))
+    }
+
+    /// As [`crate::log::LogSnapshot::read`], but no batch is cut. Also the offset behind the last one.
+    pub fn read(&self, offset: i64, max_bytes: u32, upper_bound: i64, min_one_message: bool) -> (FetchPlan, i64) {
+        let (first, from) = self.locate(offset);
+        let below = &self.ends[first..self.ends.partition_point(|(next, _)| *next <= upper_bound).max(first)];
+        let fitting = below.partition_point(|(_, end)| end - from <= max_bytes as usize).max(min_one_message.into());
+        let Some(&(next, end)) = below[..fitting.min(below.len())].last() else {
+            let plan =
+                FetchPlan { base_offset: offset, first_entry_incomplete: !below.is_empty(), ..FetchPlan::default() };
+            return (plan, offset);
+        };
+        let base_offset = BatchHeader::parse_stored(&self.bytes[from..]).map_or(offset, |header| header.base_offset);
+        // An answer that waits for its client counts with its own size, and must not hold much more.
+        let is_small = 8 * (end - from) < self.bytes.len();
+        let bytes = if is_small { Bytes::copy_from_slice(&self.bytes[from..end]) } else { self.bytes.slice(from..end) };
+        let parts = [PlanPart::Bytes(bytes)].into_iter().collect();
+        (FetchPlan { parts, size: (end - from) as u64, base_offset, ..FetchPlan::default() }, next)
+    }
+
+    /// The batches from the one that has `offset` on.
+    pub fn batches(&self, offset: i64) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+        let bytes = &self.bytes[self.locate(offset).1..];
+        stored_batches(bytes).flatten().map(|(header, range)| (header, &bytes[range]))
+    }
+
+    /// The aborted transactions that overlap `offsets`.
+    pub fn aborted_in(&self, offsets: Range<i64>) -> Vec<AbortedTxn> {
+        let overlaps = |txn: &&AbortedTxn| txn.last_offset >= offsets.start && txn.first_offset < offsets.end;
+        self.aborted.iter().filter(overlaps).copied().collect()
+    }
+
+    /// Its first record at or after `timestamp`.
+    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, Wrong> {
+        let matches = |offset, time| offset >= self.offsets.start && time >= timestamp;
+        let late = self.batches(self.offsets.start).filter(|(header, _)| header.max_timestamp >= timestamp);
+        let mut found = late.filter_map(|(header, batch)| first_record(&header, batch, &matches).transpose());
+        found.next().transpose().map_err(|error| Wrong(error.to_string()))
+    }
+}
+
+/// Collects the aborted transactions that have records among some offsets. Their markers may be in any later segment, remote or local.
+#[derive(Debug)]
+pub struct AbortSearch {
+    offsets: Range<i64>,
+    pub found: Vec<AbortedTxn>,
+    /// No later segment can have one.
+    pub is_done: bool,
+}
+
+impl AbortSearch {
+    pub fn new(offsets: Range<i64>) -> AbortSearch {
+        AbortSearch { offsets, found: Vec::new(), is_done: false }
+    }
+
+    /// Takes the index of the next part's segment.
+    pub fn take_index(&mut self, part: &Part, index: &[u8]) -> Result<(), Wrong> {
+        let (entries, rest) = index.as_chunks();
+        let is_possible =
+            |txn: &AbortedTxn| part.segment.offsets.contains(&txn.last_offset) && txn.first_offset <= txn.last_offset;
+        let all: Option<Vec<_>> = entries.iter().map(|entry| AbortedTxn::decode(entry).filter(is_possible)).collect();
+        let all = all.filter(|all| rest.is_empty() && all.is_sorted_by_key(|txn| txn.last_offset));
+        let all = all.ok_or_else(|| Wrong("its index of aborted transactions is damaged".to_owned()))?;
+        self.take(all.into_iter().filter(|txn| part.offsets.contains(&txn.last_offset)));
+        Ok(())
+    }
+
+    /// Takes aborted transactions in the order of their markers.
+    pub fn take(&mut self, aborted: impl IntoIterator<Item = AbortedTxn>) {
+        for txn in aborted {
+            let is_new = self.found.last().is_none_or(|last| last.last_offset < txn.last_offset);
+            if !self.is_done && is_new && txn.first_offset < self.offsets.end {
+                self.found.push(txn);
+            }
+            self.is_done |= txn.decided_below() >= self.offsets.end;
+        }
+    }
+}

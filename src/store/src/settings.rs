@@ -1,0 +1,86 @@
+//! The keys of the remote storage manager: Aiven's, and a store's URL in place of several of them.
+
+use ottla_base::config::{BrokerConfig, ConfigError, STORAGE_URL, keys};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+
+const MANAGER: &str = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
+const METADATA_MANAGER: &str = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager";
+
+/// Values by their keys without the prefix. None is empty.
+pub(crate) struct Settings {
+    prefix: String,
+    values: BTreeMap<String, String>,
+    pub url: Option<String>,
+}
+
+impl Settings {
+    /// Refuses what is configured and cannot be honoured.
+    pub fn of(config: &BrokerConfig) -> Result<Settings, ConfigError> {
+        let classes = [
+            (keys::REMOTE_LOG_STORAGE_MANAGER_CLASS_NAME, MANAGER),
+            (keys::REMOTE_LOG_METADATA_MANAGER_CLASS_NAME, METADATA_MANAGER),
+        ];
+        for (key, built_in) in classes {
+            let (name, class) = (key.name, config.values.of(key));
+            if !["", built_in].contains(&class) {
+                return Err(ConfigError(format!(
+                    "{name} is {class}, a Java class that this broker cannot load; {built_in} is built in"
+                )));
+            }
+        }
+        let prefix = config.values.of(keys::REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX).to_owned();
+        let set =
+            config.settings.iter().map(|(key, setting)| (key, setting.value.trim())).filter(|it| !it.1.is_empty());
+        let set: BTreeMap<&str, &str> = set.collect();
+        let own = |(key, value): (&&str, &&str)| Some((key.strip_prefix(&prefix)?.to_owned(), (*value).to_owned()));
+        let values = set.iter().filter_map(own).collect();
+        let settings = Settings { prefix, values, url: set.get(STORAGE_URL).map(|url| (*url).to_owned()) };
+        if settings.flag("encryption.enabled")? == Some(true) {
+            return Err(
+                settings.invalid("encryption.enabled", "this broker neither writes nor reads encrypted segments")
+            );
+        }
+        if settings.get("segment.format").is_some_and(|format| !format.eq_ignore_ascii_case("kafka")) {
+            return Err(settings.invalid("segment.format", "only kafka is built in"));
+        }
+        if settings.get("storage.proxy.host").is_some() {
+            return Err(settings.invalid("storage.proxy.host", "this broker reaches stores without a proxy"));
+        }
+        Ok(settings)
+    }
+
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.values.get(key).map(String::as_str)
+    }
+
+    /// Those below `prefix`, without it.
+    pub fn below(&self, prefix: &str) -> BTreeMap<String, String> {
+        self.values
+            .iter()
+            .filter_map(|(key, value)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone())))
+            .collect()
+    }
+
+    pub fn required(&self, key: &str) -> Result<&str, ConfigError> {
+        self.get(key).ok_or_else(|| ConfigError(format!("tiered storage needs {}{key}, or {STORAGE_URL}", self.prefix)))
+    }
+
+    pub fn flag(&self, key: &str) -> Result<Option<bool>, ConfigError> {
+        let parse =
+            |text: &str| text.to_lowercase().parse().map_err(|_| self.invalid(key, "allowed are true and false"));
+        self.get(key).map(parse).transpose()
+    }
+
+    pub fn number(&self, key: &str, allowed: RangeInclusive<u64>) -> Result<Option<u64>, ConfigError> {
+        let refusal =
+            || self.invalid(key, format!("allowed are numbers from {} to {}", allowed.start(), allowed.end()));
+        self.get(key).map(|text| text.parse().ok().filter(|n| allowed.contains(n)).ok_or_else(refusal)).transpose()
+    }
+
+    /// Names the value, so it is not for keys with secrets.
+    pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
+        ConfigError(format!("{}{key} is {}: {why}", self.prefix, self.get(key).unwrap_or("not set")))
+    }
+}

@@ -1,0 +1,248 @@
+//! Copies, reads and deletes the three objects of a segment.
+//!
+//! Invariant: a copy has succeeded only when the store shows all three with their sizes.
+
+use crate::backend::Backend;
+use crate::http::ANSWER_BYTES_MAX;
+use crate::manifest::{Index, Manifest};
+use crate::names::{INDEXES, LOG, MANIFEST, Names};
+use crate::settings::Settings;
+use crate::{Error, Result};
+use bytes::Bytes;
+use object_store::path::Path;
+use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt, PutPayload, WriteMultipart};
+use ottla_base::config::{BrokerConfig, ConfigError, keys};
+use ottla_core::log::SegmentData;
+use ottla_core::remote_log::RemoteSegment;
+use ottla_net::time::{self, Instant};
+use ottla_record::batch::{BatchHeader, COMPRESSION_CODEC_MASK, RECORD_BATCH_OVERHEAD};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A larger object is uploaded in parts of this size, two at a time.
+const PART_BYTES: u64 = 8 << 20;
+const CHUNK_BYTES: u64 = 4 << 20;
+const CALL_TIME_MAX_MS: u64 = 60_000;
+
+#[derive(Debug)]
+pub struct Store {
+    objects: Arc<dyn ObjectStore>,
+    is_directory: bool,
+    name: String,
+    names: Names,
+    attributes: Attributes,
+    chunk_size: u64,
+    compresses: bool,
+    /// A segment whose first batch is compressed is not compressed again.
+    spares_compressed: bool,
+    upload_bytes_per_second: Option<u64>,
+    custom_metadata_bytes_max: usize,
+    call_time_max: Duration,
+}
+
+impl std::fmt::Display for Store {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl Store {
+    /// `None` for a node without tiered storage, or without partitions. It writes nothing, and asks nothing of the store.
+    pub fn of(
+        config: &BrokerConfig,
+        environment: &[(String, String)],
+    ) -> std::result::Result<Option<Store>, ConfigError> {
+        if !config.roles.broker || !config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE) {
+            return Ok(None);
+        }
+        let settings = Settings::of(config)?;
+        let Backend { objects, directory, prefix, name } = Backend::of(&settings, environment)?;
+        let root = directory.as_ref().map(|path| format!("{}/", path.to_string_lossy().trim_matches('/')));
+        let class = settings.get("storage.s3.storage.class").filter(|class| *class != "STANDARD" && root.is_none());
+        let call_time_max_ms = settings.number("storage.s3.api.call.timeout", 1..=u32::MAX.into())?;
+        Ok(Some(Store {
+            objects,
+            is_directory: root.is_some(),
+            name,
+            names: Names::new(&settings, root.unwrap_or_default(), &prefix)?,
+            attributes: class.map(|class| (Attribute::StorageClass, class.to_owned())).into_iter().collect(),
+            chunk_size: settings.number("chunk.size", 1..=i32::MAX as u64 / 2)?.unwrap_or(CHUNK_BYTES),
+            compresses: settings.flag("compression.enabled")?.unwrap_or(false),
+            spares_compressed: settings.flag("compression.heuristic.enabled")?.unwrap_or(false),
+            upload_bytes_per_second: settings.number("upload.rate.limit.bytes.per.second", 1..=u64::MAX)?,
+            custom_metadata_bytes_max: config
+                .values
+                .of(keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES)
+                .try_into()
+                .unwrap_or(0),
+            call_time_max: Duration::from_millis(call_time_max_ms.unwrap_or(CALL_TIME_MAX_MS)),
+        }))
+    }
+
+    async fn in_time<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        let late = |_| Error(format!("it has not answered within {} ms", self.call_time_max.as_millis()));
+        Ok(time::timeout(self.call_time_max, call).await.map_err(late)??)
+    }
+
+    /// Uploads a segment, and returns its custom metadata. It may be repeated: the same objects get the same bytes.
+    pub async fn copy(&self, segment: &RemoteSegment, data: &SegmentData) -> Result<Option<Bytes>> {
+        let noted = self.names.custom_metadata(segment, u32::MAX.into())?.map_or(0, |noted| noted.len());
+        if noted > self.custom_metadata_bytes_max {
+            let (key, max) = (keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES.name, self.custom_metadata_bytes_max);
+            return Err(Error(format!("its custom metadata has {noted} bytes, and {key} is {max}")));
+        }
+        let (log_size, compressed) = self.copy_log(segment, data).await?;
+        let parts =
+            [&data.offset_index, &data.time_index, &data.producer_snapshot, &data.leader_epochs, &data.txn_index];
+        let mut end = 0;
+        let indexes = parts.map(|part| {
+            let start = end;
+            end += part.len() as u64;
+            start..end
+        });
+        let manifest = Manifest { chunk_size: self.chunk_size, compressed, indexes }.encode(segment)?;
+        let sizes = [(LOG, log_size), (INDEXES, end), (MANIFEST, manifest.len() as u64)];
+        self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect()).await?;
+        self.put(&self.names.of(segment, MANIFEST)?, manifest.into()).await?;
+        for (suffix, size) in sizes {
+            let path = self.names.of(segment, suffix)?;
+            let shown = self.in_time(self.objects.head(&path)).await?.size;
+            if shown != size {
+                return Err(Error(format!("{path} has {shown} bytes of the {size} that were uploaded")));
+            }
+        }
+        self.names.custom_metadata(segment, sizes.iter().map(|(_, size)| size).sum())
+    }
+
+    async fn put(&self, path: &Path, payload: PutPayload) -> Result<()> {
+        self.in_time(self.objects.put_opts(path, payload, self.attributes.clone().into())).await.map(drop)
+    }
+
+    /// The object's size, and the bounds of its chunks if they are compressed.
+    async fn copy_log(&self, segment: &RemoteSegment, data: &SegmentData) -> Result<(u64, Option<Vec<u64>>)> {
+        let (path, size) = (self.names.of(segment, LOG)?, segment.size);
+        let mut compresses = self.compresses && size > 0;
+        if compresses && self.spares_compressed {
+            let header = read_local(data, 0..size.min(RECORD_BATCH_OVERHEAD as u64), false).await?;
+            compresses = BatchHeader::parse_stored(&header).is_ok_and(|it| it.attributes & COMPRESSION_CODEC_MASK == 0);
+        }
+        let step = if compresses { self.chunk_size } else { PART_BYTES };
+        let (began, mut bounds) = (Instant::now(), vec![0]);
+        let mut piece = async |from: u64| {
+            let bytes = read_local(data, from..size.min(from + step), compresses).await?;
+            let end = bounds.last().unwrap_or(&0) + bytes.len() as u64;
+            bounds.push(end);
+            if let Some(rate) = self.upload_bytes_per_second {
+                time::sleep_until(began + Duration::from_millis(end * 1_000 / rate)).await;
+            }
+            Result::Ok(bytes)
+        };
+        if size <= PART_BYTES {
+            let mut pieces = Vec::new();
+            for from in (0..size).step_by(step as usize) {
+                pieces.push(piece(from).await?);
+            }
+            self.put(&path, pieces.into_iter().collect()).await?;
+        } else {
+            let upload = self.in_time(self.objects.put_multipart_opts(&path, self.attributes.clone().into())).await?;
+            let (mut parts, mut sent) = (WriteMultipart::new_with_chunk_size(upload, PART_BYTES as usize), Ok(()));
+            for from in (0..size).step_by(step as usize) {
+                sent = self.in_time(parts.wait_for_capacity(2)).await;
+                if sent.is_ok() {
+                    sent = piece(from).await.map(|bytes| parts.put(bytes));
+                }
+                if sent.is_err() {
+                    break;
+                }
+            }
+            if let Err(error) = sent.and(self.in_time(parts.wait_for_capacity(0)).await) {
+                // The first failure is the one to tell.
+                let _ = self.in_time(parts.abort()).await;
+                return Err(error);
+            }
+            self.in_time(parts.finish()).await?;
+        }
+        Ok((*bounds.last().unwrap_or(&0), compresses.then_some(bounds)))
+    }
+
+    pub async fn manifest(&self, segment: &RemoteSegment) -> Result<Manifest> {
+        let found = self.in_time(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
+        if found.meta.size > ANSWER_BYTES_MAX as u64 {
+            return Err(Error(format!("its manifest has {} bytes", found.meta.size)));
+        }
+        Manifest::decode(&self.in_time(found.bytes()).await?, segment)
+    }
+
+    async fn range(&self, segment: &RemoteSegment, suffix: &str, range: Range<u64>) -> Result<Bytes> {
+        if range.is_empty() {
+            return Ok(Bytes::new());
+        }
+        let path = self.names.of(segment, suffix)?;
+        let bytes = self.in_time(self.objects.get_range(&path, range.clone())).await?;
+        match bytes.len() as u64 {
+            len if len == range.end - range.start => Ok(bytes),
+            len => Err(Error(format!("{path} has given {len} bytes for the range {range:?}"))),
+        }
+    }
+
+    /// Empty if the segment has none.
+    pub async fn index(&self, segment: &RemoteSegment, manifest: &Manifest, index: Index) -> Result<Bytes> {
+        self.range(segment, INDEXES, manifest.indexes[index as usize].clone()).await
+    }
+
+    /// The segment's bytes in `range`, as far as it goes; of a compressed one, up to the end of a chunk.
+    pub async fn read(&self, segment: &RemoteSegment, manifest: &Manifest, range: Range<u64>) -> Result<Bytes> {
+        let range = range.start..range.end.min(segment.size);
+        let Some(bounds) = manifest.compressed.as_ref().filter(|_| !range.is_empty()) else {
+            return self.range(segment, LOG, range).await;
+        };
+        let chunk = manifest.chunk_size;
+        let (first, end) = (range.start / chunk, range.end.div_ceil(chunk));
+        let frames = self.range(segment, LOG, bounds[first as usize]..bounds[end as usize]).await?;
+        let size = (segment.size.min(end * chunk) - first * chunk) as usize;
+        let bytes = tokio::task::spawn_blocking(move || zstd::bulk::decompress(&frames, size)).await??;
+        if bytes.len() != size {
+            return Err(Error(format!("its chunks from {first} on have {} bytes, and not {size}", bytes.len())));
+        }
+        Ok(Bytes::from(bytes).slice((range.start - first * chunk) as usize..))
+    }
+
+    /// What is not there is fine.
+    pub async fn delete(&self, segment: &RemoteSegment) -> Result<()> {
+        for suffix in [MANIFEST, INDEXES, LOG] {
+            let path = self.names.of(segment, suffix)?;
+            self.in_time(async {
+                match self.objects.delete(&path).await {
+                    Err(object_store::Error::NotFound { .. }) => {}
+                    deleted => deleted?,
+                }
+                if self.is_directory {
+                    tokio::task::spawn_blocking(move || tidy(&path, suffix == LOG)).await?;
+                }
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}
+
+async fn read_local(data: &SegmentData, range: Range<u64>, compresses: bool) -> Result<Bytes> {
+    let file = Arc::clone(&data.log);
+    let read = tokio::task::spawn_blocking(move || {
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        file.read_exact_at(&mut bytes, range.start)?;
+        if compresses { zstd::bulk::compress(&bytes, 0) } else { Ok(bytes) }
+    });
+    read.await?.map(Bytes::from).map_err(|error| Error(format!("the local segment cannot be read: {error}")))
+}
+
+/// Removes what uploads to a directory have left when their process was killed, and the directories of a partition and topic that are empty.
+fn tidy(object: &Path, is_last: bool) {
+    let path = format!("/{object}");
+    // `object_store` writes to the first of these names that is free.
+    (1..).take_while(|number| std::fs::remove_file(format!("{path}#{number}")).is_ok()).for_each(drop);
+    let directories = std::path::Path::new(&path).ancestors().skip(1).take(if is_last { 2 } else { 0 });
+    directories.take_while(|directory| std::fs::remove_dir(directory).is_ok()).for_each(drop);
+}

@@ -1,0 +1,141 @@
+//! A directory as the store, and a server on loopback that answers wrongly.
+
+use crate::{Index, Store};
+use bytes::Bytes;
+use ottla_base::config::{BrokerConfig, Settings};
+use ottla_base::ids::Uuid;
+use ottla_base::storage::sim::SimStorage;
+use ottla_base::storage::{OpenMode, Storage};
+use ottla_core::log::{EpochEntry, SegmentData};
+use ottla_core::remote_log::{RemoteSegment, SegmentKey, State};
+use std::path::Path;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+fn store(pairs: &[(&str, &str)]) -> Result<Store, String> {
+    let own: Vec<_> = pairs.iter().map(|(key, value)| (key.replace("~", "rsm.config."), *value)).collect();
+    let node = [("process.roles", "broker,controller"), ("node.id", "1"), ("listeners", "PLAINTEXT://127.0.0.1:9092")];
+    let pairs = node.into_iter().chain(own.iter().map(|(key, value)| (key.as_str(), *value)));
+    let config = BrokerConfig::new(Settings::from_pairs(pairs)).unwrap();
+    Store::of(&config, &[]).map(Option::unwrap).map_err(|error| error.0)
+}
+
+fn segment(size: usize) -> (RemoteSegment, SegmentData, Vec<u8>) {
+    let bytes: Vec<u8> = (0..size).map(|at| (at % 251) as u8).collect();
+    let log = SimStorage::new().open(Path::new("/log"), OpenMode::Create).unwrap();
+    log.write_all_at(&bytes, 0).unwrap();
+    let [offset_index, time_index, producer_snapshot, leader_epochs, txn_index] =
+        ["o", "tt", "ppp", "eeee", ""].map(Bytes::from);
+    let segment = RemoteSegment {
+        key: SegmentKey { topic: "t".into(), topic_id: Uuid::from_u128(1), partition: 3, id: Uuid::from_u128(2) },
+        offsets: 40..50,
+        broker_id: 1,
+        max_timestamp: 5,
+        event_timestamp: 6,
+        epochs: vec![EpochEntry { epoch: 0, start_offset: 40 }],
+        size: size as u64,
+        custom_metadata: None,
+        state: State::CopyStarted,
+        has_no_aborts: true,
+    };
+    (segment, SegmentData { log, offset_index, time_index, txn_index, producer_snapshot, leader_epochs }, bytes)
+}
+
+#[tokio::test]
+async fn a_segment_is_copied_read_and_deleted_without_a_trace() {
+    for (size, compresses) in [(0, "true"), (2_500, "false"), (2_500, "true"), (9 << 20, "false"), (9 << 20, "true")] {
+        let dir = tempfile::tempdir().unwrap();
+        let (root, chunk) = (dir.path().join("a b%"), (size / 3 + 1).to_string());
+        let url = format!("file://{}", root.display()).replace('%', "%25");
+        let keys = [
+            ("~storage.url", &*url),
+            ("~compression.enabled", compresses),
+            ("~chunk.size", &chunk),
+            ("~key.prefix", "p-"),
+        ];
+        let (store, (segment, data, bytes)) = (store(&keys).unwrap(), segment(size));
+        assert_eq!(store.copy(&segment, &data).await, Ok(None));
+        let name = "p-t-AAAAAAAAAAAAAAAAAAAAAQ/3/00000000000000000040-AAAAAAAAAAAAAAAAAAAAAg.log";
+        assert_eq!(std::fs::read(root.join(name)).unwrap() == bytes, compresses == "false" || size == 0);
+        let manifest = store.manifest(&segment).await.unwrap();
+        for (from, to) in [(0, size), (size / 2, size / 2 + size / 4), (size - size / 9, size + 9)] {
+            let read = store.read(&segment, &manifest, from as u64..to as u64).await.unwrap();
+            assert!(read.len() >= to.min(size) - from && bytes[from..].starts_with(&read));
+        }
+        assert_eq!(store.index(&segment, &manifest, Index::ProducerSnapshot).await.unwrap(), "ppp");
+        assert_eq!(store.index(&segment, &manifest, Index::Transactions).await.unwrap(), "");
+        assert!(store.manifest(&RemoteSegment { size: segment.size + 1, ..segment.clone() }).await.is_err());
+        std::fs::write(root.join(format!("{name}#1")), "of an upload that was killed").unwrap();
+        assert_eq!([store.delete(&segment).await, store.delete(&segment).await], [Ok(()), Ok(())]);
+        assert_eq!(std::fs::read_dir(&root).unwrap().count(), 0);
+    }
+}
+
+#[tokio::test]
+async fn custom_metadata_finds_a_segment_after_the_prefix_has_changed() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", dir.path().display());
+    let noting = [
+        ("~storage.url", &*url),
+        ("~key.prefix", "old/"),
+        ("~custom.metadata.fields.include", "REMOTE_SIZE,OBJECT_PREFIX"),
+    ];
+    let (mut segment, data, _) = segment(10);
+    segment.custom_metadata = store(&noting).unwrap().copy(&segment, &data).await.unwrap();
+    assert!(store(&[("~storage.url", &url), ("~key.prefix", "new/")]).unwrap().manifest(&segment).await.is_ok());
+    let tight = store(&[&noting[..], &[("remote.log.metadata.custom.metadata.max.bytes", "8")]].concat()).unwrap();
+    assert!(tight.copy(&segment, &data).await.unwrap_err().0.contains("custom.metadata.max.bytes is 8"));
+}
+
+#[test]
+fn what_cannot_be_honoured_is_refused_by_its_key_and_without_secrets() {
+    let url = ("~storage.url", "s3://bucket");
+    let cases: [(&[(&str, &str)], &str); 10] = [
+        (
+            &[("remote.log.storage.system.enable", "true")],
+            "needs rsm.config.storage.backend.class, or rsm.config.storage.url",
+        ),
+        (&[url, ("remote.log.storage.manager.class.name", "a.B")], "class.name is a.B"),
+        (&[url, ("~encryption.enabled", "TRUE")], "rsm.config.encryption.enabled is TRUE"),
+        (&[url, ("~segment.format", "iceberg")], "segment.format is iceberg"),
+        (&[url, ("~chunk.size", "0")], "chunk.size is 0: allowed are numbers from 1"),
+        (&[url, ("~key.prefix", "a/../")], "cannot begin with a/../"),
+        (&[url, ("~storage.s3.endpoint.url", "localhost:9000")], "has to begin with http://"),
+        (&[("~storage.url", "s3://key:secret@bucket")], "a URL with a login"),
+        (&[("~storage.url", "/data")], "storage.url is /data: allowed are s3://"),
+        (&[("~storage.url", "az://container")], "az://container cannot be used"),
+    ];
+    for (pairs, words) in cases {
+        let refusal = store(pairs).unwrap_err();
+        assert!(refusal.contains(words) && !refusal.contains("secret"), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_is_silent_or_never_ends_its_answer_is_given_up() {
+    for (talks, words) in [(false, "has not answered within 300 ms"), (true, "its manifest has 99999999999 bytes")] {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let server = tokio::spawn(async move {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            let mut request = vec![0; 4096];
+            let len = socket.read(&mut request).await.unwrap();
+            let head = "HTTP/1.1 200 OK\r\ncontent-length: 99999999999\r\netag: e\r\nlast-modified: Mon, 01 Jan 2024 00:00:00 GMT\r\n\r\n";
+            if talks {
+                socket.write_all(head.as_bytes()).await.unwrap();
+            }
+            // Until the client hangs up.
+            let _ = socket.read(&mut [0]).await;
+            String::from_utf8_lossy(&request[..len]).into_owned()
+        });
+        let login = [("~storage.aws.access.key.id", "key"), ("~storage.aws.secret.access.key", "secret")];
+        let limit = ("~storage.s3.api.call.timeout", if talks { "600000" } else { "300" });
+        let keys =
+            [("~storage.url", "s3://bucket/in/"), ("~storage.s3.endpoint.url", &endpoint), login[0], login[1], limit];
+        let error = store(&keys).unwrap().manifest(&segment(1).0).await.unwrap_err();
+        assert!(error.0.contains(words), "{error}");
+        if talks {
+            let request = server.await.unwrap();
+            assert!(request.starts_with("GET /bucket/in/t-AAAA") && request.contains("Credential=key/"), "{request}");
+        }
+    }
+}

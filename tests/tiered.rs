@@ -1,0 +1,89 @@
+//! Tiered storage on one node with a directory as its store, where its own files are lost or move. `scripts/compat tiered` has stores that
+//! fail, clusters, and Kafka beside us.
+
+use crate::client::Client;
+use crate::fixture::*;
+use std::path::{Path, PathBuf};
+
+const TOPIC: &str = "tiered";
+const RECORDS: i64 = 6;
+
+fn start(dir: &Path) -> Broker {
+    let store = format!("rsm.config.storage.url=file://{}/store", dir.display());
+    let dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
+    let often =
+        ["remote.log.manager.task.interval.ms=20", "log.retention.check.interval.ms=20", "log.initial.task.delay.ms=0"];
+    let small = "rlmm.config.remote.log.metadata.topic.num.partitions=2";
+    Broker::on(dir, &[&often[..], &[&store, &dirs, small, "remote.fetch.max.wait.ms=50"]].concat())
+}
+
+fn offset(client: &mut Client, timestamp: i64) -> i64 {
+    client.call(&list_offsets_request(TOPIC, &[(0, timestamp)]), 9).topics[0].partitions[0].offset
+}
+
+/// A segment for each record, and all of them in the store alone.
+fn fill(client: &mut Client) {
+    let configs =
+        [("remote.storage.enable", "true"), ("internal.segment.bytes", "100"), ("local.retention.bytes", "1")];
+    create(client, TOPIC, 1, &[&configs[..], &[("local.retention.ms", "1"), ("retention.ms", "-1")]].concat());
+    for value in 0..RECORDS {
+        assert_eq!(produce(client, TOPIC, batch_at(1_000 + value, &[&value.to_string()])).error_code, 0);
+    }
+    wait_for("the local segments are gone", || offset(client, -4) == RECORDS);
+}
+
+fn assert_is_whole(client: &mut Client) {
+    assert_eq!(offset(client, -2), 0);
+    for at in 0..RECORDS {
+        wait_for("a remote record comes", || read(client, TOPIC, at) == [(at, at.to_string())]);
+    }
+    assert_eq!(offset(client, 1_003), 3);
+}
+
+fn log_dir(dir: &Path) -> PathBuf {
+    ["a", "b"].map(|name| dir.join(name)).into_iter().find(|dir| dir.join("tiered-0").exists()).unwrap()
+}
+
+#[test]
+fn remote_records_outlive_the_checkpoints_of_their_start_and_epochs() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    broker.stop();
+    for file in ["tiered-0/leader-epoch-checkpoint", "log-start-offset-checkpoint"] {
+        let _ = std::fs::remove_file(log_dir(dir.path()).join(file));
+    }
+    assert!(!log_dir(dir.path()).join("tiered-0/leader-epoch-checkpoint").exists());
+    assert_is_whole(&mut start(dir.path()).connect());
+}
+
+#[test]
+fn a_tiered_log_moves_to_another_directory_with_its_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    let client = &mut broker.connect();
+    fill(client);
+    let target = dir.path().join(if log_dir(dir.path()).ends_with("a") { "b" } else { "a" });
+    assert_eq!(crate::moves::alter(client, &target, TOPIC, 0), 0);
+    wait_for("it has moved", || target.join("tiered-0").exists());
+    assert_is_whole(client);
+    broker.stop();
+    assert_is_whole(&mut start(dir.path()).connect());
+}
+
+#[test]
+fn lost_metadata_moves_no_start_and_resets_no_consumer() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    delete(&mut broker.connect(), "__remote_log_metadata");
+    broker.stop();
+    let broker = start(dir.path());
+    let client = &mut broker.connect();
+    // Once this is copied, the tasks have run on the new topic.
+    assert_eq!(produce(client, TOPIC, batch_at(2_000, &["new"])).error_code, 0);
+    wait_for("the new record is tiered", || offset(client, -4) == RECORDS + 1);
+    let answer = fetch(client, TOPIC, 0);
+    assert_eq!((answer.error_code, answer.log_start_offset, answer.records.unwrap().len()), (0, 0, 0));
+    wait_for("the new record comes", || read(client, TOPIC, RECORDS) == [(RECORDS, "new".to_owned())]);
+}
