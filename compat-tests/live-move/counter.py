@@ -46,7 +46,10 @@ class Counter:
         threading.Thread(target=self.follow, daemon=True).start()
 
     def write(self) -> None:
-        producer = Producer({**SETTINGS, "enable.idempotence": True, "acks": "all", "message.timeout.ms": 0})
+        # With more requests in flight, a new leader may refuse one and find the next out of order. librdkafka then takes
+        # a new epoch for all partitions, under which a batch that waits for its retry can be written twice.
+        once = {"enable.idempotence": True, "acks": "all", "max.in.flight": 1}
+        producer = Producer({**SETTINGS, **once, "message.timeout.ms": 0})
         while self.is_writing:
             for at in PARTITIONS:
                 if (number := self.sent[at]) - self.answered[at] < UNANSWERED_MAX:

@@ -13,7 +13,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 fn store(pairs: &[(&str, &str)]) -> Result<Store, String> {
     let own: Vec<_> = pairs.iter().map(|(key, value)| (key.replace("~", "rsm.config."), *value)).collect();
-    let node = [("process.roles", "broker,controller"), ("node.id", "1"), ("listeners", "PLAINTEXT://127.0.0.1:9092")];
+    let node = [
+        ("process.roles", "broker,controller"),
+        ("node.id", "1"),
+        ("listeners", "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093"),
+        ("controller.listener.names", "CONTROLLER"),
+        ("controller.quorum.voters", "1@127.0.0.1:9093"),
+    ];
     let pairs = node.into_iter().chain(own.iter().map(|(key, value)| (key.as_str(), *value)));
     let config = BrokerConfig::new(Settings::from_pairs(pairs)).unwrap();
     Store::of(&config, &[]).map(Option::unwrap).map_err(|error| error.0)

@@ -4,7 +4,7 @@
 //! - The leader epochs reach back to the log start offset. They tell which remote segments are of this log.
 //! - Retention deletes a local segment of a log that is copied only below what [`Log::set_copied_end`] has said.
 
-use super::error::{LogError, ReadError, StorageError};
+use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::{SNAPSHOT_SUFFIX, file_name};
 use super::producers::{ProducerStateManager, decode_snapshot, encode_snapshot};
 use super::replay::replay_segment;
@@ -12,7 +12,7 @@ use super::segment::Segment;
 use super::{EpochCache, EpochEntry, Log, LogSnapshot};
 use bytes::Bytes;
 use ottla_base::clock::Now;
-use ottla_base::storage::File;
+use ottla_base::storage::{File, OpenMode};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -90,6 +90,29 @@ impl Log {
             remote.end
         );
         self.truncate_fully(remote.end, Some(remote.start), Some((epochs, producer_snapshot)), now)
+    }
+
+    /// The segments below `base_offset` are about to go. If a transaction is open there, the snapshot has to be on the medium first: without
+    /// it a recovery would not know that the transaction has records in remote storage, and readers would get them although it is aborted.
+    pub(super) fn keep_open_transactions(&mut self, base_offset: i64) -> Result<(), LogError> {
+        let snapshot = self.snapshot().producers_at(base_offset).map_err(log_error_of_read)?;
+        if decode_snapshot(&snapshot).into_iter().flatten().any(|producer| producer.current_txn_first_offset.is_some())
+        {
+            let name = file_name(base_offset, SNAPSHOT_SUFFIX);
+            let (storage, path) = (&self.files.storage, self.files.path(&name));
+            let kept = match storage.read(&path) {
+                // That takes no room, which deletion may have to make.
+                Ok(there) if there == snapshot => self
+                    .files
+                    .open(&name, OpenMode::Read)
+                    .and_then(|file| file.sync())
+                    .and_then(|()| storage.sync_dir(&self.dir())),
+                _ => storage.write_atomically(&path, &snapshot),
+            };
+            kept.map_err(|error| self.files.error(&name, error))?;
+            self.producers.add_snapshot(base_offset);
+        }
+        Ok(())
     }
 
     /// Tiering is switched on or off: from now on the log starts with its first segment, and nothing counts as copied.

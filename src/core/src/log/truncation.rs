@@ -194,6 +194,7 @@ impl Log {
         if let Some((epochs, _)) = below {
             self.epochs = Arc::new(epochs);
             self.producers.add_snapshot(offset);
+            self.producers.invalidate();
             let offsets = self.log_start_offset..offset;
             return restore_producer_state(&mut self.producers, &self.files, &self.segments, offsets, now);
         }

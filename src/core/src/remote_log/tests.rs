@@ -406,7 +406,7 @@ impl World {
             let read =
                 bytes.get(position as usize..end.min(part.segment.size) as usize).map(|it| bytes.slice_ref(it))?;
             match Window::cut(&part, position, is_exact, read)
-                .inspect_err(|_| drop(self.seen.insert("wrong bytes are found")))
+                .inspect_err(|_| self.seen.extend(["wrong bytes are found"]))
                 .ok()?
             {
                 Cut::Window(window) => break window,
@@ -522,6 +522,16 @@ impl World {
         self.now = self.now.plus_ms(2);
         let at = if self.rng.one_in(2) { self.leader.0 } else { self.rng.below(3) as usize };
         let action = self.rng.below(99);
+        if std::env::var_os("OTTLA_SEED").is_some() {
+            let offsets = |log: &Log| {
+                [log.log_start_offset(), log.local_start_offset(), log.high_watermark(), log.log_end_offset()]
+            };
+            println!(
+                "{:?} lead; {at} does {action}; {:?}",
+                self.leader,
+                Vec::from_iter(self.replicas.iter().map(|it| offsets(&it.log)))
+            );
+        }
         // The third replica is away most of the time.
         let is_away = at == 2 && at != self.leader.0 && !self.is_calm && self.now.mono_ms % 700 < 500;
         let result = if is_away { Ok(()) } else { self.act(at, action) };

@@ -27,10 +27,9 @@ impl ProducerStateManager {
         self.snapshots.contains(&offset)
     }
 
-    /// The next [`Self::reload`] takes the state from a snapshot that somebody else has written.
+    /// Takes note of a snapshot that somebody else has written.
     pub fn add_snapshot(&mut self, offset: i64) {
         self.snapshots.insert(offset);
-        self.invalidate();
     }
 
     pub fn remove_snapshots(&mut self, files: &LogFiles, offsets: impl RangeBounds<i64>) -> io::Result<()> {
