@@ -3,6 +3,7 @@
 
 use crate::client::Client;
 use crate::fixture::*;
+use ottla_broker::telemetry::metrics::TopicMeter;
 use std::path::{Path, PathBuf};
 
 const TOPIC: &str = "tiered";
@@ -86,4 +87,54 @@ fn lost_metadata_moves_no_start_and_resets_no_consumer() {
     let answer = fetch(client, TOPIC, 0);
     assert_eq!((answer.error_code, answer.log_start_offset, answer.records.unwrap().len()), (0, 0, 0));
     wait_for("the new record comes", || read(client, TOPIC, RECORDS) == [(RECORDS, "new".to_owned())]);
+}
+
+#[test]
+fn a_log_without_a_local_segment_goes_on_behind_its_remote_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    broker.stop();
+    std::fs::remove_file(log_dir(dir.path()).join(format!("tiered-0/{RECORDS:020}.log"))).unwrap();
+    let broker = start(dir.path());
+    assert_eq!(produce(&mut broker.connect(), TOPIC, batch(&["new"])).base_offset, RECORDS);
+    assert_is_whole(&mut broker.connect());
+}
+
+#[test]
+fn nothing_is_uploaded_to_a_directory_that_has_lost_its_volume() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    let (client, store, away) = (&mut broker.connect(), dir.path().join("store"), dir.path().join("away"));
+    fill(client);
+    std::fs::rename(&store, &away).unwrap();
+    assert_eq!(produce(client, TOPIC, batch_at(2_000, &["new"])).error_code, 0);
+    let metrics = &broker.node().unwrap().node().metrics;
+    wait_for("uploads are refused", || metrics.of_topics(TopicMeter::RemoteCopyErrors).0 > 2);
+    assert!(!store.exists() && offset(client, -4) == RECORDS);
+    std::fs::rename(&away, &store).unwrap();
+    wait_for("the new record is tiered", || offset(client, -4) == RECORDS + 1);
+}
+
+#[test]
+fn objects_go_when_their_topic_is_deleted_and_not_when_it_is_only_unknown() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, backup) = (dir.path().join("a/__cluster_metadata-0"), dir.path().join("backup"));
+    let broker = start(dir.path());
+    wait_for("the metadata topic is made", || broker.node().unwrap().node().metadata.image().topic_count() == 1);
+    broker.stop();
+    assert!(std::process::Command::new("cp").arg("-r").args([&log, &backup]).status().unwrap().success());
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    broker.stop();
+    std::fs::remove_dir_all(&log).unwrap();
+    std::fs::rename(&backup, &log).unwrap();
+    let topics = || Vec::from_iter(std::fs::read_dir(dir.path().join("store")).unwrap().map(|it| it.unwrap().path()));
+    let unknown = topics();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    assert_eq!(topics().len(), 2);
+    delete(&mut broker.connect(), TOPIC);
+    wait_for("the objects of the deleted topic go", || topics() == unknown);
+    assert_eq!(std::fs::read_dir(unknown[0].join("0")).unwrap().count(), 3 * RECORDS as usize);
 }

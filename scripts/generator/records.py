@@ -12,7 +12,7 @@ use crate::codec::*;
 CONTROL = ["EndTxnMarker", "LeaderChangeMessage", "SnapshotHeaderRecord", "SnapshotFooterRecord", "KRaftVersionRecord",
            "VotersRecord"]
 CONSUMER = ["ConsumerProtocolSubscription", "ConsumerProtocolAssignment"]
-REMOTE_LOG = ["RemoteLogSegmentMetadataRecord", "RemoteLogSegmentMetadataUpdateRecord"]
+REMOTE_LOG = ["RemoteLogSegmentMetadataRecord", "RemoteLogSegmentMetadataUpdateRecord", "RemotePartitionDeleteMetadataRecord"]
 
 
 def module(title, messages, tail, version):

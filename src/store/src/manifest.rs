@@ -33,6 +33,8 @@ pub struct Manifest {
     pub(crate) compressed: Option<Vec<u64>>,
     /// By [`Index`].
     pub(crate) indexes: [Range<u64>; 5],
+    /// Their CRC-32C, if Ottla has written them. They stand in the part that Aiven's plugin does not read.
+    pub(crate) checksums: Option<[u32; 5]>,
 }
 
 impl Manifest {
@@ -79,7 +81,7 @@ impl Manifest {
                 },
                 "startOffset": segment.offsets.start, "endOffset": segment.offsets.end - 1, "maxTimestampMs": segment.max_timestamp,
                 "brokerId": segment.broker_id, "eventTimestampMs": segment.event_timestamp, "segmentLeaderEpochs": epochs,
-                "txnIdxEmpty": segment.has_no_aborts,
+                "txnIdxEmpty": segment.has_no_aborts, "indexChecksums": self.checksums,
             },
         });
         Ok(serde_json::to_vec(&manifest)?)
@@ -121,7 +123,8 @@ impl Manifest {
                 *range = position..position + number(&index["size"]).filter(|size| *size <= INDEX_BYTES_MAX)?;
             }
         }
-        Some(Manifest { chunk_size, compressed, indexes })
+        let checksums = serde_json::from_value(json["remoteLogSegmentMetadata"]["indexChecksums"].clone()).ok()?;
+        Some(Manifest { chunk_size, compressed, indexes, checksums })
     }
 }
 

@@ -95,13 +95,16 @@ impl Store {
         let (log_size, compressed) = self.copy_log(segment, data).await?;
         let parts =
             [&data.offset_index, &data.time_index, &data.producer_snapshot, &data.leader_epochs, &data.txn_index];
-        let mut end = 0;
+        let (mut end, checksums) = (0, Some(parts.map(|part| crc32c::crc32c(part))));
         let indexes = parts.map(|part| {
             let start = end;
             end += part.len() as u64;
             start..end
         });
-        let manifest = Manifest { chunk_size: self.chunk_size, compressed, indexes }.encode(segment)?;
+        let manifest = Manifest { chunk_size: self.chunk_size, compressed, indexes, checksums }.encode(segment)?;
+        // One with too many chunks could not be read.
+        Manifest::decode(&manifest, segment)
+            .map_err(|_| Error(format!("chunk.size is {}: that is too small for it", self.chunk_size)))?;
         let sizes = [(LOG, log_size), (INDEXES, end), (MANIFEST, manifest.len() as u64)];
         self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect()).await?;
         self.put(&self.names.of(segment, MANIFEST)?, manifest.into()).await?;
@@ -166,6 +169,18 @@ impl Store {
         Ok((*bounds.last().unwrap_or(&0), compresses.then_some(bounds)))
     }
 
+    /// Whether the store has a segment's manifest.
+    pub async fn has(&self, segment: &RemoteSegment) -> Result<bool> {
+        let path = self.names.of(segment, MANIFEST)?;
+        self.in_time(async {
+            match self.objects.head(&path).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(false),
+                found => found.map(|_| true),
+            }
+        })
+        .await
+    }
+
     pub async fn manifest(&self, segment: &RemoteSegment) -> Result<Manifest> {
         let found = self.in_time(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
         if found.meta.size > ANSWER_BYTES_MAX as u64 {
@@ -188,7 +203,11 @@ impl Store {
 
     /// Empty if the segment has none.
     pub async fn index(&self, segment: &RemoteSegment, manifest: &Manifest, index: Index) -> Result<Bytes> {
-        self.range(segment, INDEXES, manifest.indexes[index as usize].clone()).await
+        let bytes = self.range(segment, INDEXES, manifest.indexes[index as usize].clone()).await?;
+        if manifest.checksums.is_some_and(|checksums| checksums[index as usize] != crc32c::crc32c(&bytes)) {
+            return Err(Error(format!("its index {index:?} is damaged")));
+        }
+        Ok(bytes)
     }
 
     /// The segment's bytes in `range`, as far as it goes; of a compressed one, up to the end of a chunk.

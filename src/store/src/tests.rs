@@ -70,6 +70,8 @@ async fn a_segment_is_copied_read_and_deleted_without_a_trace() {
         assert_eq!(store.index(&segment, &manifest, Index::ProducerSnapshot).await.unwrap(), "ppp");
         assert_eq!(store.index(&segment, &manifest, Index::Transactions).await.unwrap(), "");
         assert!(store.manifest(&RemoteSegment { size: segment.size + 1, ..segment.clone() }).await.is_err());
+        std::fs::write(root.join(name.replace(".log", ".indexes")), "ottppXeeee").unwrap();
+        assert!(store.index(&segment, &manifest, Index::ProducerSnapshot).await.is_err());
         std::fs::write(root.join(format!("{name}#1")), "of an upload that was killed").unwrap();
         assert_eq!([store.delete(&segment).await, store.delete(&segment).await], [Ok(()), Ok(())]);
         assert_eq!(std::fs::read_dir(&root).unwrap().count(), 0);

@@ -254,6 +254,7 @@ impl Publisher {
         if !deleted.is_empty() && !changes.is_compared {
             self.share_coordinators.forget_topics(changes.topics_deleted.keys().copied().collect());
             self.groups.topics_deleted(deleted);
+            self.remote.iter().for_each(|remote| remote.topics_deleted(changes.topics_deleted.keys().copied()));
         }
     }
 }

@@ -122,9 +122,18 @@ impl Node {
     }
 
     /// Where a reader who takes `max_bytes` at a time finds the records of `log`, a view of `replica`, from `offset` on.
-    pub fn source(&self, replica: &Arc<Replica>, log: &LogSnapshot, offset: i64, max_bytes: u32) -> Source {
+    pub fn source(
+        &self,
+        replica: &Arc<Replica>,
+        log: &LogSnapshot,
+        offset: i64,
+        max_bytes: u32,
+        is_committed: bool,
+    ) -> Source {
         match &self.remote {
-            Some(remote) if log.is_remote(offset) => remote.source(replica, log, offset, max_bytes as usize),
+            Some(remote) if log.is_remote(offset) => {
+                remote.source(replica, log, offset, max_bytes as usize, is_committed)
+            }
             _ => Source::Local(offset),
         }
     }

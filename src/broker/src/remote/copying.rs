@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const QUOTA_PAUSE: Duration = Duration::from_millis(200);
+/// Segments of other partitions by which a store is recognised.
+const OTHERS_LOOKED_FOR: usize = 3;
 
 impl RemoteLogManager {
     /// Copies all that is due.
@@ -44,6 +46,7 @@ impl RemoteLogManager {
             let segment = begun.map_or_else(|| Arc::new(next), |(_, begun)| begun);
             *tasks.attempt.lock() = Some((leader_epoch, Arc::clone(&segment)));
             if is_new {
+                self.check_local(replica, &segment).await?;
                 self.metadata.record(&Event::Added((*segment).clone())).await?;
             }
             self.upload(replica, &segment, &data).await?;
@@ -74,18 +77,56 @@ impl RemoteLogManager {
         tokio::task::spawn_blocking(find).await?
     }
 
+    /// Followers delete their copies too once this one is uploaded. So a leader with a damaged one gives way to another, if there is one.
+    async fn check_local(&self, replica: &Arc<Replica>, segment: &RemoteSegment) -> Result<()> {
+        if replica.with_partition(|partition, _| partition.isr().len()) < 2 {
+            return Ok(());
+        }
+        let (log, start) = (Arc::clone(&replica.view().log), segment.offsets.start);
+        let check = move || {
+            let damage = log.closed_segments(start).next().map(|closed| log.first_damage(&closed)).transpose()?;
+            Result::Ok(damage.flatten().and_then(|offset| Some((offset, log.verify(offset).err()?))))
+        };
+        let Some((offset, error)) = tokio::task::spawn_blocking(check).await?? else { return Ok(()) };
+        self.replicas.report_read(replica, offset, &error);
+        Err(error.into())
+    }
+
+    /// A store that has none of the segments which it should have is another one: a directory whose volume is not mounted, say. What is
+    /// uploaded to it would be out of sight later.
+    async fn check_store(&self, replica: &Replica) -> Result<()> {
+        let own = self.metadata.segments(key_of(replica));
+        let own = [own.last_finished(), own.finished_from(0).next()].into_iter().flatten().cloned();
+        let known: Vec<_> = own.chain(self.metadata.some_finished(OTHERS_LOOKED_FOR)).collect();
+        for segment in &known {
+            if self.store.has(segment).await? {
+                return Ok(());
+            }
+        }
+        let Some(first) = known.first() else { return Ok(()) };
+        Err(Error(format!(
+            "it lacks segments that were uploaded, such as that of {}-{} at offset {}. If they are lost for good, give them up with \
+             kafka-delete-records",
+            first.key.topic, first.key.partition, first.offsets.start
+        )))
+    }
+
     async fn upload(&self, replica: &Replica, segment: &RemoteSegment, data: &SegmentData) -> Result<()> {
         replica.meters.mark(TopicMeter::RemoteCopyRequests, 1);
+        self.check_store(replica).await?;
         self.copy_quota.lock().record(segment.size as usize, self.clock.now().mono_ms);
         let finished = match self.store.copy(segment, data).await {
             Ok(custom_metadata) => {
                 let update = segment.update(State::CopyFinished, self.node_id, self.clock.now().wall_ms);
                 self.metadata.record(&Event::Updated(Update { custom_metadata, ..update })).await
             }
-            Err(error) => self.metadata.catch_up(key_of(replica)).await.and(Err(error)),
+            Err(error) => Err(error),
         };
+        if finished.is_err() {
+            self.metadata.catch_up(key_of(replica)).await?;
+        }
         let state = self.metadata.segments(key_of(replica)).get(segment.key.id).map(|known| known.state);
-        if state.is_none_or(|state| state >= State::DeleteStarted) && self.metadata.topic().is_some() {
+        if state.is_none_or(|state| state >= State::DeleteStarted) {
             // Its deletion has overtaken the upload, so nobody else knows of these objects.
             return self.store.delete(segment).await;
         }

@@ -108,6 +108,7 @@ impl RemoteLogManager {
         offset: i64,
         size: usize,
         after: Option<(Uuid, u64)>,
+        is_committed: bool,
     ) -> Result<Option<Window>> {
         let (log, remote) = self.look(replica, offset).await?;
         if !log.is_remote(offset) {
@@ -117,7 +118,7 @@ impl RemoteLogManager {
         let part = tiered.part_at(offset).ok_or_else(|| no_segment(offset))?;
         let mut window = self.blame(&part.segment, self.cut(replica, &part, size, after).await)?;
         window.leader_epoch = log.epochs.epoch_for_offset(window.offsets.end - 1);
-        if window.has_transactions {
+        if is_committed && window.has_transactions {
             window.aborted = self.aborted_in(tiered, window.offsets.clone()).await?;
         }
         Ok(Some(window))
@@ -134,6 +135,7 @@ impl RemoteLogManager {
             if search.is_done {
                 return Ok(search.found);
             }
+            tokio::task::coop::consume_budget().await;
         }
         let log = tiered.log.clone();
         search.take(tokio::task::spawn_blocking(move || log.aborted_transactions(offsets.start, offsets.end)).await??);

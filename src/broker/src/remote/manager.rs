@@ -11,6 +11,7 @@ use crate::replica::{Replica, ReplicaManager, log_config};
 use crate::telemetry::metrics::{Meter, TopicMeter};
 use crate::time::Instant;
 use arc_swap::ArcSwap;
+use indexmap::IndexSet;
 use ottla_base::clock::Clock;
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_base::ids::Uuid;
@@ -20,11 +21,11 @@ use ottla_core::quota::ReplicationQuota;
 use ottla_core::remote_log::{Census, Mending, RemoteSegment, TieredLog};
 use ottla_store::{Error, Result, Store};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 
 /// Failures of one kind are logged no more often: a store that is away fails every partition.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -56,6 +57,12 @@ pub struct RemoteLogManager {
     pub(super) copy_quota: Mutex<ReplicationQuota>,
     pub(super) fetch_quota: Mutex<ReplicationQuota>,
     pub(super) tasks: Mutex<HashMap<Key, Arc<Tasks>>>,
+    /// Topics whose deletion this process has seen.
+    pub(super) deleted: Mutex<IndexSet<Uuid>>,
+    /// Partitions of topics that are gone, while their objects are being deleted.
+    pub(super) sweeping: Mutex<HashSet<Key>>,
+    /// Has the next round begin at once.
+    pub(super) hurry: Notify,
     pub(super) windows: Mutex<Windows>,
     pub(super) indexes: Mutex<IndexCache>,
     /// Changes whenever a window has been loaded, or could not be.
@@ -154,6 +161,9 @@ impl RemoteLogManager {
                 keys::REMOTE_LOG_MANAGER_FETCH_QUOTA_WINDOW_SIZE_SECONDS,
             ),
             tasks: Mutex::default(),
+            deleted: Mutex::default(),
+            sweeping: Mutex::default(),
+            hurry: Notify::new(),
             windows: Mutex::default(),
             indexes: Mutex::default(),
             loads: watch::Sender::new(()),

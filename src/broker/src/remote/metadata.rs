@@ -18,7 +18,7 @@ use ottla_client::producer::partitioner::partition_of_key;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::TopicImage;
-use ottla_core::remote_log::{Event, RemoteSegments, metadata_key};
+use ottla_core::remote_log::{Event, RemoteSegment, RemoteSegments, metadata_key};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::{FetchRequest, ListOffsetsRequest};
@@ -165,9 +165,16 @@ impl RemoteLogMetadata {
         self.feed(&topic, Self::partition_of(&topic, key)).segments.lock().get(&key).cloned().unwrap_or_default()
     }
 
-    /// The tiered partitions that one partition of `topic` tells of.
-    pub fn partitions_in(&self, topic: &TopicImage, index: i32) -> Vec<(Key, RemoteSegments)> {
-        self.feed(topic, index).segments.lock().iter().map(|(key, segments)| (*key, segments.clone())).collect()
+    /// The tiered partitions that one partition of the topic tells of.
+    pub fn partitions_in(&self, index: i32) -> Vec<Key> {
+        self.topic().map_or_else(Vec::new, |topic| self.feed(&topic, index).segments.lock().keys().copied().collect())
+    }
+
+    /// A few finished segments of any partitions.
+    pub fn some_finished(&self, count: usize) -> Vec<Arc<RemoteSegment>> {
+        let feeds = Vec::from_iter(self.feeds.lock().values().cloned());
+        let of_feed = |feed: &Arc<Feed>| feed.segments.lock().values().find_map(|it| it.last_finished().cloned());
+        feeds.iter().filter_map(of_feed).take(count).collect()
     }
 
     /// Forgets the partitions of deleted topics that have no segment left.
@@ -216,17 +223,31 @@ impl RemoteLogMetadata {
         let partition = self.cluster.image().partition(topic.id, index).map(|it| (it.leader, it.leader_epoch));
         let leader = partition.filter(|(id, _)| *id >= 0).ok_or(KafkaError::LeaderNotAvailable)?;
         let end = self.offset(topic.id, index, leader, -1).await?;
-        if end < *position {
-            tracing::error!(
-                "{TOPIC}-{index} has lost records: it ends at offset {end}, and had {position}. It is read again."
-            );
-            *position = 0;
-            feed.segments.lock().clear();
+        if end >= *position {
+            return self.replay_to(end, (topic.id, index), leader, &mut position, &feed.segments).await;
         }
+        tracing::error!(
+            "{TOPIC}-{index} has lost records: it ends at offset {end}, and had {position}. It is read again."
+        );
+        // Nobody is to see only a part of what was known.
+        let (mut next, anew) = (0, Mutex::default());
+        self.replay_to(end, (topic.id, index), leader, &mut next, &anew).await?;
+        (*position, *feed.segments.lock()) = (next, anew.into_inner());
+        Ok(())
+    }
+
+    async fn replay_to(
+        &self,
+        end: i64,
+        (id, index): Key,
+        leader: (i32, i32),
+        position: &mut i64,
+        segments: &Mutex<HashMap<Key, RemoteSegments>>,
+    ) -> std::result::Result<(), KafkaError> {
         while *position < end {
-            let next = match self.fetch(topic.id, index, leader, *position).await {
-                Ok(records) => replay(&feed, &records, *position, index),
-                Err(KafkaError::OffsetOutOfRange) => self.offset(topic.id, index, leader, -2).await?,
+            let next = match self.fetch(id, index, leader, *position).await {
+                Ok(records) => replay(&mut segments.lock(), &records, *position, index),
+                Err(KafkaError::OffsetOutOfRange) => self.offset(id, index, leader, -2).await?,
                 Err(error) => return Err(error),
             };
             if next <= *position {
@@ -284,18 +305,17 @@ impl RemoteLogMetadata {
 
 /// Applies the records from offset `next` on, and returns the offset behind them. Anybody with the right may have written anything there, so
 /// what cannot be read is passed over.
-fn replay(feed: &Feed, records: &[u8], mut next: i64, index: i32) -> i64 {
-    let (mut segments, mut unread) = (feed.segments.lock(), None);
+fn replay(segments: &mut HashMap<Key, RemoteSegments>, records: &[u8], mut next: i64, index: i32) -> i64 {
+    let mut unread = None;
     for (header, range) in stored_batches(records).flatten() {
         let read = verify_stored_crc(&records[range.clone()]).and_then(|()| {
             for_each_record::<BatchError>(&records[range], DECOMPRESSED_BYTES_MAX, |of, record| {
                 let offset = of.record_offset(record.offset_delta);
                 match Event::decode(record.value.unwrap_or_default()) {
                     _ if offset < next || of.is_control() => {}
-                    Ok(Some(event)) => {
+                    Ok(event) => {
                         segments.entry((event.key().topic_id, event.key().partition)).or_default().apply(event)
                     }
-                    Ok(None) => {}
                     Err(error) => unread = Some((offset, error.to_string())),
                 }
                 Ok(())

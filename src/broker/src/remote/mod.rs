@@ -1,7 +1,7 @@
 //! Tiered storage on a broker (Kafka's `RemoteLogManager`). What is to be done is decided in `ottla_core::remote_log`.
 //!
 //! In reading order: `manager` (what all parts share), `metadata` (`__remote_log_metadata`), `rounds` (when tasks run), `copying`, `expiry`
-//! (retention, and segments of deleted topics), `loading` (batches out of the store), `windows` (what readers get of them), `search` (by
+//! (retention), `sweeping` (deleted topics), `loading` (batches out of the store), `windows` (what readers get of them), `search` (by
 //! time), `following` (a follower that begins behind the store).
 //!
 //! Who runs it: a runtime of its own, which exists only with tiered storage. A store that hangs holds threads of that runtime alone.
@@ -16,6 +16,7 @@ mod manager;
 mod metadata;
 mod rounds;
 mod search;
+mod sweeping;
 mod windows;
 
 pub use manager::{Parts, RemoteLogManager};

@@ -6,7 +6,8 @@
 use super::manager::{COPY, DELETE, READ, RemoteLogManager, key_of};
 use super::metadata::RemoteLogMetadata;
 use crate::replica::Replica;
-use crate::time;
+use crate::replica::manager::Key;
+use crate::time::{self, Instant};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,22 @@ use tokio::task::JoinHandle;
 
 /// Between two rounds, however often the metadata changes.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// The same after a topic was deleted. Until that is marked, a stop of this node could leave its objects for ever.
+const HURRIED_PAUSE: Duration = Duration::from_millis(10);
+/// Until a partition's last leader looks whether its segments have been swept.
+const LAST_LOOK_AFTER: Duration = Duration::from_secs(3);
+
+/// What one round leaves to the next.
+#[derive(Default)]
+struct Running {
+    /// By the partition of the metadata topic.
+    rounds: HashMap<i32, JoinHandle<()>>,
+    sweeps: HashMap<i32, JoinHandle<()>>,
+    /// The tiered partitions that this node leads.
+    led: Vec<Key>,
+    /// Those that it led when they went away, or ceased to be tiered.
+    left: Vec<(Instant, Key)>,
+}
 
 impl RemoteLogManager {
     /// Runs rounds until the runtime ends. Precondition: the node serves.
@@ -24,7 +41,7 @@ impl RemoteLogManager {
 
     async fn run(self: Arc<Self>) {
         let mut applied = self.cluster.subscribe();
-        let (mut rounds, mut sweeps) = (HashMap::new(), HashMap::new());
+        let mut running = Running::default();
         loop {
             if self.metadata.topic().is_none()
                 && let Err(error) = self.metadata.create_topic(&self.controller).await
@@ -32,34 +49,48 @@ impl RemoteLogManager {
                 self.warn("create", format_args!("Nothing is copied to remote storage yet: {error}"));
             }
             applied.mark_unchanged();
-            self.round(&mut rounds, &mut sweeps);
+            self.round(&mut running);
             let interval = self.limits.load().task_interval;
-            time::sleep(interval.min(PAUSE_MIN)).await;
-            let _ = time::timeout(interval.saturating_sub(PAUSE_MIN), applied.changed()).await;
+            let pause = async {
+                time::sleep(interval.min(PAUSE_MIN)).await;
+                let _ = time::timeout(interval.saturating_sub(PAUSE_MIN), applied.changed()).await;
+            };
+            tokio::select! {
+                () = pause => {}
+                () = self.hurry.notified() => time::sleep(HURRIED_PAUSE).await,
+            }
         }
     }
 
-    /// `rounds` and `sweeps` have what runs for each partition of the metadata topic.
-    fn round(self: &Arc<Self>, rounds: &mut HashMap<i32, JoinHandle<()>>, sweeps: &mut HashMap<i32, JoinHandle<()>>) {
+    fn round(self: &Arc<Self>, running: &mut Running) {
         self.windows.lock().expire();
         self.metadata.forget_deleted();
         let is_tiered = |replica: &Arc<Replica>| replica.settings().tiering.is_some();
-        self.tasks.lock().retain(|key, _| self.replicas.get(key.0, key.1).as_ref().is_some_and(is_tiered));
+        let stays = |key: &Key| self.replicas.get(key.0, key.1).as_ref().is_some_and(is_tiered);
+        self.tasks.lock().retain(|key, _| stays(key));
         let Some(topic) = self.metadata.topic() else { return };
-        let mut by_partition: BTreeMap<i32, Vec<Arc<Replica>>> = BTreeMap::new();
+        let index_of = |key: Key| RemoteLogMetadata::partition_of(&topic, key);
+        running.left.extend(running.led.drain(..).filter(|key| !stays(key)).map(|key| (Instant::now(), key)));
+        let mut replicas: BTreeMap<i32, Vec<Arc<Replica>>> = BTreeMap::new();
         for replica in self.replicas.all().into_iter().filter(is_tiered) {
-            by_partition.entry(RemoteLogMetadata::partition_of(&topic, key_of(&replica))).or_default().push(replica);
+            running.led.extend(replica.is_leader().then(|| key_of(&replica)));
+            replicas.entry(index_of(key_of(&replica))).or_default().push(replica);
         }
-        for (index, replicas) in by_partition {
-            if rounds.get(&index).is_none_or(JoinHandle::is_finished) {
-                rounds.insert(index, tokio::spawn(Arc::clone(self).start_tasks(index, replicas)));
+        for (index, replicas) in replicas {
+            if running.rounds.get(&index).is_none_or(JoinHandle::is_finished) {
+                running.rounds.insert(index, tokio::spawn(Arc::clone(self).start_tasks(index, replicas)));
             }
         }
         for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.leader == self.node_id) {
-            if sweeps.get(index).is_none_or(JoinHandle::is_finished) {
-                sweeps.insert(*index, tokio::spawn(Arc::clone(self).sweep(Arc::clone(&topic), *index)));
+            if running.sweeps.get(index).is_none_or(JoinHandle::is_finished) {
+                running.sweeps.insert(*index, tokio::spawn(Arc::clone(self).sweep(*index, None)));
             }
         }
+        let mut left: BTreeMap<i32, Vec<Key>> = BTreeMap::new();
+        for (_, key) in running.left.extract_if(.., |(since, _)| since.elapsed() >= LAST_LOOK_AFTER) {
+            left.entry(index_of(key)).or_default().push(key);
+        }
+        left.into_iter().for_each(|(index, keys)| drop(tokio::spawn(Arc::clone(self).sweep(index, Some(keys)))));
     }
 
     async fn start_tasks(self: Arc<Self>, index: i32, replicas: Vec<Arc<Replica>>) {

@@ -24,6 +24,8 @@ const WINDOW_BYTES_MAX: usize = 16 << 20;
 const ANSWERS_AHEAD: usize = 4;
 /// A window that nobody reads for so long goes.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
+/// The same if its reader has not come back for it yet. One that has local records too may take its time with those.
+const AWAITED_TIME_MAX: Duration = Duration::from_secs(3_600);
 /// Until a load that has failed is tried again.
 pub(super) const FAILURE_PAUSE: Duration = Duration::from_millis(500);
 /// Until a reader asks again although no load has ended: the quota, or the room, may allow one by then.
@@ -49,9 +51,12 @@ impl Loads {
     }
 }
 
-/// By partition and first offset.
+/// A partition, and whether its windows have their aborted transactions. Other readers do not wait for the indexes of later segments.
+type Readers = (Key, bool);
+
+/// By their first offsets.
 #[derive(Debug, Default)]
-pub(super) struct Windows(BTreeMap<(Key, i64), Slot>);
+pub(super) struct Windows(BTreeMap<(Readers, i64), Slot>);
 
 #[derive(Debug)]
 struct Slot {
@@ -59,7 +64,7 @@ struct Slot {
     bytes: usize,
     /// When it got its content, or was last read.
     since: Instant,
-    /// A reader waits for it, so it does not give way to another.
+    /// A reader waits for it, so it gives way to another only after [`IDLE_TIME_MAX`].
     is_awaited: bool,
     is_read: bool,
 }
@@ -76,7 +81,7 @@ impl Windows {
         self.0.retain(|_, slot| match slot.content {
             Content::Loading => true,
             Content::Failed => slot.since.elapsed() < FAILURE_PAUSE,
-            Content::Ready(_) => slot.since.elapsed() < IDLE_TIME_MAX,
+            Content::Ready(_) => slot.since.elapsed() < if slot.is_awaited { AWAITED_TIME_MAX } else { IDLE_TIME_MAX },
         });
     }
 
@@ -85,7 +90,7 @@ impl Windows {
     }
 
     /// The window that has `offset` of this log.
-    fn read(&mut self, key: Key, offset: i64, log: &LogSnapshot) -> Option<Arc<Window>> {
+    fn read(&mut self, key: Readers, offset: i64, log: &LogSnapshot) -> Option<Arc<Window>> {
         let (slot, window) = self.0.range_mut((key, 0)..=(key, offset)).rev().find_map(|(_, slot)| {
             let Content::Ready(window) = &slot.content else { return None };
             // After an unclean election these offsets may have other records.
@@ -108,7 +113,11 @@ impl Windows {
     fn make_room(&mut self, bytes: usize, is_awaited: bool) -> bool {
         let limit = if is_awaited { BYTES_MAX } else { BYTES_MAX / 2 };
         while self.0.values().map(|slot| slot.bytes).sum::<usize>() + bytes > limit {
-            let may_go = |slot: &Slot| is_awaited && !slot.is_awaited && matches!(slot.content, Content::Ready(_));
+            let may_go = |slot: &Slot| {
+                is_awaited
+                    && (!slot.is_awaited || slot.since.elapsed() >= IDLE_TIME_MAX)
+                    && matches!(slot.content, Content::Ready(_))
+            };
             let oldest =
                 self.0.iter().filter(|(_, slot)| may_go(slot)).min_by_key(|(_, slot)| (!slot.is_read, slot.since));
             let Some((&place, _)) = oldest else { return false };
@@ -135,19 +144,26 @@ impl RemoteLogManager {
         log: &LogSnapshot,
         mut offset: i64,
         max_bytes: usize,
+        is_committed: bool,
     ) -> Source {
         let size =
             |answers: usize| (answers * max_bytes.min(WINDOW_BYTES_MAX)).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
         let mut windows = self.windows.lock();
         while log.is_remote(offset) {
-            let Some(window) = windows.read(key_of(replica), offset, log) else {
-                self.begin_load(&mut windows, replica, offset, size(1), None);
+            let Some(window) = windows.read((key_of(replica), is_committed), offset, log) else {
+                self.begin_load(&mut windows, (replica, is_committed), offset, size(1), None);
                 return Source::Pending;
             };
             offset = window.offsets.end;
             if window.size() > 0 {
                 if log.is_remote(offset) {
-                    self.begin_load(&mut windows, replica, offset, size(ANSWERS_AHEAD), Some(window.next));
+                    self.begin_load(
+                        &mut windows,
+                        (replica, is_committed),
+                        offset,
+                        size(ANSWERS_AHEAD),
+                        Some(window.next),
+                    );
                 }
                 return Source::Remote(window);
             }
@@ -159,7 +175,7 @@ impl RemoteLogManager {
     pub async fn source_by(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, deadline: Instant) -> Source {
         let mut loads = self.loads();
         loop {
-            match self.source(replica, &replica.view().log, offset, 0) {
+            match self.source(replica, &replica.view().log, offset, 0, false) {
                 Source::Pending if Instant::now() < deadline => loads.next().await,
                 source => return source,
             }
@@ -170,12 +186,12 @@ impl RemoteLogManager {
     fn begin_load(
         self: &Arc<Self>,
         windows: &mut Windows,
-        replica: &Arc<Replica>,
+        (replica, is_committed): (&Arc<Replica>, bool),
         offset: i64,
         bytes: usize,
         after: Option<(Uuid, u64)>,
     ) {
-        let (place, is_awaited) = ((key_of(replica), offset), after.is_none());
+        let (place, is_awaited) = (((key_of(replica), is_committed), offset), after.is_none());
         match windows.0.get_mut(&place) {
             Some(slot @ Slot { content: Content::Loading, .. }) => return slot.is_awaited |= is_awaited,
             Some(Slot { content: Content::Ready(_), .. }) if !is_awaited => return,
@@ -199,7 +215,7 @@ impl RemoteLogManager {
         let (this, replica) = (Arc::clone(self), Arc::clone(replica));
         self.runtime.spawn(async move {
             let _turn = limits.readers.acquire().await;
-            let loaded = this.load(&replica, offset, bytes, after).await;
+            let loaded = this.load(&replica, offset, bytes, after, is_committed).await;
             let loaded = loaded.inspect_err(|error| this.failed_for(READ, &replica, error)).ok().flatten();
             if let Some(slot) = this.windows.lock().0.get_mut(&place) {
                 // A failure counts too, so that their number is bounded.

@@ -74,23 +74,24 @@ impl Reading<'_> {
         let (bound, reach) = (view.bound(settings.bound), partition.reach(next, &self.wanted, settings));
         let is_committed = settings.bound == ReadBound::LastStableOffset;
         // A member takes few records at a time, whatever bytes it allows.
-        let (plan, headers, aborted) = match self.node.source(replica, log, next, max_bytes.min(REMOTE_BYTES)) {
-            Source::Local(offset) => {
-                let plan = log.read(offset, max_bytes, bound, self.is_first)?;
-                let headers = log.headers(&plan, next, reach)?;
-                let end = headers.last().filter(|_| is_committed).map(BatchHeader::next_offset);
-                let aborted = end.map(|end| log.aborted_transactions(next, end)).transpose()?;
-                (plan, headers, aborted.unwrap_or_default())
-            }
-            Source::Remote(window) => {
-                let (plan, end) = window.read(next, max_bytes, bound, self.is_first);
-                let end = end.min(next.max(plan.base_offset).saturating_add(reach));
-                let headers = window.batches(next).map(|(header, _)| header);
-                let headers = headers.take_while(|header| plan.size > 0 && header.base_offset < end).collect();
-                (plan, headers, if is_committed { window.aborted_in(next..i64::MAX) } else { Vec::new() })
-            }
-            Source::Pending => return Ok(Taken::default()),
-        };
+        let (plan, headers, aborted) =
+            match self.node.source(replica, log, next, max_bytes.min(REMOTE_BYTES), is_committed) {
+                Source::Local(offset) => {
+                    let plan = log.read(offset, max_bytes, bound, self.is_first)?;
+                    let headers = log.headers(&plan, next, reach)?;
+                    let end = headers.last().filter(|_| is_committed).map(BatchHeader::next_offset);
+                    let aborted = end.map(|end| log.aborted_transactions(next, end)).transpose()?;
+                    (plan, headers, aborted.unwrap_or_default())
+                }
+                Source::Remote(window) => {
+                    let (plan, end) = window.read(next, max_bytes, bound, self.is_first);
+                    let end = end.min(next.max(plan.base_offset).saturating_add(reach));
+                    let headers = window.batches(next).map(|(header, _)| header);
+                    let headers = headers.take_while(|header| plan.size > 0 && header.base_offset < end).collect();
+                    (plan, headers, if is_committed { window.aborted_in(next..i64::MAX) } else { Vec::new() })
+                }
+                Source::Pending => return Ok(Taken::default()),
+            };
         let mut batches = Vec::<LogBatch>::with_capacity(headers.len());
         for header in &headers {
             // A compressed message of an old format does not say where it begins.

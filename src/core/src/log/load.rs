@@ -228,6 +228,21 @@ impl Loader<'_> {
         }
         let mut segments = self.find_segments(&entries)?;
         let names = || entries.iter().map(|e| e.name.as_str());
+        let known_end = snapshot_offsets(names()).last().map_or(0, |last| *last).max(self.params.recovery_point);
+        if segments.is_empty()
+            && self.config.tiering.is_some()
+            && !self.params.is_replicated
+            && known_end > self.params.log_start_offset
+        {
+            // From its start on, it would give out the offsets of its remote records again.
+            tracing::error!(
+                "[LogLoader partition={}] No local segment is left; the log goes on at offset {known_end}",
+                self.label
+            );
+            check_offset(self.label, known_end)?;
+            segments.push(Arc::new(Segment::create(self.files.clone(), known_end, self.now.wall_ms)?));
+            dir_changed = true;
+        }
         let has = |name: &str| names().any(|n| n == name);
         if has(PARTITION_METADATA) && !self.params.clean_shutdown {
             // The process that stopped may have left it to the page cache.

@@ -14,7 +14,7 @@ use super::files::{
 };
 use super::index_check::{index_is_sane, index_is_whole};
 use super::load::Loader;
-use super::producers::ProducerStateManager;
+use super::producers::{EndTxnMarker, ProducerStateManager};
 use super::reader::Next;
 use super::replay::{finish_segment, replay_up_to, snapshot_error};
 use super::segment::{BatchPosition, Segment, SegmentEnd};
@@ -311,6 +311,19 @@ impl Loader<'_> {
             // Before anything is written behind it.
             walk.file.sync().map_err(|e| segment.error(e))?;
         }
+        if self.config.tiering.is_some() {
+            // No local batch shows that a transaction began in remote storage, and the snapshot that does may be lost.
+            let began_before = |txn: &&AbortedTxn| {
+                txn.first_offset < segment.base_offset && (segment.base_offset..next_offset).contains(&txn.last_offset)
+            };
+            for known in aborts.indexed.iter().filter(began_before) {
+                match aborts.found.binary_search_by_key(&known.last_offset, |txn| txn.last_offset) {
+                    Ok(at) if aborts.found[at].producer_id == known.producer_id => aborts.found[at] = *known,
+                    Err(at) if is_abort_of(segment, known)? => aborts.found.insert(at, *known),
+                    Ok(_) | Err(_) => {}
+                }
+            }
+        }
         segment.with_indexes(|indexes, _| {
             indexes.txn.replace(aborts.found);
             Ok(())
@@ -383,4 +396,18 @@ impl Aborts {
         }
         self.found.push(txn);
     }
+}
+
+/// Whether the segment has the marker that an entry of its index names: a truncation may have left the entry of other batches.
+fn is_abort_of(segment: &Segment, txn: &AbortedTxn) -> Result<bool, LogError> {
+    let mut scan = segment.scan(0, segment.size()).map_err(log_error_of_read)?;
+    while let Ok(Some((header, batch))) = scan.next_with_marker() {
+        if header.base_offset == txn.last_offset {
+            let marker =
+                header.is_control().then(|| EndTxnMarker::read(&header, batch.get(RECORDS_OFFSET..).unwrap_or(&[])));
+            return Ok(header.producer_id == txn.producer_id
+                && matches!(marker, Some(Ok(Some(EndTxnMarker { abort: true, .. })))));
+        }
+    }
+    Ok(false)
 }

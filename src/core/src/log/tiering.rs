@@ -6,6 +6,7 @@
 
 use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::{SNAPSHOT_SUFFIX, file_name};
+use super::moving::CHUNK_BYTES;
 use super::producers::{ProducerStateManager, decode_snapshot, encode_snapshot};
 use super::replay::replay_segment;
 use super::segment::Segment;
@@ -13,6 +14,7 @@ use super::{EpochCache, EpochEntry, Log, LogSnapshot};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::storage::{File, OpenMode};
+use ottla_record::batch::{stored_batches, verify_stored_crc};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -139,6 +141,29 @@ impl LogSnapshot {
     pub fn size_from(&self, offset: i64) -> u64 {
         let first = self.segments.partition_point(|s| s.base_offset < offset);
         (first..self.segments.len()).map(|index| self.size_of(index)).sum()
+    }
+
+    /// The offset of the first batch of a closed segment that is not as it was written. It reads the whole segment.
+    pub fn first_damage(&self, closed: &ClosedSegment) -> Result<Option<i64>, ReadError> {
+        let mut next = closed.offsets.start.max(self.local_start_offset);
+        while next < closed.offsets.end {
+            let plan = match self.read(next, CHUNK_BYTES, closed.offsets.end, true) {
+                Ok(plan) if plan.size == 0 => break,
+                Err(ReadError::Corrupt { .. }) => return Ok(Some(next)),
+                plan => plan?,
+            };
+            let (bytes, first) = (plan.read_all()?, next);
+            for (header, range) in stored_batches(&bytes).flatten() {
+                if verify_stored_crc(&bytes[range]).is_err() {
+                    return Ok(Some(next));
+                }
+                next = next.max(header.base_offset.saturating_add(i64::from(header.last_offset_delta) + 1));
+            }
+            if next == first {
+                return Ok(Some(next));
+            }
+        }
+        Ok(None)
     }
 
     /// Reads the indexes of a closed segment, and opens its records. It may block.

@@ -6,14 +6,13 @@ use ottla_base::ids::Uuid;
 use ottla_base::java::long_hash;
 use ottla_base::wire::{Reader, Sink, Source, WireError};
 use ottla_record::generated::remote_log::{
-    RemoteLogSegmentMetadataRecord as Added, RemoteLogSegmentMetadataUpdateRecord as Updated, SegmentLeaderEpochEntry,
+    RemoteLogSegmentMetadataRecord as Added, RemoteLogSegmentMetadataUpdateRecord as Updated,
+    RemotePartitionDeleteMetadataRecord as Marked, SegmentLeaderEpochEntry,
 };
 use std::ops::Range;
 use std::sync::Arc;
 
 const FRAME_VERSION: u32 = 1;
-/// `RemotePartitionDeleteMetadataRecord`, which no broker writes.
-const PARTITION_DELETE: u32 = 2;
 
 /// `RemoteLogSegmentState`. A segment goes through them in this order, and may leave out the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,6 +120,12 @@ pub struct Update {
 pub enum Event {
     Added(RemoteSegment),
     Updated(Update),
+    /// The partition's topic is deleted. The key's segment id is nil. Kafka reads such records, and writes none.
+    Marked {
+        key: SegmentKey,
+        broker_id: i32,
+        event_timestamp: i64,
+    },
 }
 
 /// Each of the two records has types of its own for the segment's id.
@@ -146,6 +151,7 @@ impl Event {
         match self {
             Event::Added(segment) => &segment.key,
             Event::Updated(update) => &update.key,
+            Event::Marked { key, .. } => key,
         }
     }
 
@@ -185,26 +191,39 @@ impl Event {
                 };
                 with_key!(record, update.key).encode(0, &mut out)?;
             }
+            Event::Marked { key, broker_id, event_timestamp } => {
+                frame(Marked::API_KEY);
+                let mut record =
+                    Marked { broker_id: *broker_id, event_timestamp_ms: *event_timestamp, ..Marked::default() };
+                let partition = &mut record.topic_id_partition;
+                (partition.name, partition.id, partition.partition) =
+                    (key.topic.to_string(), key.topic_id, key.partition);
+                record.encode(0, &mut out)?;
+            }
         }
         Ok(out.freeze())
     }
 
-    /// `None` for a record that says nothing of a segment.
-    pub fn decode(value: &[u8]) -> Result<Option<Event>, WireError> {
+    pub fn decode(value: &[u8]) -> Result<Event, WireError> {
         let r = &mut Reader::new(value);
         match (r.get_uvarint()?, r.get_uvarint()?, r.get_uvarint()?) {
-            (FRAME_VERSION, 0, 0) => Ok(Some(Event::Added(added(Added::decode(0, r)?)?))),
+            (FRAME_VERSION, 0, 0) => Ok(Event::Added(added(Added::decode(0, r)?)?)),
             (FRAME_VERSION, 1, 0) => {
                 let record = Updated::decode(0, r)?;
-                Ok(Some(Event::Updated(Update {
+                Ok(Event::Updated(Update {
                     key: key_of!(record),
                     broker_id: record.broker_id,
                     event_timestamp: record.event_timestamp_ms,
                     state: State::of(record.remote_log_segment_state)?,
                     custom_metadata: record.custom_metadata,
-                })))
+                }))
             }
-            (FRAME_VERSION, PARTITION_DELETE, _) => Ok(None),
+            (FRAME_VERSION, 2, 0) => {
+                let Marked { topic_id_partition: of, broker_id, event_timestamp_ms, .. } = Marked::decode(0, r)?;
+                let key =
+                    SegmentKey { topic: of.name.into(), topic_id: of.id, partition: of.partition, id: Uuid::nil() };
+                Ok(Event::Marked { key, broker_id, event_timestamp: event_timestamp_ms })
+            }
             frame => Err(WireError::Invalid(format!("frame, type and version {frame:?} are not known"))),
         }
     }
@@ -263,7 +282,7 @@ mod tests {
     fn records_are_kafkas_byte_for_byte() {
         let started = bytes(STARTED);
         let [added, updated] = [&started, &bytes(FINISHED)].map(|value| {
-            let event = Event::decode(value).unwrap().unwrap();
+            let event = Event::decode(value).unwrap();
             assert_eq!(event.encode().unwrap(), value);
             (0..value.len()).for_each(|len| assert!(Event::decode(&value[..len]).is_err()));
             event

@@ -11,8 +11,11 @@ use std::sync::Arc;
 pub struct RemoteSegments {
     by_start: OrdMap<(i64, Uuid), Arc<RemoteSegment>>,
     starts: OrdMap<Uuid, i64>,
-    /// The most offsets that a segment has had.
-    longest: i64,
+    /// The ends of the finished ones, by their [`length_class`] and as in `by_start`. One that has an offset begins at most its length before it,
+    /// and this keeps a single long one from making every look-up go back that far.
+    by_length: OrdMap<(u32, i64, Uuid), i64>,
+    /// Their topic has been deleted.
+    pub is_marked: bool,
     /// Up to where each epoch was ever copied.
     pub(super) epoch_ends: OrdMap<i32, i64>,
     /// Up to where finished segments were deleted.
@@ -24,6 +27,7 @@ impl RemoteSegments {
     pub fn apply(&mut self, event: Event) {
         let known = self.get(event.key().id).cloned();
         let segment = match (event, known) {
+            (Event::Marked { .. }, _) => return self.is_marked = true,
             (Event::Added(segment), None) if segment.state == State::CopyStarted => segment,
             (Event::Updated(update), Some(known)) if follows(known.state, update.state) => {
                 if (known.state, update.state) == (State::CopyFinished, State::DeleteStarted) {
@@ -35,6 +39,12 @@ impl RemoteSegments {
             _ => return,
         };
         let (start, id) = (segment.offsets.start, segment.key.id);
+        let place = (length_class(&segment), start, id);
+        if segment.state == State::CopyFinished {
+            self.by_length.insert(place, segment.offsets.end);
+        } else {
+            self.by_length.remove(&place);
+        }
         if segment.state == State::DeleteFinished {
             self.starts.remove(&id);
             self.by_start.remove(&(start, id));
@@ -44,7 +54,6 @@ impl RemoteSegments {
             let end = self.epoch_ends.entry(epoch).or_default();
             *end = offsets.end.max(*end);
         }
-        self.longest = self.longest.max(segment.offsets.end - start);
         self.starts.insert(id, start);
         self.by_start.insert((start, id), Arc::new(segment));
     }
@@ -62,9 +71,22 @@ impl RemoteSegments {
         self.by_start.is_empty()
     }
 
+    /// The finished one that begins last.
+    pub fn last_finished(&self) -> Option<&Arc<RemoteSegment>> {
+        self.by_start.values().rev().find(|segment| segment.state == State::CopyFinished)
+    }
+
     /// The finished ones that reach beyond `offset`, by their first offsets.
     pub fn finished_from(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
-        let near = self.by_start.range((offset.saturating_sub(self.longest), Uuid::nil())..).map(|(_, it)| it);
+        let (mut first, mut least_class) = (offset, 0);
+        while let Some(&(class, ..)) = self.by_length.range((least_class, 0, Uuid::nil())..).next().map(|(key, _)| key)
+        {
+            let from = offset.saturating_sub(i64::MAX >> (63 - class)).min(first);
+            let mut near = self.by_length.range((class, from, Uuid::nil())..(class, first, Uuid::nil()));
+            first = near.find(|(_, end)| **end > offset).map_or(first, |((_, start, _), _)| *start);
+            least_class = class + 1;
+        }
+        let near = self.by_start.range((first, Uuid::nil())..).map(|(_, it)| it);
         near.filter(move |segment| segment.state == State::CopyFinished && segment.offsets.end > offset)
     }
 
@@ -72,6 +94,11 @@ impl RemoteSegments {
     pub fn finished_at(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         self.finished_from(offset).take_while(move |segment| segment.offsets.start <= offset)
     }
+}
+
+/// The number of bits in the number of its offsets.
+fn length_class(segment: &RemoteSegment) -> u32 {
+    (segment.offsets.end - segment.offsets.start).max(1).ilog2() + 1
 }
 
 fn follows(from: State, to: State) -> bool {

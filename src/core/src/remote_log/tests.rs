@@ -200,7 +200,7 @@ impl World {
     fn catch_up(&mut self, at: usize) {
         let (remote, read) = &mut self.replicas[at].remote;
         for value in &self.records[std::mem::replace(read, self.records.len())..] {
-            let mut event = Event::decode(value).unwrap().unwrap();
+            let mut event = Event::decode(value).unwrap();
             if let Event::Added(segment) = &mut event {
                 match self.bug {
                     Some(Bug::CountsEachEpoch) => segment.size *= segment.epochs.len() as u64,
@@ -567,7 +567,7 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
     world.replicas.iter().for_each(|replica| replica.disk.calm());
     (0..STEPS / 2).for_each(|_| world.step());
     let leader = world.leader.0;
-    for action in (0..40).flat_map(|_| [50, 55, 80]) {
+    for action in (0..200).flat_map(|_| [50, 55, 80]) {
         world.act(leader, action).unwrap();
     }
     assert!(world.read(), "the log cannot be read");

@@ -72,11 +72,11 @@ impl Window {
         let (mut ends, mut has_transactions, mut is_at_end) = (Vec::new(), false, false);
         let wrong =
             |at: usize, why: &dyn std::fmt::Display| Wrong(format!("at position {}: {why}", position + at as u64));
-        let mut stop = Ok(1);
+        // A damaged batch that seems to lie before `part`, with its place. It does no harm if the next one shows that to be true.
+        let (mut stop, mut doubt) = (Ok(1), None);
         for batch in stored_batches(&bytes) {
-            let checked = batch.and_then(|(header, range)| verify_stored_crc(&bytes[range]).map(|()| header));
-            let header = match checked {
-                Ok(header) => header,
+            let (header, range) = match batch {
+                Ok(batch) => batch,
                 Err(error) => {
                     stop = if let BatchError::Truncated { needed, .. } = error {
                         Ok(needed)
@@ -86,9 +86,21 @@ impl Window {
                     break;
                 }
             };
+            let last = header.base_offset.saturating_add(header.last_offset_delta.into());
+            if let Some((_, error)) = doubt.take().filter(|_| header.base_offset > offsets.start) {
+                stop = Err(error);
+                break;
+            }
+            match verify_stored_crc(&bytes[range]) {
+                Ok(()) => {}
+                Err(error) if last < offsets.start => doubt = Some((at, wrong(at, &error))),
+                Err(error) => {
+                    stop = Err(wrong(at, &error));
+                    break;
+                }
+            }
             let skips =
                 at == 0 && position > 0 && !is_exact && header.base_offset > offsets.start && !header.is_legacy();
-            let last = header.base_offset.saturating_add(header.last_offset_delta.into());
             if skips || header.base_offset < next || !(header.base_offset..segment.offsets.end).contains(&last) {
                 // No checksum covers an offset, so it may be that of the batch before that is wrong.
                 ends.pop();
@@ -108,16 +120,21 @@ impl Window {
             }
         }
         let behind = position + at as u64;
-        let (end, len) = match (ends.last(), stop) {
-            (Some(last), _) => *last,
-            (None, Err(wrong)) => return Err(wrong),
-            (None, Ok(_)) if is_at_end || (behind == segment.size && (at > 0 || is_exact || position == 0)) => {
+        let has_all = position + bytes.len() as u64 >= segment.size;
+        let (end, len) = match (ends.last(), stop, doubt) {
+            (Some(last), ..) => *last,
+            (None, Err(wrong), _) => return Err(wrong),
+            (None, _, Some((_, wrong))) if has_all => return Err(wrong),
+            (None, ..) if is_at_end || (behind == segment.size && (at > 0 || is_exact || position == 0)) => {
                 (offsets.end, 0)
             }
-            (None, Ok(needed)) if position + bytes.len() as u64 >= segment.size || needed > BATCH_BYTES_MAX => {
+            (None, Ok(needed), _) if has_all || needed > BATCH_BYTES_MAX => {
                 return Err(wrong(at, &format_args!("there is no batch of {needed} bytes")));
             }
-            (None, Ok(needed)) => return Ok(Cut::Needs(behind..segment.size.min(behind + needed as u64))),
+            (None, Ok(needed), doubt) => {
+                let from = doubt.map_or(behind, |(at, _)| position + at as u64);
+                return Ok(Cut::Needs(from..segment.size.min(behind + needed as u64)));
+            }
         };
         Ok(Cut::Window(Window {
             offsets: offsets.start..end,

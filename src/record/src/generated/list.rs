@@ -86,6 +86,7 @@ macro_rules! each_record {
         $f!(metadata::ZkMigrationStateRecord);
         $f!(remote_log::RemoteLogSegmentMetadataRecord);
         $f!(remote_log::RemoteLogSegmentMetadataUpdateRecord);
+        $f!(remote_log::RemotePartitionDeleteMetadataRecord);
         $f!(share::ShareSnapshotKey);
         $f!(share::ShareSnapshotValue);
         $f!(share::ShareUpdateKey);

@@ -211,3 +211,57 @@ impl RemoteLogSegmentMetadataUpdateRecordTopicIdPartitionEntry {
         Ok(())
     }
 }
+/// RemotePartitionDeleteMetadataRecord, versions 0 (flexible: 0).
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct RemotePartitionDeleteMetadataRecord {
+    pub topic_id_partition: RemotePartitionDeleteMetadataRecordTopicIdPartitionEntry,
+    pub broker_id: i32,
+    pub event_timestamp_ms: i64,
+    pub remote_partition_delete_state: i8,
+}
+impl RemotePartitionDeleteMetadataRecord {
+    pub(crate) fn read(version: i16, r: &mut Reader<'_>) -> Result<Self, WireError> {
+        let mut m = Self::default();
+        m.topic_id_partition = RemotePartitionDeleteMetadataRecordTopicIdPartitionEntry::read(version, r)?;
+        m.broker_id = r.get_i32()?;
+        m.event_timestamp_ms = r.get_i64()?;
+        m.remote_partition_delete_state = r.get_i8()?;
+        r.skip_tags()?;
+        Ok(m)
+    }
+    pub(crate) fn write(&self, version: i16, out: &mut BytesMut) -> Result<(), WireError> {
+        self.topic_id_partition.write(version, out)?;
+        out.put_i32(self.broker_id);
+        out.put_i64(self.event_timestamp_ms);
+        out.put_i8(self.remote_partition_delete_state);
+        out.put_no_tags();
+        Ok(())
+    }
+}
+
+message!(RemotePartitionDeleteMetadataRecord, 0, 0, 2);
+
+/// Part of [`RemotePartitionDeleteMetadataRecord`].
+#[derive(Clone, Debug, PartialEq, Default)]
+pub struct RemotePartitionDeleteMetadataRecordTopicIdPartitionEntry {
+    pub name: String,
+    pub id: Uuid,
+    pub partition: i32,
+}
+impl RemotePartitionDeleteMetadataRecordTopicIdPartitionEntry {
+    pub(crate) fn read(_version: i16, r: &mut Reader<'_>) -> Result<Self, WireError> {
+        let mut m = Self::default();
+        m.name = r.get_text(true)?;
+        m.id = r.get_uuid()?;
+        m.partition = r.get_i32()?;
+        r.skip_tags()?;
+        Ok(m)
+    }
+    pub(crate) fn write(&self, _version: i16, out: &mut BytesMut) -> Result<(), WireError> {
+        out.put_text(true, &self.name)?;
+        out.put_uuid(self.id);
+        out.put_i32(self.partition);
+        out.put_no_tags();
+        Ok(())
+    }
+}

@@ -257,7 +257,13 @@ fn read_one(
         let max_bytes = u32::try_from(limit).unwrap_or(0);
         let (is_committed, min_one) = (params.bound == ReadBound::LastStableOffset, allowance.min_one_message);
         let mut aborted = Vec::new();
-        let plan = match context.node().source(replica, &view.log, asked.fetch_offset, asked.max_bytes.unsigned_abs()) {
+        let plan = match context.node().source(
+            replica,
+            &view.log,
+            asked.fetch_offset,
+            asked.max_bytes.unsigned_abs(),
+            is_committed,
+        ) {
             Source::Local(offset) => {
                 let plan = view.log.read(offset, max_bytes, bound, min_one).map_err(failed)?;
                 if !is_throttled && (plan.first_entry_incomplete || plan.size > 0) {
