@@ -312,11 +312,12 @@ impl Loader<'_> {
             walk.file.sync().map_err(|e| segment.error(e))?;
         }
         if self.config.tiering.is_some() {
-            // No local batch shows that a transaction began in remote storage, and the snapshot that does may be lost.
+            // No local batch shows that a transaction began in remote storage, and the snapshot that does may be lost. An entry that
+            // was not flushed may be torn.
             let began_before = |txn: &&AbortedTxn| {
                 txn.first_offset < segment.base_offset && (segment.base_offset..next_offset).contains(&txn.last_offset)
             };
-            for known in aborts.indexed.iter().filter(began_before) {
+            for known in aborts.indexed.iter().filter(began_before).filter(|txn| self.was_flushed(txn.last_offset)) {
                 match aborts.found.binary_search_by_key(&known.last_offset, |txn| txn.last_offset) {
                     Ok(at) if aborts.found[at].producer_id == known.producer_id => aborts.found[at] = *known,
                     Err(at) if is_abort_of(segment, known)? => aborts.found.insert(at, *known),

@@ -541,11 +541,31 @@ impl World {
             if self.replicas[at].disk.is_stopped() {
                 self.restart(at);
             }
+            self.replicas[at].check_aborts(self.start_allowed);
         }
     }
 }
 
 impl Replica {
+    /// Each local marker of an abort is in the index with all its transaction's records from `start` on, also the remote ones.
+    fn check_aborts(&mut self, start: i64) {
+        let (view, mut open) = (self.log.snapshot(), BTreeMap::new());
+        let indexed = view.aborted_transactions(view.local_start_offset, i64::MAX).unwrap();
+        let batches = self.history.iter().map(|batch| header(batch));
+        for batch in batches.filter(|it| it.is_transactional() && it.base_offset >= start.max(view.log_start_offset)) {
+            if !batch.is_control() {
+                open.entry(batch.producer_id).or_insert(batch.base_offset);
+            } else if let Some(first) = open.remove(&batch.producer_id)
+                && batch.max_timestamp % 2 == 1
+                && batch.base_offset >= view.local_start_offset
+            {
+                let is_indexed =
+                    indexed.iter().any(|it| it.last_offset == batch.base_offset && it.first_offset <= first);
+                assert!(is_indexed, "the transaction from {first} to {} is not in {indexed:?}", batch.base_offset);
+            }
+        }
+    }
+
     fn append(&mut self, batch: Bytes, now: Now) -> Result<(), LogError> {
         // A write that fails may have reached the disk.
         self.history.push(batch.clone());
