@@ -1,11 +1,12 @@
 """Kafka and Ottla answer alike: to the requests of compat-tests/tiered/tiered.cases, and to Kafka's tools."""
 
 import contextlib
+from dataclasses import replace
 
 from .. import cases, nodes, replies, tools
 from ..cluster import Stuck
 from .node import KAFKA
-from .stage import Case, Stage, metadata_topic
+from .stage import REQUEST_TIMED_OUT, Case, Stage, metadata_topic
 from .stores import DATA, AivenDirectory
 
 GROUP = 32
@@ -25,6 +26,9 @@ RECORDS = 14
 class Runner(replies.Runner):
     def run_step(self, step: cases.Step, version: int, words: dict[str, str]) -> object:
         """What is waited for must come: two brokers that do nothing would answer alike."""
+        if self.node.name == KAFKA and step.api == "ListOffsets" and not step.until:
+            # Now and then Kafka lets a search in the store time out, although the store is there.
+            step = replace(step, until=("/topics/0/partitions/0/errorCode", "!=", str(REQUEST_TIMED_OUT)))
         reply = super().run_step(step, version, words)  # type: ignore[no-untyped-call]
         if step.until and not self.holds(step.until, reply[2], words):
             awaited = self.text("".join(step.until), words)
