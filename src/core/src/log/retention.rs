@@ -124,8 +124,9 @@ impl Log {
             }
         }
         let Some(new_start) = self.segments.get(count).map(|s| s.base_offset) else { return Ok(0) };
-        if is_copied && new_start > self.log_start_offset {
-            self.keep_open_transactions(new_start)?;
+        // A stop may leave any of them the first.
+        for index in (1..=count).filter(|_| is_copied) {
+            self.keep_open_transactions(self.segments[index].base_offset)?;
         }
         // The log start offset moves first, so that no reader looks for records that are about to go.
         if new_start > self.log_start_offset && !is_copied {

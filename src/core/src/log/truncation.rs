@@ -160,7 +160,11 @@ impl Log {
         now: Now,
     ) -> Result<(), LogError> {
         self.tail.clear();
-        let removed = std::mem::take(&mut self.segments);
+        let mut removed = Arc::unwrap_or_clone(std::mem::take(&mut self.segments));
+        if self.config.tiering.is_some() {
+            // What a stop leaves must not look as if its beginning were in remote storage.
+            removed.reverse();
+        }
         self.delete_segments(&removed, now)?;
         // The old checkpoint would mislead, and the disk may have no room for a new one.
         let epochs = self.files.path(LEADER_EPOCH_CHECKPOINT);

@@ -18,7 +18,7 @@ pub struct RemoteSegments {
     pub is_marked: bool,
     /// Up to where each epoch was ever copied.
     pub(super) epoch_ends: OrdMap<i32, i64>,
-    /// Up to where finished segments were deleted.
+    /// Up to where finished segments were deleted, and none was copied since.
     pub(super) deleted_end: i64,
 }
 
@@ -42,6 +42,8 @@ impl RemoteSegments {
         let place = (length_class(&segment), start, id);
         if segment.state == State::CopyFinished {
             self.by_length.insert(place, segment.offsets.end);
+            // Tiering was switched off, which has deleted everything, and on again.
+            self.deleted_end = self.deleted_end.min(start);
         } else {
             self.by_length.remove(&place);
         }

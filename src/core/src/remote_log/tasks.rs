@@ -36,6 +36,12 @@ impl TieredLog<'_> {
         if start == local_start || self.part_at(start).is_some() {
             return None;
         }
+        let mut shared =
+            self.remote.finished_from(start).filter(|it| self.shared_end(it) > it.offsets.start.max(start));
+        let first = shared.next().map_or(local_start, |segment| segment.offsets.start).min(local_start);
+        if first.min(self.remote.deleted_end) > start {
+            return Some(Mending::Start(first.min(self.remote.deleted_end)));
+        }
         let earliest = self.log.epochs.earliest();
         let known_from = earliest.map_or(local_start, |entry| entry.start_offset);
         let older = |segment: &Arc<RemoteSegment>| {
@@ -47,10 +53,7 @@ impl TieredLog<'_> {
         if let Some(older) = before.max_by_key(|older| older.last().map(|last| last.epoch)) {
             return Some(Mending::Epochs(older));
         }
-        let mut shared =
-            self.remote.finished_from(start).filter(|it| self.shared_end(it) > it.offsets.start.max(start));
-        let first = shared.next().map_or(local_start, |segment| segment.offsets.start).min(local_start);
-        let passed = first.min(known_from.max(self.remote.deleted_end));
+        let passed = first.min(known_from);
         Some(if passed > start { Mending::Start(passed) } else { Mending::Impossible })
     }
 

@@ -72,6 +72,8 @@ struct World {
     objects: BTreeMap<Uuid, (Bytes, SegmentData)>,
     now: Now,
     is_calm: bool,
+    /// A replica has lost its epochs where an unclean election has left two histories in the store, and has taken the other one.
+    is_undecidable: bool,
     /// Retention, or a user, has let a log start here.
     start_allowed: i64,
     seen: BTreeSet<&'static str>,
@@ -155,6 +157,7 @@ impl World {
             objects: BTreeMap::new(),
             now,
             is_calm: false,
+            is_undecidable: false,
             start_allowed: 0,
             seen: BTreeSet::new(),
         };
@@ -239,15 +242,17 @@ impl World {
         let end = end_of(&theirs[..agreed]);
         if agreed < replica.history.len() {
             let to = if end < replica.log.local_start_offset() { end.min(view.log_start_offset) } else { end };
+            replica.checkpointed_start = replica.checkpointed_start.min(to);
             replica.log.truncate_to(to, self.now)?;
             replica.log.sync_truncation()?;
             replica.history.retain(|batch| header(batch).next_offset() <= to);
             self.seen.insert("a log is cut");
-        } else if end < view.log_start_offset {
+        } else if theirs.get(agreed).is_some_and(|next| header(next).next_offset() <= view.log_start_offset) {
             replica.history =
                 theirs.iter().filter(|it| header(it).next_offset() <= view.log_start_offset).cloned().collect();
-            replica.log.truncate_fully_and_start_at(view.log_start_offset, None, self.now)?;
-        } else if end < view.local_start_offset {
+            // After an unclean election the start may lie within a batch.
+            replica.log.truncate_fully_and_start_at(end_of(&replica.history), None, self.now)?;
+        } else if end < view.first_base_offset() {
             let of_leader = TieredLog { log: &view, remote: &replica.remote.0 };
             let targets = [view.local_start_offset, of_leader.earliest_pending_upload().offset];
             let mut segments = targets.into_iter().flat_map(|target| replica.remote.0.finished_at(target - 1));
@@ -284,7 +289,7 @@ impl World {
             log.increment_log_start_offset(log.local_start_offset())?;
         }
         self.catch_up(at);
-        let Replica { log, remote: (remote, _), .. } = &mut self.replicas[at];
+        let Replica { log, remote: (remote, _), history, .. } = &mut self.replicas[at];
         loop {
             let view = log.snapshot();
             let tiered = TieredLog { log: &view, remote };
@@ -292,6 +297,12 @@ impl World {
             match tiered.mending() {
                 Some(Mending::Epochs(older)) => {
                     self.seen.insert("epochs are restored");
+                    let is_own = |entry: &EpochEntry| {
+                        let mut batches = history.iter().map(|batch| header(batch));
+                        batches
+                            .any(|it| (it.base_offset, it.partition_leader_epoch) == (entry.start_offset, entry.epoch))
+                    };
+                    self.is_undecidable |= !older.iter().all(is_own);
                     log.restore_epochs(&older)?;
                 }
                 Some(Mending::Start(offset)) => {
@@ -398,7 +409,12 @@ impl World {
     }
 
     fn window(&mut self, tiered: TieredLog<'_>, offset: i64) -> Option<Window> {
-        let part = tiered.part_at(offset)?;
+        let part = tiered.part_at(offset);
+        let is_stored = |part: &Part| {
+            self.objects.get(&part.segment.key.id).is_some_and(|it| it.0.len() as u64 == part.segment.size)
+        };
+        assert!(offset < self.start_allowed || part.as_ref().is_some_and(is_stored), "offset {offset} is nowhere");
+        let part = part?;
         let (bytes, data) = self.stored(part.segment.key.id)?;
         let (mut position, mut is_exact) = (part.segment.position_of(offset, &data.offset_index), false);
         let mut end = position + 1 + self.rng.below(400);
@@ -439,7 +455,9 @@ impl World {
                 end > offset && plan.read_all().unwrap() == expected.clone().cloned().collect::<Vec<_>>().concat(),
                 "other records"
             );
-            for batch in expected.map(|it| header(it)).filter(|it| it.is_transactional() && !it.is_control()) {
+            // Deleted records that a crash has brought back may be of a transaction that a later replica has known only in part.
+            let kept = expected.map(|it| header(it)).filter(|it| it.base_offset >= self.start_allowed);
+            for batch in kept.filter(|it| it.is_transactional() && !it.is_control()) {
                 let is_listed = window.aborted_in(offset..end).iter().any(|txn| {
                     txn.producer_id == batch.producer_id
                         && (txn.first_offset..txn.last_offset).contains(&batch.last_offset())
@@ -505,7 +523,10 @@ impl World {
                 self.expire(at)?;
             }
             92..94 => self.replicas[at].checkpointed_start = self.replicas[at].log.log_start_offset(),
-            94..96 => drop(self.read()),
+            94..96 => {
+                self.align(leader)?;
+                let _ = self.is_undecidable || self.read();
+            }
             _ if self.is_calm => {}
             // One that is far behind could not lead on: what it lacks may have been deleted.
             96 if self.replicas[at].log.log_start_offset() + 20 < self.replicas[at].log.log_end_offset() => {
@@ -519,6 +540,9 @@ impl World {
     }
 
     fn step(&mut self) {
+        if self.is_undecidable {
+            return;
+        }
         self.now = self.now.plus_ms(2);
         let at = if self.rng.one_in(2) { self.leader.0 } else { self.rng.below(3) as usize };
         let action = self.rng.below(99);
@@ -586,6 +610,9 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
     world.is_calm = true;
     world.replicas.iter().for_each(|replica| replica.disk.calm());
     (0..STEPS / 2).for_each(|_| world.step());
+    if world.is_undecidable {
+        return BTreeSet::new();
+    }
     let leader = world.leader.0;
     for action in (0..200).flat_map(|_| [50, 55, 80]) {
         world.act(leader, action).unwrap();
@@ -602,7 +629,12 @@ fn nothing_is_lost_between_the_disks_and_a_failing_store() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = number("OTTLA_SEED").map_or(0..number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
     let of_seed = |seed| catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("OTTLA_SEED={seed}"));
-    let seen: BTreeSet<_> = seeds.clone().flat_map(of_seed).collect();
+    let each: Vec<_> = seeds.clone().map(of_seed).collect();
+    assert!(
+        20 * each.iter().filter(|seen| seen.is_empty()).count() <= each.len().max(20),
+        "too many runs end undecidable"
+    );
+    let seen: BTreeSet<_> = each.into_iter().flatten().collect();
     assert!(seeds.count() < SEEDS as usize || seen.len() == 10, "{seen:#?}");
 }
 
