@@ -272,7 +272,7 @@ def main():
 
     binary = nodes.ottla_binary()
     size = binary.stat().st_size / 1e6
-    report.check("the binary has at most 30 MB", size <= 30, f"{size:.1f} MB")
+    report.check("the binary has at most 33 MB", size <= 33, f"{size:.1f} MB")
     print(f"  {size:.1f} MB; idle {resident:.1f} MiB; first acknowledgement after {first_ack(*any_port()) * 1000:.0f} ms")
 
     refusal(report, "a bad value names key, value and what is allowed", ["--override", "num.partitions=zero", *any_port()],

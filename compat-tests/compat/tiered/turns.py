@@ -84,7 +84,9 @@ def compare_objects(stage: Stage, store: stores.Directory, kafkas: dict[str, int
     def shape(value: object) -> object:
         if not isinstance(value, dict):
             return value if isinstance(value, bool) else type(value).__name__
-        return {key: "epochs" if key == "segmentLeaderEpochs" else shape(item) for key, item in value.items()}
+        # Ottla's own field stands in the part that the plugin does not read.
+        fields = {key: item for key, item in value.items() if key != "indexChecksums"}
+        return {key: "epochs" if key == "segmentLeaderEpochs" else shape(item) for key, item in fields.items()}
 
     def shapes(objects: dict[str, int]) -> set[str]:
         manifests = [store.root / name for name in objects if name.endswith(".rsm-manifest") and KEPT in name]

@@ -10,12 +10,16 @@ use crate::settings::Settings;
 use crate::{Error, Result};
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt, PutPayload, WriteMultipart};
+use object_store::{
+    Attribute, Attributes, GetOptions, GetResult, GetResultPayload, ObjectStore, ObjectStoreExt, PutPayload,
+    WriteMultipart,
+};
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_core::log::SegmentData;
 use ottla_core::remote_log::RemoteSegment;
 use ottla_net::time::{self, Instant};
 use ottla_record::batch::{BatchHeader, COMPRESSION_CODEC_MASK, RECORD_BATCH_OVERHEAD};
+use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -186,7 +190,7 @@ impl Store {
         if found.meta.size > ANSWER_BYTES_MAX as u64 {
             return Err(Error(format!("its manifest has {} bytes", found.meta.size)));
         }
-        Manifest::decode(&self.in_time(found.bytes()).await?, segment)
+        Manifest::decode(&self.in_time(content(found)).await?, segment)
     }
 
     async fn range(&self, segment: &RemoteSegment, suffix: &str, range: Range<u64>) -> Result<Bytes> {
@@ -194,7 +198,9 @@ impl Store {
             return Ok(Bytes::new());
         }
         let path = self.names.of(segment, suffix)?;
-        let bytes = self.in_time(self.objects.get_range(&path, range.clone())).await?;
+        let found =
+            self.in_time(self.objects.get_opts(&path, GetOptions::new().with_range(Some(range.clone())))).await?;
+        let bytes = self.in_time(content(found)).await?;
         match bytes.len() as u64 {
             len if len == range.end - range.start => Ok(bytes),
             len => Err(Error(format!("{path} has given {len} bytes for the range {range:?}"))),
@@ -245,6 +251,18 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// As `GetResult::bytes`, which fills its buffer before it reads a file: a third of the time of a read.
+async fn content(found: GetResult) -> object_store::Result<Bytes> {
+    let GetResultPayload::File(mut file, _) = found.payload else { return found.bytes().await };
+    let Range { start, end } = found.range;
+    let read = tokio::task::spawn_blocking(move || {
+        let mut bytes = Vec::with_capacity((end - start) as usize);
+        file.seek(SeekFrom::Start(start))?;
+        file.take(end - start).read_to_end(&mut bytes).map(|_| bytes.into())
+    });
+    read.await?.map_err(|error| object_store::Error::Generic { store: "directory", source: error.into() })
 }
 
 async fn read_local(data: &SegmentData, range: Range<u64>, compresses: bool) -> Result<Bytes> {
