@@ -46,8 +46,8 @@ class Counter:
         threading.Thread(target=self.follow, daemon=True).start()
 
     def write(self) -> None:
-        # With more requests in flight, a new leader may refuse one and find the next out of order. librdkafka then takes
-        # a new epoch for all partitions, under which a batch that waits for its retry can be written twice.
+        # With more requests in flight, a new leader may refuse one and find the next out of order. librdkafka then
+        # takes a new epoch for all partitions, under which a batch that waits for its retry can be written twice.
         once = {"enable.idempotence": True, "acks": "all", "max.in.flight": 1}
         producer = Producer({**SETTINGS, **once, "message.timeout.ms": 0})
         while self.is_writing:
