@@ -8,7 +8,7 @@ import shutil
 from . import replicas
 from .stage import KAFKA, OTTLA, Case, Stage
 
-TOPIC = "kept"
+TOPIC, LOST = "kept", "lost"
 
 
 def run(case: Case) -> None:
@@ -41,4 +41,24 @@ def run(case: Case) -> None:
         lose()
         stage.start([kafka], KAFKA)
         write("after it was the last to stop")
+        give_up(stage)
         replicas.compare(stage, [TOPIC], copies=2)
+
+
+def give_up(stage: Stage) -> None:
+    """Both replicas lose their logs. The partition has no leader until the topic allows an unclean election."""
+    stage.place(LOST, "1:2")
+    stage.write(LOST, ["old"])
+    for node in reversed(stage.brokers):
+        stage.stop([node])
+        shutil.rmtree(node.data / f"{LOST}-0")
+    ours, kafka = stage.brokers
+    stage.start([ours], OTTLA)
+    stage.shows(f"kafka-topics --describe --topic {LOST}", "Leader: none")
+    stage.tool(f"kafka-configs --alter --topic {LOST} --add-config unclean.leader.election.enable=true")
+    stage.is_led(LOST, ours.id, in_sync=1)
+    stage.start([kafka], KAFKA)
+    stage.is_in_sync()
+    stage.write(LOST, ["new"])
+    found = stage.read(LOST)
+    stage.case.check("a partition whose logs are all lost begins anew when that is allowed", found == ["new"], found)
