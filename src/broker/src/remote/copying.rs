@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const QUOTA_PAUSE: Duration = Duration::from_millis(200);
-/// Segments of other partitions by which a store is recognised.
-const OTHERS_LOOKED_FOR: usize = 3;
+/// Segments of which a store has to have one.
+const LOOKED_FOR: usize = 8;
 
 impl RemoteLogManager {
     /// Copies all that is due.
@@ -95,9 +95,13 @@ impl RemoteLogManager {
     /// A store that has none of the segments which it should have is another one: a directory whose volume is not mounted, say. What is
     /// uploaded to it would be out of sight later.
     async fn check_store(&self, replica: &Replica) -> Result<()> {
-        let own = self.metadata.segments(key_of(replica));
-        let own = [own.last_finished(), own.finished_from(0).next()].into_iter().flatten().cloned();
-        let known: Vec<_> = own.chain(self.metadata.some_finished(OTHERS_LOOKED_FOR)).collect();
+        // What is known of replicas elsewhere may be old.
+        let keys = Vec::from_iter([key_of(replica)].into_iter().chain(self.tasks.lock().keys().copied()));
+        let of_partition = |key| {
+            let segments = self.metadata.segments(key);
+            [segments.last_finished().cloned(), segments.finished_from(0).next().cloned()]
+        };
+        let known: Vec<_> = keys.into_iter().flat_map(of_partition).flatten().take(LOOKED_FOR).collect();
         for segment in &known {
             if self.store.has(segment).await? {
                 return Ok(());

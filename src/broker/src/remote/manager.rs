@@ -61,7 +61,7 @@ pub struct RemoteLogManager {
     pub(super) deleted: Mutex<IndexSet<Uuid>>,
     /// Partitions of topics that are gone, while their objects are being deleted.
     pub(super) sweeping: Mutex<HashSet<Key>>,
-    /// Has the next round begin at once.
+    /// Has a sweep begin at once.
     pub(super) hurry: Notify,
     pub(super) windows: Mutex<Windows>,
     pub(super) indexes: Mutex<IndexCache>,

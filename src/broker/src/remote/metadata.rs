@@ -18,7 +18,7 @@ use ottla_client::producer::partitioner::partition_of_key;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::TopicImage;
-use ottla_core::remote_log::{Event, RemoteSegment, RemoteSegments, metadata_key};
+use ottla_core::remote_log::{Event, RemoteSegments, metadata_key};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::{FetchRequest, ListOffsetsRequest};
@@ -168,13 +168,6 @@ impl RemoteLogMetadata {
     /// The tiered partitions that one partition of the topic tells of.
     pub fn partitions_in(&self, index: i32) -> Vec<Key> {
         self.topic().map_or_else(Vec::new, |topic| self.feed(&topic, index).segments.lock().keys().copied().collect())
-    }
-
-    /// A few finished segments of any partitions.
-    pub fn some_finished(&self, count: usize) -> Vec<Arc<RemoteSegment>> {
-        let feeds = Vec::from_iter(self.feeds.lock().values().cloned());
-        let of_feed = |feed: &Arc<Feed>| feed.segments.lock().values().find_map(|it| it.last_finished().cloned());
-        feeds.iter().filter_map(of_feed).take(count).collect()
     }
 
     /// Forgets the partitions of deleted topics that have no segment left.

@@ -15,8 +15,8 @@ use tokio::task::JoinHandle;
 
 /// Between two rounds, however often the metadata changes.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The same after a topic was deleted. Until that is marked, a stop of this node could leave its objects for ever.
-const HURRIED_PAUSE: Duration = Duration::from_millis(10);
+/// Between the sweeps that follow deletions of topics at once: until one is marked, a stop of this node could leave its objects for ever.
+const HURRIED_PAUSE: Duration = Duration::from_millis(100);
 /// Until a partition's last leader looks whether its segments have been swept.
 const LAST_LOOK_AFTER: Duration = Duration::from_secs(3);
 
@@ -55,9 +55,22 @@ impl RemoteLogManager {
                 time::sleep(interval.min(PAUSE_MIN)).await;
                 let _ = time::timeout(interval.saturating_sub(PAUSE_MIN), applied.changed()).await;
             };
-            tokio::select! {
-                () = pause => {}
-                () = self.hurry.notified() => time::sleep(HURRIED_PAUSE).await,
+            tokio::pin!(pause);
+            loop {
+                tokio::select! {
+                    () = &mut pause => break,
+                    () = self.hurry.notified() => self.start_sweeps(&mut running),
+                }
+                time::sleep(HURRIED_PAUSE).await;
+            }
+        }
+    }
+
+    fn start_sweeps(self: &Arc<Self>, running: &mut Running) {
+        let Some(topic) = self.metadata.topic() else { return };
+        for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.leader == self.node_id) {
+            if running.sweeps.get(index).is_none_or(JoinHandle::is_finished) {
+                running.sweeps.insert(*index, tokio::spawn(Arc::clone(self).sweep(*index, None)));
             }
         }
     }
@@ -81,11 +94,7 @@ impl RemoteLogManager {
                 running.rounds.insert(index, tokio::spawn(Arc::clone(self).start_tasks(index, replicas)));
             }
         }
-        for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.leader == self.node_id) {
-            if running.sweeps.get(index).is_none_or(JoinHandle::is_finished) {
-                running.sweeps.insert(*index, tokio::spawn(Arc::clone(self).sweep(*index, None)));
-            }
-        }
+        self.start_sweeps(running);
         let mut left: BTreeMap<i32, Vec<Key>> = BTreeMap::new();
         for (_, key) in running.left.extract_if(.., |(since, _)| since.elapsed() >= LAST_LOOK_AFTER) {
             left.entry(index_of(key)).or_default().push(key);
