@@ -7,6 +7,7 @@ from dataclasses import dataclass
 TOPIC = "__remote_log_metadata"
 STATES = ["COPY_SEGMENT_STARTED", "COPY_SEGMENT_FINISHED", "DELETE_SEGMENT_STARTED", "DELETE_SEGMENT_FINISHED"]
 STARTED, FINISHED, DELETING, _ = STATES
+MARKED = "DELETE_PARTITION_MARKED"
 SUFFIXES = (".log", ".indexes", ".rsm-manifest")
 ID_CHARACTERS = 22
 
@@ -32,6 +33,9 @@ class Event:
 def decode(value: bytes) -> Event:
     """The topic's name has less than 127 bytes, and the segment has less than 127 epochs."""
     kind, at = value[1], 3 + value[3]
+    if kind == 2:
+        topic_id, partition = struct.unpack_from(">16si", value, at)
+        return Event(value, f"{value[4:at].decode()}-{text(topic_id)}/{partition}", "", MARKED)
     topic_id, partition, _, id, _ = struct.unpack_from(">16siB16sB", value, at)
     folder, at = f"{value[4:at].decode()}-{text(topic_id)}/{partition}", at + 38
     if kind == 0:

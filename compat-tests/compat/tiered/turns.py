@@ -39,6 +39,8 @@ def run(case: Case, settings: Settings, prefix: str) -> None:
         fill(stage, "second")
         ours = {name: size for name, size in store.objects().items() if name not in kafkas}
         compare_objects(stage, store, kafkas, ours)
+        stage.delete("first")
+        stage.comes("a deleted topic leaves no object", lambda: not stage.objects("first"), store.objects)
         compare_records(stage)
 
         node.kill()
@@ -107,8 +109,9 @@ def compare_records(stage: Stage) -> None:
     odd = [
         f"{event.value.hex()} is {line}"
         for event, line in zip(events, recoded.splitlines(), strict=True)
-        if not (line.startswith(f"{event.value.hex()} ") and f"id={event.id}" in line and event.state in line)
+        if not (line.startswith(f"{event.value.hex()} ") and event.id in line and event.state in line)
     ]
     stage.case.check("Kafka's classes decode each record of the metadata, and write the same bytes", not odd, odd[:3])
     states = {event.state for event in events}
-    stage.case.check("these records have every state", states == set(segments.STATES), states)
+    expected = {*segments.STATES, *([] if stage.case.target == KAFKA else [segments.MARKED])}
+    stage.case.check("these records have every state", states == expected, states)
