@@ -26,7 +26,7 @@ impl Decoder {
     pub fn of(options: &Options) -> Outcome<Option<Decoder>> {
         if options.has("remote-log-metadata-decoder") {
             return Err(Failure::said(
-                "--remote-log-metadata-decoder is not supported. Apache Kafka's kafka-dump-log.sh reads these files.",
+                "--remote-log-metadata-decoder is not supported: Apache Kafka's kafka-dump-log.sh reads these files.",
             ));
         }
         let own = [
