@@ -8,7 +8,8 @@
 //!
 //! Threads: the data runtime (tokio, multi-thread) serves connections and writes partitions; the control runtime (one
 //! thread) accepts connections, sends heartbeats and handles signals; the controller thread runs the metadata quorum;
-//! the publisher thread applies metadata; blocking work (syncs, removals) has tokio's blocking pool.
+//! the publisher thread applies metadata; blocking work (syncs, removals) has tokio's blocking pool. Tiered storage
+//! has a runtime of its own.
 
 pub mod boot;
 pub mod client;

@@ -3,7 +3,8 @@
 //!
 //! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag), [`transactions`], `verification` (what a leader asks
 //! the transaction coordinator), `markers` (what that sends to leaders), `brokers` (the way there), `api_support` (what they all have),
-//! [`share_states`], [`persister`] (the way to it), [`re2`] (patterns that clients send).
+//! [`share_states`], [`persister`] (the way to it), [`re2`] (patterns that clients send), [`producing`] (a broker's own records for
+//! any topic).
 
 mod api_support;
 mod brokers;

@@ -1,6 +1,7 @@
 //! A partition's leader moves its log start offset by retention, and deletes the remote segments that nothing needs (`RLMExpirationTask`).
 //!
-//! Invariant: "delete started" is recorded before an object goes, and the log start offset has passed a finished segment before that.
+//! Invariant: "delete started" is recorded before an object goes. Retention deletes a finished segment only once the log start offset
+//! has passed it; `sweeping` has its own reasons.
 
 use super::manager::RemoteLogManager;
 use crate::replica::{Replica, log_config};

@@ -1,7 +1,7 @@
 //! `__remote_log_metadata`: made, written and read (`TopicBasedRemoteLogMetadataManager`).
 //!
-//! A partition of it is read when somebody needs it to be current, and then up to its end. Nothing follows it in between, so an idle
-//! node asks nobody. Whatever is in a partition that has been read is kept, also of replicas that are elsewhere.
+//! A partition of it is read when somebody needs it to be current, and then up to its end. Between rounds no Fetch
+//! waits for it. Whatever is in a partition that has been read is kept, also of replicas that are elsewhere.
 //!
 //! Invariant: the segments are what committed records add up to. A broker learns of its own records by reading them.
 

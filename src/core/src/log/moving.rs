@@ -14,7 +14,8 @@
 //!   takes it out of the way (`log_dirs::settle_replaced`). Kafka refuses to start then.
 //! - An exchange that fails is taken back. What the disk keeps of that nobody knows, so the older one holds [`KEPT`] from then on.
 //!
-//! Deliberately absent: the copying of indexes and snapshots, which are made anew.
+//! Deliberately absent: the copying of indexes and snapshots, which are made anew. Only a log that begins in remote storage takes
+//! the producer snapshot at its local start along.
 
 use super::error::{LogError, ReadError, StorageError};
 use super::{EpochCache, Log, LogEffect, LogSnapshot};

@@ -1,4 +1,6 @@
 //! Retention: raising the log start offset, and deleting the segments that are below it, too old or too many.
+//!
+//! Of a log that is copied to remote storage only local segments go here, and its start stays: `remote_log` decides on that.
 
 use super::error::{LogError, StorageError};
 use super::files::DELETED_SUFFIX;

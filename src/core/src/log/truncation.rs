@@ -1,4 +1,4 @@
-//! Truncation: a follower cuts the end off its log, or drops all of it and starts at another offset.
+//! Truncation: a follower cuts the end off its log, or drops all of it and starts at another offset, also behind remote storage.
 //!
 //! A truncation that fails halfway takes the log offline: only opening it again can tell what its files hold.
 

@@ -12,7 +12,8 @@ use ottla_core::metadata::image::{ConfigResource, MetadataImage};
 use std::collections::BTreeSet;
 
 impl ReplicaManager {
-    /// Refuses a log that must not be opened: that of a tiered topic on a broker without tiered storage, or one whose directory belongs to another topic.
+    /// Refuses a log that must not be opened: that of a tiered topic on a broker without tiered storage, or one
+    /// whose directory belongs to another topic.
     pub(super) fn check_servable(
         &self,
         change: &LocalPartition,

@@ -1,4 +1,5 @@
 //! `/control/reset`: every topic is deleted, those of the coordinators too, and a snapshot's are made anew.
+//! With tiered storage `__remote_log_metadata` stays.
 //!
 //! All goes through the controller, and no file is put back. So nothing that a client has seen goes backwards: a topic
 //! that returns has a new id, and no producer id is given twice. Clients find what they find after a deleted topic.

@@ -1,4 +1,4 @@
-//! A Fetch that has found less than `min_bytes` waits (`DelayedFetch`).
+//! A Fetch that has found less than `min_bytes` waits (`DelayedFetch`), and so does one whose records are being loaded from remote storage.
 //!
 //! A wake-up looks only at the partitions that have changed, and only counts their bytes. Records are read when there
 //! are enough.
