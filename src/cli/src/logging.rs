@@ -9,6 +9,7 @@ use ottla_broker::telemetry::lines::{LINES, LineWriter};
 use ottla_broker::telemetry::loggers::{self, PROCESS};
 use std::fmt;
 use std::io;
+use std::sync::mpsc;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::subscriber::Interest;
@@ -93,6 +94,26 @@ pub fn init() -> io::Result<()> {
         tracing::warn!(target: "kafka.Kafka$", "OTTLA_LOG has entries that are neither a level nor LOGGER=LEVEL.");
     }
     Ok(())
+}
+
+struct Warnings(mpsc::Sender<String>);
+
+impl<S: Subscriber> Layer<S> for Warnings {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        if *event.metadata().level() == Level::WARN {
+            let mut fields = Fields { message: String::new(), rest: String::new() };
+            event.record(&mut fields);
+            // The receiver outlives the work.
+            let _ = self.0.send(fields.message + &fields.rest);
+        }
+    }
+}
+
+/// Runs `work`, and returns the warnings that it has logged on this thread.
+pub fn warnings_of<T>(work: impl FnOnce() -> T) -> (T, Vec<String>) {
+    let (sender, warnings) = mpsc::channel();
+    let result = tracing::subscriber::with_default(tracing_subscriber::registry().with(Warnings(sender)), work);
+    (result, warnings.try_iter().collect())
 }
 
 #[cfg(test)]

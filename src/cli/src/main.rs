@@ -311,7 +311,8 @@ fn run(for_tests: &ForTests, mut options: Options) -> ExitCode {
 }
 
 fn print_verdict(options: &Options) -> ExitCode {
-    let verdict = ottla_broker::boot::check(options);
+    let (mut verdict, warnings) = logging::warnings_of(|| ottla_broker::boot::check(options));
+    warnings.iter().for_each(|warning| verdict.add_warning(warning));
     // The exit code says the same to whoever has stopped reading.
     let _ = writeln!(io::stdout(), "{verdict}");
     if verdict.can_move() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

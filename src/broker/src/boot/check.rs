@@ -4,9 +4,10 @@
 //!
 //! Invariant: nothing is written or locked, and no port is bound. Kafka may be running on the directories.
 
-use super::config::configuration;
+use super::config::{configuration, connection_limits};
 use super::directories::refuse_zookeeper;
 use super::options::Options;
+use crate::controller::peers::FRAME_MAX;
 use crate::node::config::NodeConfig;
 use crate::node::configs::DynamicMaps;
 use crate::security::Security;
@@ -31,6 +32,8 @@ const VOTERS_SETTLE_MS: i64 = 5_000;
 const VOTERS_RECENT_MS: i64 = 60_000;
 /// The newest `metadata.version` of Kafka 4.3.
 const KAFKA_4_3: MetadataVersion = MetadataVersion(30);
+/// For what travels with a snapshot, and what is added to the metadata until the move.
+const SNAPSHOT_MARGIN: usize = 1 << 20;
 /// Of a list in one line.
 const NAMES_MAX: usize = 5;
 
@@ -65,7 +68,8 @@ pub fn check(options: &Options) -> Verdict {
     if let Some(Some(store)) = verdict.passes(super::config::remote_store(&config, &options.environment)) {
         verdict.facts.push(format!("tiered storage in {store}, which is not asked"));
     }
-    let security = Security::new(&config, &options.environment);
+    verdict.passes(connection_limits(&config));
+    let security = Security::new(&config, &options.environment).map(Arc::new);
     // A refused authorizer would be told twice.
     let security = if is_supported { verdict.passes(security) } else { security.ok() };
     let storage = DiskStorage::new(SyncMode::Durable);
@@ -73,14 +77,15 @@ pub fn check(options: &Options) -> Verdict {
     let Some(found) = verdict.passes(Inspection::of(&storage, Path::new(&config.metadata_log_dir))) else {
         return verdict;
     };
-    verdict.features(&config, found.image());
+    verdict.features(found.image());
     if !config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE) && config.roles.broker {
         verdict.tiered_topics(&config, found.image());
     }
-    verdict.dynamic_configs(&config, found.image(), security.map(Arc::new));
+    verdict.dynamic_configs(&config, found.image(), security.as_ref());
     if config.roles.controller {
         let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
         verdict.voters(&config, &found, clock.now());
+        verdict.takeover(&config, &found, security.as_deref());
     }
     verdict
 }
@@ -89,6 +94,13 @@ impl Verdict {
     /// Whether nothing stands in the way.
     pub fn can_move(&self) -> bool {
         self.obstacles.is_empty()
+    }
+
+    /// Adds what was logged as a warning during [`check`], and would be by a start.
+    pub fn add_warning(&mut self, warning: &str) {
+        if !self.differences.iter().any(|known| known == warning) {
+            self.differences.push(warning.to_owned());
+        }
     }
 
     /// Notes an error as an obstacle.
@@ -117,6 +129,13 @@ impl Verdict {
         self.passes(refuse_zookeeper(config, storage, &ensemble, metadata_dir));
         let node_id = config.node_id;
         self.passes(ensemble.verify_formatted(cluster_id, node_id).and_then(|()| ensemble.check(storage, node_id)));
+        for path in ensemble.dirs.keys().filter(|path| storage.exists(path) && !ottla_os::file::is_writable(path)) {
+            // No obstacle: the check may run on a mount that is read-only.
+            self.differences.push(format!(
+                "{} cannot be written from here, so a start would fail: run Ottla as Kafka's user",
+                path.display()
+            ));
+        }
         let mut scans = Vec::new();
         for path in &paths {
             let why = match (ensemble.dirs.get(path), scan_log_dir(storage, path)) {
@@ -136,12 +155,18 @@ impl Verdict {
         self.facts.push(format!("cluster {cluster}, {logs} logs in {dirs}"));
     }
 
-    fn features(&mut self, config: &NodeConfig, image: &MetadataImage) {
+    fn features(&mut self, image: &MetadataImage) {
         let Some(version) = image.metadata_version() else {
             return self.facts.push("no metadata yet: features, topics and dynamic values are not checked".to_owned());
         };
         let (offset, topics) = (image.last_offset(), image.topic_count());
         self.facts.push(format!("metadata up to offset {offset}: metadata.version {version}, {topics} topics"));
+        if !version.is_directory_assignment_supported() {
+            self.facts.push(format!(
+                "at metadata.version {version} a replica with a lost log or a full disk can lead: raise it to 3.7-IV2 or \
+                 later first (kafka-features upgrade)"
+            ));
+        }
         let supported = supported_features();
         for (name, level) in image.finalized_features() {
             let max = supported.iter().find(|(known, _)| known == name).map_or(0, |(_, range)| range.max);
@@ -150,7 +175,7 @@ impl Verdict {
             }
         }
         // A registration outlives its controller, so this may be one that is gone.
-        for controller in image.controllers().filter(|_| !config.roles.controller) {
+        for controller in image.controllers() {
             if controller.supported_features.get(METADATA_VERSION).is_some_and(|range| range.max < KAFKA_4_3.0) {
                 let id = controller.id;
                 self.differences.push(format!("controller {id} last ran a Kafka before 4.3: upgrade it first"));
@@ -182,7 +207,7 @@ impl Verdict {
     }
 
     /// Names keys only: values may be secret.
-    fn dynamic_configs(&mut self, config: &NodeConfig, image: &MetadataImage, security: Option<Arc<Security>>) {
+    fn dynamic_configs(&mut self, config: &NodeConfig, image: &MetadataImage, security: Option<&Arc<Security>>) {
         let maps = DynamicMaps::of(config.node_id, image);
         for left in dynamic::effective_config(config, maps.configs()).1 {
             self.differences.push(format!("the dynamic value of {} would not be in force: {}", left.key, left.why));
@@ -213,6 +238,27 @@ impl Verdict {
         }
         for ((key, reason), whose) in without_effect {
             self.differences.push(format!("{key} (set for {}) has no effect: {reason}.", listed(&whose)));
+        }
+    }
+
+    /// What would show only when all of Kafka's controllers have stopped.
+    fn takeover(&mut self, config: &NodeConfig, found: &Inspection, security: Option<&Security>) {
+        if found.voters().len().max(config.quorum.voters.len()) < 2 {
+            return;
+        }
+        self.passes(found.check_inheritable());
+        let limit = config.socket_request_max_bytes.max(FRAME_MAX);
+        if let Some(bytes) = self.passes(found.snapshot_bytes()).filter(|bytes| bytes + SNAPSHOT_MARGIN > limit) {
+            self.obstacles.push(format!(
+                "a snapshot of the metadata has {bytes} bytes, and a controller takes {limit}: set socket.request.max.bytes \
+                 to twice its size on all controllers"
+            ));
+        }
+        let Some(security) = security else { return };
+        self.passes(security.check_controllers_meet(config));
+        if security.authorization.is_some() {
+            let why = "otherwise Kafka's controllers elect no leader when all start at once";
+            self.facts.push(format!("for the way back, the controllers' own users must be in super.users: {why}"));
         }
     }
 

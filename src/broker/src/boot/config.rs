@@ -2,6 +2,7 @@
 
 use super::error::{StartError, failed};
 use super::options::Options;
+use crate::limits::connection_limits::ConnectionLimits;
 use crate::node::config::NodeConfig;
 use crate::remote::RemoteLogManager;
 use ottla_base::config::explain::{Explained, explain};
@@ -76,6 +77,15 @@ pub(super) fn is_quorum_of_one(config: &NodeConfig) -> bool {
         [] => true,
         [server] => !config.quorum.auto_join && is_own(server),
         _ => false,
+    }
+}
+
+/// The limits of connections. Refuses a host that has no address.
+pub(super) fn connection_limits(config: &BrokerConfig) -> Result<ConnectionLimits, StartError> {
+    let (limits, unknown_hosts) = ConnectionLimits::of(config);
+    match unknown_hosts.first() {
+        Some(host) => Err(failed(format!("max.connections.per.ip.overrides: {host} is not known"))),
+        None => Ok(limits),
     }
 }
 

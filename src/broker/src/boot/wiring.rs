@@ -96,10 +96,7 @@ impl Wiring<'_> {
             Arc::clone(&self.metrics),
         );
         let replicas = self.replica_manager(&config, &effects)?;
-        let (limits, unknown_hosts) = ConnectionLimits::of(&config);
-        if let Some(host) = unknown_hosts.first() {
-            return Err(failed(format!("max.connections.per.ip.overrides: {host} is not known")));
-        }
+        let limits = super::config::connection_limits(&config)?;
         let (notices, incoming) = mpsc::channel();
         let metadata_source = if config.roles.controller {
             MetadataSource::Own(self.start_controller(&config, notices.clone())?)

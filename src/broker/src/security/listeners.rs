@@ -154,6 +154,12 @@ impl Guards {
         self.listeners.iter().filter_map(|(name, inbound)| Some((name.clone(), guard(inbound)?))).collect()
     }
 
+    /// Whether controllers with these stores would trust each other on the listener `name`.
+    pub fn check_controllers_meet(&self, name: &str) -> Result<(), ConfigError> {
+        let both = self.listeners.get(name).and_then(|own| own.tls.made()).zip(self.to_controllers.tls.made());
+        both.map_or(Ok(()), |((server, _), (client, _))| server.check_meets(client))
+    }
+
     /// Whether a broker with `other` could connect to the listener `name` of one with these.
     fn check_meets(&self, name: &str, part: Part, other: &Guards) -> Result<(), ConfigError> {
         let (Some(own), theirs) = (self.listeners.get(name), &other.to_brokers) else { return Ok(()) };

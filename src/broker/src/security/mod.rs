@@ -139,6 +139,14 @@ impl Security {
         Err(ConfigError(format!("Listener {listener}: {}", reason.for_client)))
     }
 
+    /// Whether this controller would trust another one with a certificate like its own. As in Kafka, a start does not ask.
+    pub fn check_controllers_meet(&self, config: &BrokerConfig) -> Result<(), ConfigError> {
+        let Some(name) = config.controller_listener_names.first() else { return Ok(()) };
+        self.guards.load().check_controllers_meet(name).map_err(|why| {
+            ConfigError(format!("Listener {name}: {why} (harmless only if the other controllers trust more)"))
+        })
+    }
+
     /// Lays `stored` over `started_with`, and takes over key stores that have changed, for the
     /// connections to come. To be called before [`Security::follow`] with their image. It blocks.
     pub fn reconfigure(self: &Arc<Self>, started_with: &BrokerConfig, stored: dynamic::DynamicConfigs<'_>) {

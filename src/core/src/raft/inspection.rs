@@ -6,8 +6,9 @@
 
 use crate::metadata::MetadataImage;
 use crate::raft::batches;
-use crate::raft::checkpoint::{self, CheckpointError, SnapshotId};
+use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId};
 use crate::raft::format::metadata_partition_dir;
+use crate::raft::inheritance;
 use crate::raft::observer::{missing, whole_batches};
 use crate::raft::recovery::{RecoveryError, Replayed};
 use crate::raft::voters::VoterSet;
@@ -54,6 +55,19 @@ impl Inspection {
     /// The voters; none in a static quorum.
     pub fn voters(&self) -> &VoterSet {
         &self.replayed.control.voters
+    }
+
+    /// About how large a snapshot of the state is.
+    pub fn snapshot_bytes(&self) -> Result<usize, CheckpointError> {
+        let records = &self.image().to_records();
+        let new = NewCheckpoint { epoch: 0, last_contained_log_timestamp: 0, voters: None, records, wall_ms: 0 };
+        checkpoint::encode(&new).map(|bytes| bytes.len())
+    }
+
+    /// Whether raft can begin behind this log, where there are several voters.
+    pub fn check_inheritable(&self) -> Result<(), RecoveryError> {
+        let epoch = self.image().provenance().last_contained_epoch.max(0);
+        inheritance::index_of(SnapshotId { end_offset: self.next_offset(), epoch }).map(drop)
     }
 
     fn read(storage: &dyn Storage, dir: &Path) -> Result<Inspection, RecoveryError> {

@@ -131,7 +131,7 @@ impl Server {
         let as_server = verify(&client.servers, self.identities.choose(Role::Server, &[], &schemes), Role::Server);
         as_client.and(as_server).map_err(|why| {
             ConfigError(format!(
-                "brokers connect to each other there, but the trust store does not take the key store: {why}"
+                "nodes connect to each other there, but the trust store does not take the key store: {why}"
             ))
         })
     }

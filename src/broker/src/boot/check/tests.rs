@@ -235,3 +235,25 @@ fn a_controller_waits_for_a_change_of_the_voters() {
     assert_line(&dir.check(CONTROLLER, &[]), CAN, "");
     assert_line(&dir.check(&[], &[]), "node 1 is a broker and a controller", "stop and move together");
 }
+
+#[test]
+fn what_would_show_only_after_all_controllers_have_stopped_is_told() {
+    let mut dir = Directory::new();
+    dir.set_voters(&[1, 2, 3], 5);
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    assert_line(&dir.check(CONTROLLER, &[authorizer]), "for the way back", "super.users");
+    let value = "x".repeat(30_000);
+    for id in 2..3_600 {
+        dir.set(ConfigResource::broker(id), "any", &value);
+    }
+    assert_line(&dir.check(CONTROLLER, &[]), "obstacle: a snapshot of the metadata", "socket.request.max.bytes");
+    assert_line(&dir.check(CONTROLLER, &["socket.request.max.bytes=220000000"]), CAN, "");
+}
+
+#[test]
+fn a_level_without_directories_is_named() {
+    let mut dir = Directory::new();
+    let level = FeatureLevelRecord { name: "metadata.version".into(), feature_level: 14 };
+    dir.append(MetadataRecord::FeatureLevel(level), 5);
+    assert_line(&dir.check(BROKER, &[]), "at metadata.version 3.6-IV2", "raise it to 3.7-IV2");
+}
