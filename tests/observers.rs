@@ -94,6 +94,25 @@ fn a_broker_that_has_lost_its_metadata_keeps_its_records() {
 }
 
 #[test]
+fn the_last_leader_does_not_lead_again_without_its_segments() {
+    if std::env::var_os("OTTLA_ORACLE").is_some() {
+        return;
+    }
+    let (first, dirs) = (Broker::with(&[]), [2, 3].map(|_| tempfile::tempdir().unwrap()));
+    let start = |id: usize| second(&first, dirs[id - 2].path(), &[&format!("node.id={id}")]);
+    let (leader, follower) = (start(2), start(3));
+    create_at(&mut leader.connect(), "t", &[2, 3]);
+    assert_eq!(produce(&mut leader.connect(), "t", batch(&["a", "b"])).error_code, 0);
+    follower.stop();
+    leader.stop();
+    std::fs::remove_file(data(dirs[0].path(), "t-0/00000000000000000000.log")).unwrap();
+    let (emptied, whole) = (start(2), start(3));
+    assert_eq!(produce(&mut emptied.connect(), "t", batch(&["c"])).error_code, 6, "NOT_LEADER_OR_FOLLOWER");
+    wait_for("the other to lead", || fetch(&mut whole.connect(), "t", 0).error_code == 0);
+    wait_for("its records", || read(&mut whole.connect(), "t", 0).len() == 2);
+}
+
+#[test]
 fn what_nodes_ask_each_other_is_not_held_up_by_quotas() {
     if std::env::var_os("OTTLA_ORACLE").is_some() {
         return;

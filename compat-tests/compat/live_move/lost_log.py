@@ -41,6 +41,13 @@ def run(case: Case) -> None:
         lose()
         stage.start([kafka], KAFKA)
         write("after it was the last to stop")
+        stage.stop([kafka])
+        stage.stop([ours])
+        for segment in (ours.data / f"{TOPIC}-0").glob("*.log"):
+            segment.unlink()
+        stage.start([ours], OTTLA)
+        stage.start([kafka], KAFKA)
+        write("after only its segments were removed")
         give_up(stage)
         replicas.compare(stage, [TOPIC], copies=2)
 

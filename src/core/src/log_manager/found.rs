@@ -81,6 +81,13 @@ impl KnownLog {
     }
 }
 
+/// Whether a partition's directory has no segment left. Such a log is as lost as one without a directory.
+pub fn has_no_segment(storage: &dyn Storage, dir: &Path) -> bool {
+    // A directory that cannot be read fails when its log is opened. A cleaned segment is put in place then.
+    let is_segment = |name: &str| name.ends_with(".log") || name.ends_with(".log.swap");
+    storage.read_dir(dir).is_ok_and(|entries| !entries.iter().any(|entry| is_segment(&entry.name)))
+}
+
 /// Opens a log with `open`. One of another topic of that name is set aside, and another made: `set_aside` returns what is known of that.
 pub fn open_or_replace(
     known: &mut KnownLog,

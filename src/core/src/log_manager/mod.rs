@@ -23,7 +23,7 @@ mod tests;
 
 pub use checkpoints::{Checkpoint, LogCheckpoints};
 pub use failed::{FailedLog, unopened};
-pub use found::{Found, FoundFuture, KnownLog, open_or_replace, previous_broker_epoch};
+pub use found::{Found, FoundFuture, KnownLog, has_no_segment, open_or_replace, previous_broker_epoch};
 pub use recreated::{RecreatedLogs, would_lead_unchecked};
 pub use stop::Logs;
 pub use truncation::Truncation;

@@ -8,7 +8,7 @@ use crate::replica::replica::Replica;
 use ottla_base::ids::DIRECTORY_LOST;
 use ottla_core::log::{Log, LogConfig, LogError, OpenParams};
 use ottla_core::log_dirs::names::log_dir_name;
-use ottla_core::log_manager::{FailedLog, KnownLog, open_or_replace};
+use ottla_core::log_manager::{FailedLog, KnownLog, has_no_segment, open_or_replace};
 use ottla_core::metadata::changes::LocalPartition;
 use ottla_core::metadata::image::MetadataImage;
 use ottla_core::partition::Partition;
@@ -108,6 +108,18 @@ impl ReplicaManager {
         Some(found.unwrap_or_else(|| self.new_log(self.out_of_reach(change).unwrap_or_else(|| self.place(change)))))
     }
 
+    /// Marks a log that was found at the start as lost, if only its directory is left and there are other replicas.
+    pub(super) fn mark_if_emptied(&self, change: &LocalPartition) -> bool {
+        if change.partition.replicas.len() < 2 {
+            return false;
+        }
+        let mut found = self.found.lock();
+        let Some(known) = found.get_mut(&(change.topic.to_string(), change.index)) else { return false };
+        let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
+        known.was_missing |= has_no_segment(&*self.storage, &dir);
+        known.was_missing
+    }
+
     /// A log that is to be created in `directory`. Before the first image is applied, it replaces a lost one.
     fn new_log(&self, directory: usize) -> KnownLog {
         let was_missing = !self.settled.load(Ordering::Relaxed);
@@ -142,7 +154,7 @@ impl ReplicaManager {
     fn open(&self, change: &LocalPartition, known: &KnownLog, config: LogConfig) -> Result<Log, LogError> {
         let name = (change.topic.to_string(), change.index);
         self.logs.lock().prepare(&*self.storage, known, &name)?;
-        if known.is_new && known.was_missing {
+        if known.was_missing {
             self.note_recreated([name.clone()])?;
         }
         if known.is_new {

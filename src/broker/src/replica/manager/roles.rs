@@ -36,7 +36,8 @@ impl ReplicaManager {
             // A log in an offline directory, or one that was being moved, is not lost: the next start may find it.
             let on_their_way: BTreeSet<_> = self.moves.found_names().into_iter().collect();
             let lost = new.iter().filter(|(change, _)| self.out_of_reach(change).is_none());
-            let lost = lost.map(|(change, _)| (change.topic.to_string(), change.index));
+            let emptied: Vec<_> = known.iter().filter(|(change, _)| self.mark_if_emptied(change)).collect();
+            let lost = lost.chain(emptied).map(|(change, _)| (change.topic.to_string(), change.index));
             if let Err(error) = self.note_recreated(lost.filter(|name| !on_their_way.contains(name))) {
                 tracing::warn!("{error}: logs are not made anew yet");
             }
