@@ -6,6 +6,7 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
+use ottla_core::raft::wire::{MessageKind, PeerMessage, PeerSnapshot};
 use ottla_protocol::api::{Api, Listener};
 
 const TOPIC: i8 = 2;
@@ -230,4 +231,19 @@ fn an_envelope_hides_no_request_that_is_too_large() {
     };
     assert_eq!(ask(1), 0);
     assert_eq!(ask(50_000), 42);
+}
+
+#[test]
+fn a_voters_snapshot_may_fill_a_frame() {
+    let broker = Broker::with(&[]);
+    let Some(running) = broker.node() else { return };
+    let id = &running.node().cluster_id;
+    let mut body = bytes::BytesMut::from(&[&[0], &(id.len() as u16).to_be_bytes()[..], id.as_bytes()].concat()[..]);
+    let snapshot = Some(PeerSnapshot { index: 1, term: 1, data: vec![0; 99 << 20].into() });
+    // For another voter: raft drops it, and the connection goes on.
+    PeerMessage { kind: MessageKind::Snapshot, from: 2, to: 3, snapshot, ..PeerMessage::default() }.encode(&mut body);
+    let mut client = broker.connect_to_controller();
+    client.send_body(ottla_protocol::api::PEER, 0, &body);
+    client.send(&ApiVersionsRequest::default(), 0);
+    assert!(!client.is_closed());
 }

@@ -640,11 +640,15 @@ fn second(first: &Broker) -> World {
 
 /// One partition that the first broker leads and the second follows.
 fn create_on_both(client: &mut Client, topic: &str, configs: &[(&str, &str)]) {
+    create_on(client, topic, [1, 2], configs);
+}
+
+fn create_on(client: &mut Client, topic: &str, brokers: [i32; 2], configs: &[(&str, &str)]) {
     let mut request = create_request(topic, -1, configs);
     request.topics[0].replication_factor = -1;
     let assignment = CreatableReplicaAssignment::default();
     request.topics[0].assignments =
-        vec![assignment.with_partition_index(0).with_broker_ids(vec![BrokerId(1), BrokerId(2)])];
+        vec![assignment.with_partition_index(0).with_broker_ids(brokers.map(BrokerId).into())];
     assert_eq!(client.call(&request, 7).topics[0].error_code, 0);
 }
 
@@ -666,6 +670,26 @@ fn a_broker_that_has_no_room_for_metadata_cannot_be_elected() {
     wait_for("it to leave the ISR", || isr() == [BrokerId(1)]);
     world.disk.repair();
     wait_for("it to come back", || isr().len() == 2);
+}
+
+#[test]
+fn a_leader_that_cannot_hear_of_its_successor_for_want_of_room_acknowledges_nothing() {
+    let first = Broker::with(&[]);
+    if first.is_oracle() {
+        return;
+    }
+    let world = second(&first);
+    let (mut client, mut stale) = (first.connect(), world.connect());
+    create_on(&mut client, "t", [2, 1], &[]);
+    let request = produce_request("t", 0, batch(&["a"]), 1);
+    let mut code = || stale.call(&request, 9).responses[0].partition_responses[0].error_code;
+    wait_for("it to lead", || code() == 0);
+    world.disk.break_below(&world.dir.path().join("a/__cluster_metadata-0"), Fault::Full);
+    create(&mut client, "meanwhile", 1, &[]);
+    wait_for("the other to lead", || produce_code(&mut client, "t", 0) == 0);
+    assert_eq!(code(), STORAGE_ERROR);
+    world.disk.repair();
+    wait_for("it to know", || code() == NOT_LEADER_OR_FOLLOWER);
 }
 
 #[test]

@@ -5,6 +5,8 @@ Kafka's own broker ends when its only disk is full: that fails with the target `
 
 import contextlib
 import os
+import socket
+import struct
 
 from . import replicas
 from .stage import Case, Stage
@@ -32,6 +34,7 @@ def run(case: Case) -> None:
         controller = stage.controllers[0].log
         fencing = f"broker {ours.id} has requested and been granted fencing"
         stage.wait("it is not fenced", lambda: fencing in controller.read_text())
+        case.check("a fenced broker tells no client that it leads", hangs_up(str(ours.bootstrap)))
         filler.unlink()
         stage.is_led(TOPIC, kafka.id, in_sync=2)
         stage.is_in_sync()
@@ -39,3 +42,11 @@ def run(case: Case) -> None:
         found = stage.read(TOPIC)
         case.check("no record is lost or there twice", found == ["before", LARGE, "after"], [it[:9] for it in found])
         replicas.compare(stage, [TOPIC], copies=2)
+
+
+def hangs_up(address: str) -> bool:
+    """On a Metadata request of version 0 for all topics."""
+    host, port = address.rsplit(":", 1)
+    with socket.create_connection((host, int(port)), timeout=60) as connection:
+        connection.sendall(struct.pack(">ihhihi", 14, 3, 0, 1, 0, 0))
+        return not connection.recv(1)

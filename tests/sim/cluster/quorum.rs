@@ -200,6 +200,9 @@ impl World {
                 self.reply(id, from, completed.token, Reply::Decided(completed.result, offset));
             }
         }
+        if let Some(job) = outputs.snapshot {
+            self.with_core(id, |core, _| core.snapshot_encoded(job.run()))?;
+        }
         match outputs.sync {
             Some(sync) if self.machine(id).slow_until > self.now => {
                 self.saw("controller goes on while it syncs");
@@ -365,7 +368,9 @@ impl World {
             log: MetadataLogConfig { retention_bytes: 20_000, ..MetadataLogConfig::default() },
             static_voters: vec![1, 2, 3],
         };
-        let controllers = Controllers { addresses: (1..=3).map(address_of).collect(), listener: "CONTROLLER".into() };
+        let static_voters = (1..=3).map(|id| (id, address_of(id))).collect();
+        let controllers =
+            Controllers { addresses: (1..=3).map(address_of).collect(), static_voters, listener: "CONTROLLER".into() };
         Ok(Following::new(observer, Upkeep::new(disk, Path::new(LOG_DIR), config, now), controllers, LIMITS))
     }
 

@@ -126,8 +126,7 @@ fn ask(node: &Arc<Node>, registration: &Registration, number: u64, question: Que
     let request = match question {
         Question::Register => registration.of_broker(node),
         Question::Heartbeat(mut heartbeat) => {
-            // Kafka's controllers know nothing of full disks, and would elect a broker that cannot learn of it.
-            heartbeat.want_fence |= node.controller.is_kafka() && node.replicas.directories().metadata_waits();
+            heartbeat.want_fence |= node.wants_fence();
             Request::BrokerHeartbeat(heartbeat)
         }
     };

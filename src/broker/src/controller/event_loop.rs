@@ -205,6 +205,7 @@ impl EventLoop {
             Message::Gone(id) => self.core.gone(id),
             Message::SnapshotSent(id) => self.core.snapshot_sent(id, true),
             Message::Synced(result) => self.core.synced(&result?, now)?,
+            Message::SnapshotEncoded(encoded) => self.core.snapshot_encoded(encoded)?,
             Message::BeginStop(sender) => {
                 self.core.node().begin_stop();
                 self.stop_waiter = Some(sender);
@@ -220,6 +221,9 @@ impl EventLoop {
         let outputs = self.core.drive(now)?;
         if let Some(sync) = outputs.sync {
             self.syncer.run(sync)?;
+        }
+        if let Some(job) = outputs.snapshot {
+            self.syncer.encode(job)?;
         }
         let is_changed = self.publish_leader();
         // An inherited log that is replaced may have named other voters.

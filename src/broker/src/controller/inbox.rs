@@ -4,6 +4,7 @@
 
 use crate::client::{Dialer, kraft_versions_of};
 use ottla_core::controller::requests::Request;
+use ottla_core::controller::snapshot_job::EncodedSnapshot;
 use ottla_core::controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, VoterVersions};
 use ottla_core::controller::wire::{
     Answer, Decided, Greeting, Question, QuorumDescription, QuorumLeader, VoterRequest,
@@ -39,6 +40,8 @@ pub(super) enum Message {
     SnapshotSent(i32),
     /// The result of a sync that `syncer` has run.
     Synced(io::Result<NodeSync>),
+    /// The snapshot for a voter that `syncer` has encoded.
+    SnapshotEncoded(EncodedSnapshot),
     /// The node is about to stop. Answered when the controller no longer needs the other voters.
     BeginStop(SyncSender<()>),
     Stop,
@@ -57,6 +60,7 @@ impl std::fmt::Debug for Message {
             Message::Gone(id) => write!(f, "Gone({id})"),
             Message::SnapshotSent(id) => write!(f, "SnapshotSent({id})"),
             Message::Synced(result) => write!(f, "Synced({result:?})"),
+            Message::SnapshotEncoded(_) => f.write_str("SnapshotEncoded"),
             Message::BeginStop(_) => f.write_str("BeginStop"),
             Message::Stop => f.write_str("Stop"),
         }
@@ -174,6 +178,11 @@ impl ControllerInbox {
     /// the controller has stopped.
     pub fn synced(&self, result: io::Result<NodeSync>) -> bool {
         self.sender.send(Box::new(Message::Synced(result))).is_ok()
+    }
+
+    /// Hands over an encoded snapshot, and waits for room: the controller asks for no other before it has this one.
+    pub fn snapshot_encoded(&self, encoded: EncodedSnapshot) {
+        let _ = self.sender.send(Box::new(Message::SnapshotEncoded(encoded)));
     }
 
     /// Reports that a snapshot was delivered to `peer`.

@@ -65,7 +65,9 @@ impl ObserverThread {
         let (leader, leader_of_others) = watch::channel(QuorumLeader { id: -1, epoch: 0, endpoints: Vec::new() });
         let (stop, stopped) = watch::channel(false);
         let listener = config.controller_listener_names.first().cloned().unwrap_or_default();
-        let controllers = Controllers { addresses: bootstrap_servers(config), listener: listener.clone() };
+        let static_voters = config.quorum.voters.iter().map(|it| (it.node_id, (it.host.clone(), it.port))).collect();
+        let controllers =
+            Controllers { addresses: bootstrap_servers(config), static_voters, listener: listener.clone() };
         if controllers.addresses.is_empty() {
             tracing::error!("controller.quorum.voters and controller.quorum.bootstrap.servers name no controller");
         }

@@ -51,6 +51,11 @@ pub enum FromPeer {
 }
 
 impl FromPeer {
+    /// How much memory a request counts as, beside its frame. A snapshot stays in the frame, however large it is.
+    pub fn decoded_bytes(body: &[u8]) -> usize {
+        if body.first() == Some(&RAFT) { body.len().min(PeerMessage::DECODED_BYTES_MAX) } else { body.len() }
+    }
+
     /// Reads a request's body. One that is meant for another cluster is refused.
     pub fn decode(body: &Bytes, cluster_id: &str) -> Result<FromPeer, String> {
         let r = &mut Reader::new(body);

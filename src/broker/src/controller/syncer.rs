@@ -1,7 +1,8 @@
-//! The thread that syncs raft's file for the controller. It is needed only if there are other voters: a controller that
-//! waited for its disk would send no heartbeats, and they would elect another leader.
+//! The threads that sync raft's file and encode snapshots for the controller. They are needed only if there are other voters: a
+//! controller that did this itself would send no heartbeats, and they would elect another leader.
 
 use super::inbox::ControllerInbox;
+use ottla_core::controller::snapshot_job::SnapshotJob;
 use ottla_core::raft::node::NodeSync;
 use std::io;
 use std::sync::mpsc::{Sender, channel};
@@ -26,6 +27,12 @@ impl Syncer {
             None => self.syncs.insert(start(self.controller.clone())?),
         };
         syncs.send(sync).map_err(io::Error::other)
+    }
+
+    /// Encodes a snapshot on a thread of its own, so that no sync waits for it.
+    pub fn encode(&self, job: SnapshotJob) -> io::Result<()> {
+        let (controller, thread) = (self.controller.clone(), std::thread::Builder::new().name("snapshot".into()));
+        thread.spawn(move || controller.snapshot_encoded(job.run())).map(drop)
     }
 }
 

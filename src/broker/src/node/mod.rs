@@ -116,6 +116,12 @@ impl Node {
         self.lifecycle.with(|lifecycle| lifecycle.is_cut_off(self.clock.now()))
     }
 
+    /// Whether the broker asks to be fenced. Kafka's controllers know nothing of full disks, and would elect a broker that
+    /// cannot learn of it.
+    pub fn wants_fence(&self) -> bool {
+        self.replicas.directories().metadata_waits() && self.controller.is_kafka()
+    }
+
     /// A client is told that another broker leads what it asked for.
     pub fn sends_on(&self) {
         self.redirected_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);

@@ -31,6 +31,8 @@ pub struct Directories {
     /// Of each directory: it gets no new partitions (`cordoned.log.dirs`, KIP-1066).
     cordoned: Vec<AtomicBool>,
     metadata_dir: PathBuf,
+    /// As in `state`, for requests, which take no lock.
+    metadata_waits: AtomicBool,
     /// Counts changes of any directory's state.
     changes: watch::Sender<u64>,
 }
@@ -52,6 +54,7 @@ impl Directories {
             dirs,
             state: Mutex::new(state),
             metadata_dir,
+            metadata_waits: AtomicBool::new(false),
             changes: watch::Sender::new(0),
         }
     }
@@ -97,11 +100,12 @@ impl Directories {
 
     /// Whether the metadata log waits for room.
     pub fn metadata_waits(&self) -> bool {
-        self.state.lock().metadata_waits()
+        self.metadata_waits.load(Ordering::Acquire)
     }
 
     /// The metadata log begins or ends to wait for room.
     pub fn set_metadata_waits(&self, waits: bool) {
+        self.metadata_waits.store(waits, Ordering::Release);
         if self.state.lock().set_metadata_waits(waits) {
             self.changes.send_modify(|n| *n += 1);
         }

@@ -20,6 +20,7 @@
 //!
 //! Deliberately absent: any knowledge of what an API does, but for Produce's right to overtake and for which APIs wait.
 
+use crate::controller::peers::{FRAME_MAX, FromPeer};
 use crate::limits::budget::{Budget, Reservation};
 use crate::server::context::{ConnectionInfo, RequestContext};
 use crate::server::input::{FREE_BYTES, FrameSize, Input};
@@ -32,6 +33,7 @@ use crate::time::{self, Instant, Sleep};
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 use ottla_net::transport::Transport;
+use ottla_protocol::api::PEER;
 use ottla_protocol::audit::audit_request;
 use ottla_protocol::header::{RequestHeader, parse_header};
 use std::collections::VecDeque;
@@ -97,6 +99,9 @@ pub enum Closed {
     /// It has not logged in again in time.
     #[error("its session has ended")]
     SessionEnded,
+    /// The broker would name itself as leader for ever.
+    #[error("the broker is fenced until its metadata log has room")]
+    Fenced,
     /// A handler asked for it (acks=0 and an error, for one).
     #[error("{0}")]
     Handler(&'static str),
@@ -121,7 +126,7 @@ fn budget_of(info: &ConnectionInfo, key: Option<i16>) -> &Arc<Budget> {
 
 fn frame_bytes_max(info: &ConnectionInfo, login: Option<&Login>) -> usize {
     let configured = info.node.config.socket_request_max_bytes;
-    let usual = if info.is_controller { configured.max(crate::controller::peers::FRAME_MAX) } else { configured };
+    let usual = if info.is_controller { configured.max(FRAME_MAX) } else { configured };
     login.and_then(Login::frame_bytes_max).unwrap_or(usual)
 }
 
@@ -337,6 +342,11 @@ impl Connection<'_> {
             }
         }
         let (header, body_at) = parse_header(&frame).map_err(|e| Closed::BadRequest(e.to_string()))?;
+        // Followers still copy what was acknowledged before.
+        if self.info.node.wants_fence() && ![registry::FETCH_KEY, registry::API_VERSIONS_KEY].contains(&header.api_key)
+        {
+            return Err(Closed::Fenced);
+        }
         let body = frame.slice(body_at..);
         let api = match registry::find(&header, &self.info) {
             registry::Found::Api(api) => api,
@@ -348,7 +358,10 @@ impl Connection<'_> {
         };
         let refused =
             |e: &dyn std::fmt::Display| Closed::BadRequest(format!("{} v{}: {e}", api.name, header.api_version));
-        let decoded_bytes = audit_request(header.api_key, header.api_version, &body).map_err(|e| refused(&e))?;
+        let decoded_bytes = match header.api_key {
+            PEER if self.info.is_controller => FromPeer::decoded_bytes(&body),
+            key => audit_request(key, header.api_version, &body).map_err(|e| refused(&e))?,
+        };
         if memory_to_handle(&self.info, decoded_bytes).is_none()
             || self.info.unknown().is_some() && decoded_bytes > FREE_BYTES
         {

@@ -15,11 +15,12 @@
 use crate::controller::activation::activation_records;
 use crate::controller::decide::{Basis, Controller, ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};
 use crate::controller::requests::{Request, Response};
+use crate::controller::snapshot_job::{EncodedSnapshot, SnapshotJob};
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::features::KRAFT_VERSION;
 use crate::metadata::{Changes, MetadataImage, MetadataLoader, VersionedRecord};
 use crate::raft::batches::{self, MetadataBatch, Payload};
-use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId, Sync};
+use crate::raft::checkpoint::{self, CheckpointError, SnapshotId, Sync};
 use crate::raft::entry_log::EntryLog;
 use crate::raft::format::{metadata_partition_dir, read_bootstrap};
 use crate::raft::inheritance;
@@ -136,6 +137,8 @@ pub struct Outputs {
     pub is_replaced: bool,
     /// To be run, wherever that keeps nobody waiting, and told to [`ControllerCore::synced`]. There is no other until then.
     pub sync: Option<NodeSync>,
+    /// The same for the snapshot that a voter needs, and [`ControllerCore::snapshot_encoded`].
+    pub snapshot: Option<SnapshotJob>,
 }
 
 /// An answer that waits for its records.
@@ -171,8 +174,8 @@ pub struct ControllerCore {
     rng: Rng,
     snapshots: SnapshotConfig,
     snapshot: Option<SnapshotId>,
-    /// The snapshot of an inherited log, for later terms: nothing is committed before a follower has it, and encoding it may outlast an election.
-    offered: Option<(SnapshotId, Bytes)>,
+    /// While a [`SnapshotJob`] is under way: the term in which it began, and raft's index of its state.
+    encoding: Option<(u64, u64)>,
     /// When the last record that `snapshot` contains was written; not known of one that was found at the start.
     snapshot_last_ms: Option<i64>,
     bytes_since_snapshot: u64,
@@ -237,7 +240,7 @@ impl ControllerCore {
             rng,
             snapshots: params.snapshots,
             snapshot,
-            offered: None,
+            encoding: None,
             snapshot_last_ms: None,
             bytes_since_snapshot: 0,
             next_snapshot_ms: now.mono_ms.saturating_add(params.snapshots.interval_ms),
@@ -287,7 +290,7 @@ impl ControllerCore {
         if log.start_offset() == log.end_offset() {
             return Ok(());
         }
-        let (id, bytes) = self.encode_checkpoint(now)?;
+        let (id, bytes) = checked(self.snapshot_job(now).run())?;
         Ok(self.storage.write_atomically(&self.dir.join(format!("{}{REPLACED_SUFFIX}", id.file_name())), &bytes)?)
     }
 
@@ -370,7 +373,7 @@ impl ControllerCore {
         outputs.completed = std::mem::take(&mut self.completed);
         outputs.image = self.publish(!outputs.committed.is_empty());
         self.maybe_snapshot(now)?;
-        self.offer_snapshot(now)?;
+        outputs.snapshot = self.begin_encoding(now);
         outputs.sync = self.node.begin_sync(now);
         Ok(outputs)
     }
@@ -399,18 +402,20 @@ impl ControllerCore {
     }
 
     /// For voters that are too far behind for entries.
-    fn offer_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
-        if !self.node.is_inheriting() {
-            self.offered = None;
+    fn begin_encoding(&mut self, now: Now) -> Option<SnapshotJob> {
+        if self.encoding.is_some() || self.committed.loader.transaction_start_offset().is_some() {
+            return None;
         }
-        if self.node.wants_snapshot() && self.committed.loader.transaction_start_offset().is_none() {
-            let end = self.node.log().end_offset();
-            let (id, bytes) = match self.offered.take().filter(|(id, _)| id.end_offset == end) {
-                Some(offered) => offered,
-                None => self.encode_checkpoint(now)?,
-            };
-            self.node.offer_snapshot(id, &bytes)?;
-            self.offered = Some((id, bytes));
+        self.encoding = Some((self.node.term(), self.node.wanted_snapshot()?));
+        Some(self.snapshot_job(now))
+    }
+
+    /// A [`SnapshotJob`] that was asked for has run.
+    pub fn snapshot_encoded(&mut self, encoded: EncodedSnapshot) -> Result<(), ControllerError> {
+        let (id, bytes) = checked(encoded)?;
+        // In another term, an inherited log may have been replaced.
+        if let Some((_, index)) = self.encoding.take().filter(|(term, _)| *term == self.node.term()) {
+            self.node.offer_snapshot(index, id, &bytes);
         }
         Ok(())
     }
@@ -601,28 +606,16 @@ impl ControllerCore {
         Ok(())
     }
 
-    /// The committed state as a checkpoint.
-    fn encode_checkpoint(&self, now: Now) -> Result<(SnapshotId, Bytes), ControllerError> {
-        let image = self.committed.loader.image();
-        let provenance = image.provenance();
-        let id =
-            SnapshotId { end_offset: provenance.last_contained_offset + 1, epoch: provenance.last_contained_epoch };
-        let voters = (self.node.kraft_version() >= 1).then(|| self.node.voters());
-        let bytes = checkpoint::encode(&NewCheckpoint {
-            epoch: id.epoch,
-            last_contained_log_timestamp: provenance.last_contained_log_time_ms,
-            voters,
-            records: &image.to_records(),
-            wall_ms: now.wall_ms,
-        });
-        bytes.map(|bytes| (id, bytes)).map_err(|error| ControllerError::Checkpoint { name: id.file_name(), error })
+    fn snapshot_job(&self, now: Now) -> SnapshotJob {
+        let voters = (self.node.kraft_version() >= 1).then(|| self.node.voters().clone());
+        SnapshotJob { image: self.image().clone(), voters, wall_ms: now.wall_ms }
     }
 
     /// Writes a snapshot of the committed state now.
     pub fn write_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
         // A snapshot beyond the end of the log is taken for one of the leader's that was not installed.
         self.node.log().flush(now)?;
-        let (id, bytes) = self.encode_checkpoint(now)?;
+        let (id, bytes) = checked(self.snapshot_job(now).run())?;
         let name = id.file_name();
         let failed = |error| ControllerError::Checkpoint { name: name.clone(), error };
         checkpoint::write(&*self.storage, &self.dir, &name, &bytes, Sync::FileAndName).map_err(failed)?;
@@ -641,6 +634,10 @@ impl ControllerCore {
         }
         Ok(())
     }
+}
+
+fn checked(EncodedSnapshot { id, bytes }: EncodedSnapshot) -> Result<(SnapshotId, Bytes), ControllerError> {
+    bytes.map(|bytes| (id, bytes)).map_err(|error| ControllerError::Checkpoint { name: id.file_name(), error })
 }
 
 /// The voters as they have registered as controllers: the decision to keep them in the log has made sure that they did.

@@ -4,7 +4,8 @@
 //! [`topics`], [`configs`], [`features`], [`scram`], `acls`, [`tokens`], [`cluster`] (registration, heartbeats), [`heartbeats`] (sessions), [`elections`]
 //! (who leads when something changes), [`partition_change`] (one partition's change record), [`reassignment`], [`placement`], [`activation`]
 //! (what a new leader writes first), [`voters`] (who may join and leave the quorum),
-//! [`mod@core`] (all of it for one node, with its quorum), [`wire`] (the bytes of questions and answers between nodes).
+//! [`mod@core`] (all of it for one node, with its quorum), [`snapshot_job`] (what it leaves to another thread),
+//! [`wire`] (the bytes of questions and answers between nodes).
 //!
 //! Run by: the controller thread.
 //!
@@ -29,6 +30,7 @@ pub mod placement;
 pub mod reassignment;
 pub mod requests;
 pub mod scram;
+pub mod snapshot_job;
 #[cfg(test)]
 mod tests;
 pub mod tokens;

@@ -109,11 +109,6 @@ impl LogDirs {
         std::mem::replace(&mut self.metadata_waits, waits) != waits
     }
 
-    /// Whether the metadata log waits for room.
-    pub fn metadata_waits(&self) -> bool {
-        self.metadata_waits
-    }
-
     /// Ids of directories whose replicas must not count as in sync: the full ones, and all while the metadata log waits for room. A broker
     /// that learns nothing new would be elected, and never hear of it.
     pub fn stalled_ids(&self) -> Vec<Uuid> {

@@ -12,11 +12,13 @@
 use crate::errors::KafkaError;
 use crate::metadata::{Changes, MetadataImage};
 use crate::raft::checkpoint::SnapshotId;
-use crate::raft::observer::{Observer, ObserverError};
+use crate::raft::observer::{Observer, ObserverError, whole_batches};
 use crate::raft::served_log::{ObserverFetch, ObserverFetchResult};
 use crate::raft::upkeep::Upkeep;
 use bytes::Bytes;
 use ottla_base::clock::Now;
+use ottla_record::batch::verify_stored_crc;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How long a controller may let a question wait for something new.
@@ -41,6 +43,8 @@ pub struct Limits {
 pub struct Controllers {
     /// `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
     pub addresses: Vec<Address>,
+    /// `controller.quorum.voters`, by node id.
+    pub static_voters: BTreeMap<i32, Address>,
     /// The first of `controller.listener.names`, at which the voters in the log are reached.
     pub listener: String,
 }
@@ -104,6 +108,10 @@ pub struct Following {
     /// Counts those who were of no use.
     given_up: usize,
     leader: Leader,
+    /// The address at which a leader has failed last, until it serves the log.
+    failed_at: Option<Address>,
+    /// The offset at which damaged batches were last logged.
+    damaged_at: Option<i64>,
     /// What the leader wants to be read first.
     snapshot: Option<SnapshotId>,
     /// Nobody is asked before.
@@ -125,6 +133,8 @@ impl Following {
             controllers,
             given_up: 0,
             leader: Leader { id: -1, epoch, address: None },
+            failed_at: None,
+            damaged_at: None,
             snapshot: None,
             pause_until_ms: 0,
             outdated_since_ms: None,
@@ -158,6 +168,12 @@ impl Following {
         Some((host.clone(), *port))
     }
 
+    /// In a static quorum this counts, as in Kafka: what a controller advertises may be out of the brokers' reach.
+    fn configured_address(&self, id: i32) -> Option<Address> {
+        let address = self.controllers.static_voters.get(&id).filter(|_| self.observer.voters().is_empty());
+        address.filter(|address| self.failed_at.as_ref() != Some(address)).cloned()
+    }
+
     /// What is to be done.
     pub fn next(&self, now: Now) -> Step {
         let pause_ms = self.pause_until_ms.saturating_sub(now.mono_ms);
@@ -174,6 +190,7 @@ impl Following {
     /// Nobody has answered in time, or the connection has broken.
     pub fn failed(&mut self, now: Now) {
         self.given_up += 1;
+        self.failed_at = self.leader.address.take().or(self.failed_at.take());
         self.observer.doubt();
         self.snapshot = None;
         self.leader = Leader { id: -1, epoch: self.leader.epoch, address: None };
@@ -185,7 +202,11 @@ impl Following {
         let (id, epoch) = answer.leader;
         // Whoever serves the log leads, at the address that was asked.
         let is_asked = answer.content.is_ok() || id == self.leader.id;
-        let address = answer.address.or_else(|| self.address().filter(|_| is_asked));
+        if answer.content.is_ok() && self.failed_at == self.address() {
+            self.failed_at = None;
+        }
+        let address = self.configured_address(id).or(answer.address);
+        let address = address.or_else(|| self.address().filter(|_| is_asked));
         let address = address.or_else(|| self.address_of_voter(id));
         if id < 0 || address.is_none() || self.is_outdated(epoch, now) {
             self.failed(now);
@@ -195,9 +216,10 @@ impl Following {
         self.leader = Leader { id, epoch, address };
         let refused_since_ms = self.refused_since_ms.take().unwrap_or(now.mono_ms);
         match answer.content {
-            Ok(ObserverFetchResult::Records { records, high_watermark }) => {
-                self.observer.on_fetched(epoch, &records, high_watermark, now)?;
-            }
+            Ok(ObserverFetchResult::Records { records, high_watermark }) => match sound_bytes(&records, epoch) {
+                0 if !records.is_empty() => self.got_damage(now),
+                sound => self.observer.on_fetched(epoch, &records.slice(..sound), high_watermark, now)?,
+            },
             Ok(ObserverFetchResult::Diverging(end)) => self.observer.on_diverging(epoch, end, now)?,
             Ok(ObserverFetchResult::Snapshot(id)) => self.snapshot = Some(id),
             Err(_) if is_news => self.observer.doubt(),
@@ -207,6 +229,14 @@ impl Following {
             Err(_) => (self.pause_until_ms, self.refused_since_ms) = (now.mono_ms + RETRY_MS, Some(refused_since_ms)),
         }
         Ok(())
+    }
+
+    fn got_damage(&mut self, now: Now) {
+        let (id, (offset, _)) = (self.leader.id, self.observer.position());
+        if self.damaged_at.replace(offset) != Some(offset) {
+            tracing::warn!("Controller {id} has sent damaged metadata for offset {offset}. It is fetched again.");
+        }
+        self.failed(now);
     }
 
     /// Takes the snapshot that the leader wanted to be read.
@@ -240,4 +270,12 @@ impl Following {
         self.upkeep.close(&self.observer, now);
         self.observer.close(now)
     }
+}
+
+/// How many of the first bytes are whole batches that the leader of `epoch` can have. One of Kafka's sends from its file, which it may
+/// truncate and write again meanwhile if it is deposed.
+fn sound_bytes(records: &[u8], epoch: i32) -> usize {
+    let sound = whole_batches(records)
+        .take_while(|(header, batch)| header.partition_leader_epoch <= epoch && verify_stored_crc(batch).is_ok());
+    sound.map(|(_, batch)| batch.len()).sum()
 }

@@ -48,6 +48,9 @@ pub use syncs::NodeSync;
 use syncs::Unsynced;
 use thiserror::Error;
 
+/// How many times its usual size raft's file may have while a voter is getting a snapshot.
+const SNAPSHOT_HOLD_FACTOR: u64 = 32;
+
 /// How long an election timeout gets, at most, where elections fail.
 const ELECTION_MS_MAX: u64 = 10_000;
 
@@ -812,6 +815,10 @@ impl RaftNode {
             return Ok(());
         }
         let store = self.raw.store();
+        // Without the entries behind its snapshot, a voter would need the next one, and so on for as long as much is written.
+        if store.is_snapshot_under_way() && !self.entry_log.is_large(SNAPSHOT_HOLD_FACTOR.saturating_mul(bytes_max)) {
+            return Ok(());
+        }
         let Some(marker) = store.marker_to_cut_at(self.applied, bytes_max / 2) else { return Ok(()) };
         let marker = Marker { joining: self.joining, ..marker };
         if !self.has(Bug::LogNotFlushed) {

@@ -322,16 +322,18 @@ pub fn recover(
 
     let mut stale = None;
     if let Some((mut entry_log, found)) = found {
+        let applied = match is_sole {
+            true => applied_alone(&found, end, told_epoch),
+            false => applied_among(voters, &found, end, told_epoch),
+        };
+        // Kafka may have gone on with other voters than those of an earlier time with raft.
+        let is_outdated = !is_ottlas && matches!(applied, Ok(None));
         let ids: Vec<i32> = found.marker.peers.iter().map(|peer| peer.node_id).collect();
-        if is_static && !voters.iter().map(|voter| &voter.id).eq(&ids) {
+        if is_static && !is_outdated && !voters.iter().map(|voter| &voter.id).eq(&ids) {
             let configured = voters.iter().map(|voter| voter.id).collect();
             return Err(RecoveryError::OtherVoters { found: ids, configured });
         }
-        let applied = match is_sole {
-            true => applied_alone(&found, end, told_epoch)?,
-            false => applied_among(voters, &found, end, told_epoch)?,
-        };
-        if let Some(applied) = applied {
+        if let Some(applied) = applied? {
             let mut vote = found.vote;
             // Files of the first version told it before the entries that it speaks of.
             vote.commit = vote.commit.min(found.last_index()).max(applied);

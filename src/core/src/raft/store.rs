@@ -167,6 +167,11 @@ impl Store {
         self.wants_snapshot.get()
     }
 
+    /// Whether a snapshot is being made for a voter, or the voter has not confirmed it yet.
+    pub fn is_snapshot_under_way(&self) -> bool {
+        self.wants_snapshot() || self.snapshot.is_some()
+    }
+
     /// A snapshot for raft-rs to send, until it is too old.
     pub fn offer(&mut self, snapshot: Snapshot) {
         self.snapshot = Some(snapshot);

@@ -123,15 +123,24 @@ struct Answered {
 
 /// Lets a voter do what is due, and what is due once that is on the medium.
 fn drive(core: &mut ControllerCore, time: Now) -> Result<Outputs, ControllerError> {
-    let mut outputs = core.drive(time)?;
+    let mut outputs = drive_and_encode(core, time)?;
     while let Some(sync) = outputs.sync.take() {
         sync.run()?;
         core.synced(&sync, time)?;
-        let next = core.drive(time)?;
+        let next = drive_and_encode(core, time)?;
         outputs.completed.extend(next.completed);
         outputs.messages.extend(next.messages);
         outputs.committed.extend(next.committed);
         outputs.sync = next.sync;
+    }
+    Ok(outputs)
+}
+
+/// As if encoding a snapshot took no time.
+fn drive_and_encode(core: &mut ControllerCore, time: Now) -> Result<Outputs, ControllerError> {
+    let mut outputs = core.drive(time)?;
+    if let Some(job) = outputs.snapshot.take() {
+        core.snapshot_encoded(job.run())?;
     }
     Ok(outputs)
 }

@@ -13,7 +13,8 @@ use raft::eraftpb::{Entry, EntryType, MessageType};
 
 const FORMAT_VERSION: u8 = 1;
 
-/// As `commit_term` of an AppendResponse that rejects: no entries will do, the sender needs a snapshot.
+/// As `commit_term` of an AppendResponse that rejects: no entries will do, the sender needs a snapshot. `reject_hint` is the index of
+/// its inherited log, or 0.
 pub(crate) const WANTS_SNAPSHOT: u64 = 1;
 
 /// What a message is about.
@@ -142,7 +143,13 @@ pub struct PeerMessage {
     pub snapshot: Option<PeerSnapshot>,
 }
 
+/// A leader sends 1 MiB of entries at a time, and a batch has more than 64 bytes.
+const ENTRIES_MAX: usize = 1 << 15;
+
 impl PeerMessage {
+    /// The memory that a decoded message takes beside its frame, of which entries and snapshots are slices.
+    pub const DECODED_BYTES_MAX: usize = ENTRIES_MAX * size_of::<Entry>();
+
     /// Whether the sender rejects entries, and needs a snapshot instead.
     pub(crate) fn wants_snapshot(&self) -> bool {
         self.kind == MessageKind::AppendResponse && self.reject && self.commit_term == WANTS_SNAPSHOT
@@ -205,8 +212,12 @@ impl PeerMessage {
             reject: r.get_bool()?,
             ..PeerMessage::default()
         };
+        let count = r.get_uvarlong()?;
+        if count > ENTRIES_MAX as u64 {
+            return Err(WireError::Invalid(format!("{count} entries in a voter's message")));
+        }
         // Nothing is reserved: a count says less than the bytes that follow.
-        for _ in 0..r.get_uvarlong()? {
+        for _ in 0..count {
             let entry_type = entry_type_from(r.get_u8()?)?;
             let mut entry = Entry { entry_type, index: r.get_uvarlong()?, term: r.get_uvarlong()?, ..Entry::default() };
             entry.context = blob(bytes, r)?;

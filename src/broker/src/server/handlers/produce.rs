@@ -412,6 +412,13 @@ async fn append(
         // It is about to: whoever heard of that first is not sent away.
         wait_for_latest_metadata(context).await;
     }
+    // Others take over from a broker without room for metadata, and it cannot hear of that. Only acks=all would notice.
+    if acks != -1
+        && node.replicas.directories().metadata_waits()
+        && topic.partition(index).is_some_and(|partition| partition.isr.len() > 1)
+    {
+        return refuse(KafkaError::KafkaStorageError);
+    }
     let txn = match verdict.map_err(|error| transactional::told(context, error)) {
         Ok(txn) => txn,
         Err((error, why)) => {

@@ -93,8 +93,19 @@ impl RaftNode {
     fn ask_for_snapshot(&mut self, leader: u64, append: &PeerMessage) {
         let mut answer = Message { to: leader, term: append.term, index: append.index, ..Message::default() };
         (answer.reject, answer.commit_term) = (true, WANTS_SNAPSHOT);
+        answer.reject_hint = self.raw.store().marker().index;
         answer.set_msg_type(MessageType::MsgAppendResponse);
         self.raw.raft.msgs.push(answer);
+    }
+
+    /// Takes a request for a snapshot as a plain rejection, if its sender has the same inherited log and only lacks entries. Reading a
+    /// large snapshot can outlast the leader's term, so with one in every term nothing would ever be committed.
+    pub(super) fn spare_snapshot(&self, message: &mut PeerMessage) {
+        let Marker { index, term, .. } = *self.raw.store().marker();
+        if message.wants_snapshot() && message.reject_hint == index && inheritance::end_offset_of(index, term).is_some()
+        {
+            message.commit_term = 0;
+        }
     }
 
     /// Replaces everything by the snapshot of the leader of `term`. raft-rs cannot go back behind what it began with, so it begins anew.

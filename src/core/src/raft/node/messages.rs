@@ -37,6 +37,7 @@ impl RaftNode {
         if self.has_parted(from, &message) {
             return Ok(());
         }
+        self.spare_snapshot(&mut message);
         if !self.may_act_on(from, &message) || !self.is_acceptable(from, &message) {
             tracing::debug!("dropped a message that does not fit: {:?} from {}", message.kind, message.from);
             return Ok(());

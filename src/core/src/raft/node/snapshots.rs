@@ -9,9 +9,11 @@ use raft::eraftpb::Snapshot;
 use raft::{Progress, ProgressState};
 
 impl RaftNode {
-    /// Whether a voter needs a snapshot of the state at the metadata log's end: [`Self::offer_snapshot`].
-    pub fn wants_snapshot(&self) -> bool {
-        self.raw.store().wants_snapshot()
+    /// If a voter needs a snapshot: the index of the state at the metadata log's end, for [`Self::offer_snapshot`].
+    pub fn wanted_snapshot(&self) -> Option<u64> {
+        let store = self.raw.store();
+        // Whoever takes it has to know that it is inherited.
+        store.wants_snapshot().then(|| if self.is_inheriting() { store.marker().index } else { self.applied })
     }
 
     /// Whether there is a voter that cannot go on with entries, or may not have got its snapshot.
@@ -24,17 +26,15 @@ impl RaftNode {
         self.is_leader() && self.raw.raft.prs().iter().any(|(_, progress)| needs(progress))
     }
 
-    /// The state at the metadata log's end, as a checkpoint. It leaves with one of the next heartbeats.
-    pub fn offer_snapshot(&mut self, id: SnapshotId, checkpoint: &[u8]) -> Result<(), RaftError> {
-        let mut out = Snapshot { data: snapshot::pack(id, checkpoint), ..Snapshot::default() };
-        // Whoever takes it has to know that it is inherited.
-        let index = if self.is_inheriting() { self.raw.store().marker().index } else { self.applied };
+    /// The state at `index`, as a checkpoint. It leaves with one of the next heartbeats.
+    pub fn offer_snapshot(&mut self, index: u64, id: SnapshotId, checkpoint: &[u8]) {
         let store = self.raw.mut_store();
+        // If entries behind it have been cut meanwhile, a newer one is wanted.
+        let Ok(term) = raft::Storage::term(store, index) else { return };
+        let mut out = Snapshot { data: snapshot::pack(id, checkpoint), ..Snapshot::default() };
         let metadata = out.mut_metadata();
-        metadata.index = index;
-        metadata.term = raft::Storage::term(store, index)?;
+        (metadata.index, metadata.term) = (index, term);
         store.offer(out);
-        Ok(())
     }
 
     /// Replaces everything by what the leader has sent. Raft's file decides which of the two counts after a stop, so it comes

@@ -75,7 +75,11 @@ fn following(disk: &SimStorage) -> Following {
 fn following_with(disk: &SimStorage, config: UpkeepConfig) -> Following {
     let disk: Arc<dyn Storage> = Arc::new(disk.clone());
     let observer = Observer::open(disk.clone(), Path::new(DIR), config.log.clone(), at(0)).unwrap();
-    let controllers = Controllers { addresses: (1..=3).map(address).collect(), listener: "controller".into() };
+    let controllers = Controllers {
+        addresses: (1..=3).map(address).collect(),
+        static_voters: (1..=3).map(|id| (id, address(id))).collect(),
+        listener: "controller".into(),
+    };
     Following::new(observer, Upkeep::new(disk, Path::new(DIR), config, at(0)), controllers, LIMITS)
 }
 
@@ -279,4 +283,32 @@ fn content_is_what_the_log_has_behind_the_reader() {
     assert_eq!(high_watermark, leader.log.log_end_offset);
     follow(&mut broker, &leader, 0).unwrap();
     assert_eq!(end_of(&mut broker), high_watermark);
+}
+
+#[test]
+fn a_static_voter_is_asked_where_the_configuration_says_and_else_where_it_advertises() {
+    let mut broker = following(&SimStorage::new());
+    let advertised = ("elsewhere".to_owned(), 1);
+    for expected in [address(2), advertised.clone(), address(2)] {
+        let (address, content) = (Some(advertised.clone()), Err(KafkaError::NotLeaderOrFollower));
+        broker.answered(FetchedMetadata { leader: (2, 3), address, content }, at(0)).unwrap();
+        assert_eq!(broker.leader().address, Some(expected));
+        broker.failed(at(0));
+    }
+}
+
+#[test]
+fn damaged_batches_and_those_of_a_later_epoch_are_fetched_again() {
+    let batch = |epoch| batches::data_batch(0, epoch, 5, &bootstrap_records()).unwrap();
+    let mut torn = batch(3).to_vec();
+    torn[70] ^= 1;
+    let leader = shown(2, 3, &[(3, 2)]);
+    for records in [torn.into(), vec![0; 100].into(), batch(4)] {
+        let mut broker = following(&SimStorage::new());
+        let content = Ok(ObserverFetchResult::Records { records, high_watermark: 0 });
+        broker.answered(FetchedMetadata { leader: (2, 3), address: None, content }, at(0)).unwrap();
+        assert_eq!(end_of(&mut broker), 0);
+        follow(&mut broker, &leader, 100).unwrap();
+        assert_eq!(end_of(&mut broker), leader.log.log_end_offset);
+    }
 }

@@ -386,7 +386,7 @@ impl World {
 
     fn drive(&mut self, id: i32) -> Run {
         self.machine(id).is_driven = false;
-        let Some(outputs) = self.with(id, |core, now| core.drive(now))? else { return Ok(()) };
+        let Some(outputs) = self.with(id, drive_and_encode)? else { return Ok(()) };
         for batch in &outputs.committed {
             self.committed(id, batch.base_offset, &batch.bytes)?;
         }

@@ -63,7 +63,7 @@ impl SlowQuorum {
                 node.core.synced(&sync, now(at)).unwrap();
             }
             node.core.tick(now(at)).unwrap();
-            let outputs = node.core.drive(now(at)).unwrap();
+            let outputs = drive_and_encode(&mut node.core, now(at)).unwrap();
             node.busy_until = at + self.sync_ms[index] * (node.disk.syncs() - before);
             node.says = outputs.messages;
             answered.extend(outputs.completed.iter().filter(|c| c.result.is_ok()).map(|c| (index, c.token)));

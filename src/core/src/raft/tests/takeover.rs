@@ -9,6 +9,7 @@
 
 use super::kafka::{History, KafkaNode, KafkaQuorum, ids_of, served};
 use super::*;
+use crate::controller::snapshot_job::SnapshotJob;
 use crate::raft::node::NodeSync;
 use crate::raft::quorum_state;
 use std::collections::BTreeMap;
@@ -39,6 +40,10 @@ macro_rules! note {
 struct Machine {
     core: Option<ControllerCore>,
     sync: Option<NodeSync>,
+    /// With the step at which it is done.
+    encoding: Option<(u64, SnapshotJob)>,
+    /// It reads a snapshot, and is silent until this step.
+    busy_until: u64,
     /// It is to run from this step on.
     start_at: Option<u64>,
     /// It gets SIGTERM at this step.
@@ -60,6 +65,10 @@ struct World {
     /// By the step at which they arrive.
     messages: BTreeMap<u64, Vec<PeerMessage>>,
     is_calm: bool,
+    /// How long the encoding of a snapshot takes.
+    encoding_steps: u64,
+    /// How long reading one takes.
+    reading_steps: u64,
     /// No message arrives.
     is_cut: bool,
     /// What becomes of a machine whose disk stops; either if `None`.
@@ -92,6 +101,8 @@ impl World {
             step: 0,
             messages: BTreeMap::new(),
             is_calm: true,
+            encoding_steps: 0,
+            reading_steps: 0,
             is_cut: false,
             is_power_cut: None,
             answered: 0,
@@ -183,10 +194,15 @@ impl World {
             self.start(index)?;
         }
         let machine = &mut self.machines[index];
-        let Some(core) = &mut machine.core else { return Ok(()) };
+        let Some(core) = machine.core.as_mut().filter(|_| machine.busy_until <= step) else { return Ok(()) };
+        let reads = arrived.iter().any(|message| message.snapshot.is_some());
+        machine.busy_until = step + if reads { self.reading_steps } else { 0 };
         if let Some(sync) = machine.sync.take_if(|_| self.is_calm || self.rng.one_in(2)) {
             sync.run()?;
             core.synced(&sync, time)?;
+        }
+        if let Some((_, job)) = machine.encoding.take_if(|(done, _)| *done <= step) {
+            core.snapshot_encoded(job.run())?;
         }
         let stopped_at = machine.stop_at.filter(|at| *at <= step);
         if stopped_at.is_some() {
@@ -227,13 +243,16 @@ impl World {
             });
         }
         machine.sync = machine.sync.take().or(outputs.sync);
+        if let Some(job) = outputs.snapshot {
+            assert!(machine.encoding.replace((step + self.encoding_steps, job)).is_none());
+        }
         for message in outputs.messages {
             if message.snapshot.is_some() {
                 core.snapshot_sent(message.to, true);
             }
             for _ in 0..if self.is_calm { 1 } else { [0, 2, 1][self.rng.below(20).min(2) as usize] } {
                 let delay = if !self.is_calm && self.rng.one_in(15) { self.rng.below(20) } else { 0 };
-                self.messages.entry(step + 1 + delay).or_default().push(message.clone());
+                self.messages.entry(machine.busy_until + 1 + delay).or_default().push(message.clone());
             }
         }
         if stopped_at.is_some_and(|at| core.node().may_stop(time) || step >= at + STOP_STEPS_MAX) {
@@ -358,6 +377,9 @@ impl World {
 
 fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
     let mut world = World { bug, ..World::new(seed, [3, 3, 3, 5, 2][seed as usize % 5], seed % 2 == 1) };
+    if !FOUND_BY.contains(&seed) {
+        world.encoding_steps = [0, 5, 60][seed as usize % 3];
+    }
     for round in 0..3 {
         let commits = round == 0 || world.rng.one_in(2);
         world.run_kafka(commits);
@@ -524,4 +546,42 @@ fn a_voter_that_has_followed_as_kafka_elects_one_that_is_further() {
     (0..400).for_each(|_| world.step());
     assert!(world.answered > answered);
     known.assert_is_in(world.machines[0].core.as_ref().unwrap().image());
+}
+
+#[test]
+fn a_leader_stays_while_its_snapshot_takes_longer_than_many_elections() {
+    let mut world = World { encoding_steps: 10_000 / STEP_MS, ..with_different_logs(false).fork(0) };
+    world.start_all(1);
+    (0..200).for_each(|_| world.step());
+    let leader = world.machines.iter().position(|machine| machine.encoding.is_some()).unwrap();
+    let term = |world: &mut World| world.machines[leader].core.as_mut().unwrap().node().term();
+    let before = term(&mut world);
+    world.heal();
+    assert_eq!(term(&mut world), before);
+}
+
+#[test]
+fn voters_agree_although_reading_a_snapshot_outlasts_the_term() {
+    let mut world = World { reading_steps: 5_000 / STEP_MS, ..with_different_logs(false).fork(0) };
+    world.start_all(1);
+    world.heal();
+    assert!(world.seen.contains("a log is replaced before anything is committed"));
+}
+
+#[test]
+fn static_voters_may_have_changed_under_kafka_but_not_under_ottla() {
+    let mut world = World::new(0, 3, false);
+    world.run_kafka(true);
+    world.start_all(1);
+    world.heal();
+    world.stop_until_ready(1);
+    let start_among_others = |world: &World| World { all: VoterSet::of_ids([1, 2, 4]), ..world.fork(0) }.start(0);
+    let refusal = start_among_others(&world).unwrap_err().to_string();
+    assert!(refusal.contains("the voters of a static quorum cannot be changed"), "{refusal}");
+    let end = |world: &World| KafkaNode::open(&world.disks[0].fork()).end();
+    let (epoch, _) = end(&world);
+    while end(&world).0 == epoch {
+        world.run_kafka(true);
+    }
+    start_among_others(&world).unwrap();
 }
