@@ -11,7 +11,7 @@ from functools import partial
 from .. import mixed, summary
 from ..cluster import Stuck
 from ..transactions import programs
-from . import forwarding, full_disk, lost_log, snapshot, soak, tours, under_kafka
+from . import forwarding, full_disk, lost_log, retries, snapshot, soak, tours, under_kafka
 from .stage import Case
 
 GATE = "under-kafka"
@@ -25,10 +25,12 @@ def cases(seconds: float) -> dict[str, Callable[[Case], None]]:
         "dynamic": tours.dynamic,
         "combined": tours.combined,
         "former": tours.former,
+        "aged": tours.aged,
         "secured": tours.secured,
         "snapshot": snapshot.run,
         "lost-log": lost_log.run,
         "full-disk": full_disk.run,
+        "retries": retries.run,
         "soak": partial(soak.run, seconds=seconds),
     }
 

@@ -70,8 +70,8 @@ class Load:
         is_kept = len(producers) == len(self.bank.hired) and not errors
         self.stage.case.check("no client gets an error, or begins anew", is_kept, errors[:5] or producers)
 
-    def judge(self) -> None:
-        """Ends the load, and then the brokers."""
+    def judge(self, *others: str) -> None:
+        """Ends the load, and then the brokers. `others` are more topics whose replicas are compared."""
         stage, case = self.stage, self.stage.case
         self.goes_on()
         for rule, faults in json.loads(" ".join(self.counter.ask("judge", seconds=600))).items():
@@ -80,7 +80,8 @@ class Load:
             self.bank.settle()
             transactions.judge(case.report, case.name, self.bank.history)
         stage.is_in_sync()
-        replicas.compare(stage, [PLAIN, *([LEDGER, COPIES] if self.bank else [])], 3, [COMPACTED])
+        replicas.compare_internal(stage)
+        replicas.compare(stage, [PLAIN, *others, *([LEDGER, COPIES] if self.bank else [])], 3, [COMPACTED])
 
 
 @contextlib.contextmanager

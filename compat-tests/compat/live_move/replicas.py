@@ -2,14 +2,24 @@
 
 import struct
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from .stage import Stage
 
-# Of a batch: base offset, length, and after the rest of the header the count of records.
-HEADER = struct.Struct(">qi45xi")
+# Of a batch: base offset, length, producer epoch, count of records.
+HEADER = struct.Struct(">qi39xh4xi")
 LENGTH_ENDS_AT = 12
+METADATA = "__cluster_metadata-0"
+
+
+class Record(NamedTuple):
+    offset: int
+    producer_epoch: int
+    key: bytes
+    value: bytes
 
 
 def compare(stage: Stage, topics: Collection[str], copies: int, compacted: Collection[str] = ()) -> None:
@@ -32,27 +42,65 @@ def compare(stage: Stage, topics: Collection[str], copies: int, compacted: Colle
         stage.case.check(f"the replicas of `{topic}` are equal", partitions and not differ, differ)
 
 
+def compare_internal(stage: Stage) -> None:
+    """Coordinators and controllers never stop writing. So each replica must get to where the longest is now.
+
+    A replica of the metadata may begin later than others, behind a snapshot. No run fills a segment of the other
+    topics, so they are not cleaned.
+    """
+    for name in sorted({log.name for node in stage.members for log in node.data.glob("__*-[0-9]")}):
+        logs = [log for node in stage.members if (log := node.data / name).exists()]
+        last = max(last_batch(log) for log in logs)
+        stage.wait(f"a replica of {name} stays behind", partial(have_reached, logs, last))
+        found = [b"".join(batch for base, batch in batches(content(log)) if base <= last) for log in logs]
+        longest = max(found, key=len)
+        is_equal = all(longest.endswith(one) if name == METADATA else longest == one for one in found)
+        stage.case.check(f"the replicas of {name} are equal", len(logs) > 1 and is_equal, list(map(len, found)))
+
+
+def last_batch(log: Path) -> int:
+    return max((base for base, _ in batches(content(log))), default=-1)
+
+
+def have_reached(logs: list[Path], base_offset: int) -> bool:
+    return all(last_batch(log) >= base_offset for log in logs)
+
+
 def content(log: Path) -> bytes:
     return b"".join(segment.read_bytes() for segment in sorted(log.glob("*.log")))
 
 
 def last_values(log: Path) -> dict[bytes, bytes]:
-    """Of batches without compression. A cleaned segment may be about to replace others: the newest record counts."""
+    """A cleaned segment may be about to replace others: the newest record counts."""
     newest: dict[bytes, tuple[int, bytes]] = {}
     for segment in [*log.glob("*.log"), *log.glob("*.log.swap")]:
-        data, batch = segment.read_bytes(), 0
-        while batch < len(data):
-            base, length, count = HEADER.unpack_from(data, batch)
-            record = batch + HEADER.size
-            for _ in range(count):
-                size, at = varint(data, record)
-                record = at + size
-                _, at = varint(data, at + 1)
-                delta, at = varint(data, at)
-                key, at = sized(data, at)
-                newest[key] = max(newest.get(key, (-1, b"")), (base + delta, sized(data, at)[0]))
-            batch += LENGTH_ENDS_AT + length
+        for record in records(segment.read_bytes()):
+            newest[record.key] = max(newest.get(record.key, (-1, b"")), (record.offset, record.value))
     return {key: value for key, (_, value) in newest.items()}
+
+
+def batches(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """Each whole batch, with its base offset."""
+    at = 0
+    while at + HEADER.size <= len(data):
+        base, length, *_ = HEADER.unpack_from(data, at)
+        begin, at = at, at + LENGTH_ENDS_AT + length
+        if at <= len(data):
+            yield base, data[begin:at]
+
+
+def records(data: bytes) -> Iterator[Record]:
+    """Of batches without compression."""
+    for base, batch in batches(data):
+        *_, epoch, count = HEADER.unpack_from(batch)
+        record = HEADER.size
+        for _ in range(count):
+            size, at = varint(batch, record)
+            record = at + size
+            _, at = varint(batch, at + 1)
+            delta, at = varint(batch, at)
+            key, at = sized(batch, at)
+            yield Record(base + delta, epoch, key, sized(batch, at)[0])
 
 
 def sized(data: bytes, at: int) -> tuple[bytes, int]:

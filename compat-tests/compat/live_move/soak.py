@@ -10,7 +10,7 @@ import time
 
 from .. import nodes
 from ..transactions.history import COPIES, LEDGER
-from . import load, replicas
+from . import load, replicas, retries
 from .stage import KAFKA, OTTLA, Case, Stage
 
 
@@ -30,7 +30,7 @@ class Faults:
         self.stage.has_quorum()
 
     def reassign(self) -> None:
-        topic = self.draw.choice([load.PLAIN, load.COMPACTED, LEDGER, COPIES])
+        topic = self.draw.choice([load.PLAIN, load.COMPACTED, retries.TOPIC, LEDGER, COPIES])
         chosen = [node.id for node in self.draw.sample(self.stage.brokers, 3)]
         plan = self.stage.directory / "plan.json"
         moved = {"topic": topic, "partition": self.draw.randrange(3), "replicas": chosen}
@@ -96,11 +96,13 @@ def run(case: Case, seconds: float) -> None:
     draw = random.Random(seed)
     with Stage(case, 4, 3, moved=[1, 3]) as stage, load.running(stage, with_bank=True) as running:
         faults, end = Faults(stage, running, draw), time.monotonic() + seconds
-        # Every fault comes once before any comes again, and a round that has begun is finished.
-        while time.monotonic() < end:
-            for fault in draw.sample(FAULTS, len(FAULTS)):
-                fault(faults)
-                stage.is_in_sync()
-                running.goes_on()
-                print(f"  {fault.__name__.replace('_', ' ')}: the longest gap was {running.gap_ms()} ms", flush=True)
-        running.judge()
+        with retries.pipelining(stage, ["1:2:4", "2:3:4", "4:1:3"], producers=1):
+            # Every fault comes once before any comes again, and a round that has begun is finished.
+            while time.monotonic() < end:
+                for fault in draw.sample(FAULTS, len(FAULTS)):
+                    fault(faults)
+                    stage.is_in_sync()
+                    running.goes_on()
+                    name = fault.__name__.replace("_", " ")
+                    print(f"  {name}: the longest gap was {running.gap_ms()} ms", flush=True)
+        running.judge(retries.TOPIC)

@@ -75,8 +75,12 @@ class Stage(nodes.Cluster):
         self.bin = self.directory / "bin"
         self.bin.mkdir()
         (self.bin / "ottla").symlink_to(nodes.ottla_binary())
+        self.install_kafka(self.members[0].java("kafka.Kafka"))
+
+    def install_kafka(self, command: list[str]) -> None:
+        """For the nodes that start as Kafka from now on."""
         script = self.bin / "kafka-server-start.sh"
-        script.write_text(f'#!/bin/sh\nexec {shlex.join(self.members[0].java("kafka.Kafka"))} "$@"\n')
+        script.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
         script.chmod(0o755)
 
     def launch(self) -> None:

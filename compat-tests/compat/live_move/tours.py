@@ -7,12 +7,14 @@ import shlex
 import time
 from collections.abc import Iterator
 
-from .. import cache, tools
+from .. import cache, nodes, older_kafka, tools
 from ..secured import stores, with_cluster
 from ..secured.stage import PASSWORDS, Settings, add_scram, jaas, login, place, prefixed, said
 from . import load
-from .stage import KAFKA, OTTLA, PATIENCE, Case, Stage
+from .stage import FLAGS, KAFKA, OTTLA, PATIENCE, Case, Stage
 
+# Its metadata knows neither directories nor controllers.
+AGED_KAFKA = "3.6.2"
 FURNITURE = [
     "kafka-configs --alter --entity-type users --entity-name a --add-config producer_byte_rate=1000000",
     "kafka-configs --alter --entity-type users --entity-name b --add-config SCRAM-SHA-256=[password=secret]",
@@ -60,6 +62,27 @@ def former(case: Case) -> None:
         tour.there_and_back()
 
 
+def aged(case: Case) -> None:
+    """An old Kafka has written the directories. Its levels stay through the upgrade, and rise in a mixed cluster."""
+    jars = cache.maven_jars("kafka-release", older_kafka.FOLDER / "pom.xml", f"-Dkafka.version={AGED_KAFKA}")
+    old = ["java", *FLAGS, "-cp", f"{jars}/*"]
+    stage = Stage(case, 3, 3, {"metadata.log.max.snapshot.interval.ms": "10000"})
+    for node in stage.members:
+        cache.command([*old, "kafka.tools.StorageTool", "format", "-t", nodes.CLUSTER_ID, "-c", node.properties])
+    stage.install_kafka([*old, "kafka.Kafka"])
+    with stage, touring(stage) as tour:
+        stage.install_kafka(stage.members[0].java("kafka.Kafka"))
+        stage.move_controllers(KAFKA)
+        tour.roll(KAFKA)
+        tour.look()
+        tour.there_and_back()
+        stage.move_broker(stage.brokers[0], OTTLA)
+        raised = tour.jvm.run("kafka-features", [*stage.at(), "upgrade", "--release-version", "4.4"])
+        case.check("the feature levels rise under a broker of Ottla", raised.exit == 0, said(raised))
+        tour.load.goes_on()
+        stage.move_broker(stage.brokers[0], KAFKA)
+
+
 def secured(case: Case) -> None:
     """SCRAM between brokers, and PLAIN with short sessions at the controllers, all over TLS."""
     scram = with_cluster.SCRAM
@@ -87,7 +110,20 @@ def secured(case: Case) -> None:
         "sasl.password": PASSWORDS["admin"],
     }
     with stage, touring(stage, client) as tour:
+        check_tls_of_controller(stage)
         tour.there_and_back()
+
+
+def check_tls_of_controller(stage: Stage) -> None:
+    """`ottla check` tells of a trust store with which no quorum would form, and of the warnings of a start."""
+    stranger = stores.Stores(stage.directory)
+    stranger.issue("other", "/CN=Other CA", None, stores.AUTHORITY)
+    stranger.keytool("-importcert", "-file", "other.crt", "-keystore", "trust.p12", "-storetype", "PKCS12")
+    check = [nodes.ottla_binary(), "check", stage.controllers[0].properties]
+    override = ["--override", f"ssl.truststore.location={stage.directory / 'trust.p12'}"]
+    ran = tools.own(["env", "KAFKA_OPTS=-Djavax.net.ssl.keyStore=unused", *check, *override], "", PATIENCE)
+    for line in ("obstacle: Listener CONTROLLER: .* does not take the key store", "differs: Java's option"):
+        stage.case.check(f"`ottla check` prints {line}", ran.exit == 1 and re.search(line, ran.out), said(ran))
 
 
 @contextlib.contextmanager
@@ -104,8 +140,11 @@ def touring(stage: Stage, client: Settings | None = None, with_bank: bool = Fals
 class Tour:
     def __init__(self, stage: Stage, running: load.Load, jvm: tools.ToolJvm) -> None:
         self.stage, self.load, self.jvm = stage, running, jvm
-        stage.is_in_sync()
-        stage.wait("not every partition has its first replica as leader", self.is_balanced)
+        self.look()
+
+    def look(self) -> None:
+        """Notes what the tools are to print after each phase."""
+        self.stage.wait("not every partition has its first replica as leader", self.is_balanced)
         self.before = self.view()
 
     def restart_kafka(self) -> None:

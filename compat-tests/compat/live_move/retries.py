@@ -1,0 +1,88 @@
+"""Producers with several requests in flight retry while leaders change between a broker of each kind.
+
+A leader that hears late of its election refuses one request, and finds the next out of order. librdkafka then takes a
+new epoch for all partitions, in which no broker can recognise a retry. Such repetitions are counted, and with the
+target `kafka` they occur too. A repetition within one epoch is a broker's fault.
+"""
+
+import contextlib
+import json
+import os
+import signal
+import time
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import partial
+
+from .. import cache, clients, nodes
+from ..transactions import programs
+from . import replicas
+from .stage import Case, Stage
+
+TOPIC = "pipelined"
+PARTITIONS, PRODUCERS = 6, 4
+ELECTIONS = 100
+HELD_SECONDS = 0.5
+
+
+def run(case: Case) -> None:
+    with Stage(case, 2, 1, moved=[1]) as stage:
+        with pipelining(stage, ["1:2"] * PARTITIONS, PRODUCERS):
+            for turn in range(ELECTIONS):
+                prefer_others(stage, turn)
+                nodes.together(partial(hold, stage.brokers[turn % 2]), partial(stage.block, "elect"))
+                time.sleep(HELD_SECONDS)
+        replicas.compare(stage, [TOPIC], copies=2)
+
+
+def prefer_others(stage: Stage, turn: int) -> None:
+    orders = [[1, 2], [2, 1]]
+    moved = [{"topic": TOPIC, "partition": at, "replicas": orders[(at + turn) % 2]} for at in range(PARTITIONS)]
+    plan = stage.directory / "plan.json"
+    plan.write_text(json.dumps({"version": 1, "partitions": moved}))
+    stage.tool(f"kafka-reassign-partitions --execute --reassignment-json-file {plan}")
+
+
+def hold(node: nodes.Kafka) -> None:
+    os.kill(node.pid, signal.SIGSTOP)
+    try:
+        time.sleep(HELD_SECONDS)
+    finally:
+        os.kill(node.pid, signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def pipelining(stage: Stage, placed: list[str], producers: int) -> Iterator[None]:
+    """Producers write meanwhile, and are judged in the end. `placed` has the replicas of each partition."""
+    # With many segments, a replica restores its producers from a snapshot.
+    stage.place(TOPIC, ",".join(placed), "--config segment.ms=10000")
+    program = [clients.python("librdkafka")[0], cache.COMPAT / "live-move" / "pipeliner.py"]
+    with open(stage.directory / "pipeliner.log", "a", buffering=1) as log:
+        client = programs.Client("pipeliner", [*program, stage.bootstrap, TOPIC, str(len(placed)), str(producers)], log)
+        try:
+            yield
+            stage.is_in_sync()
+            sent, *errors = client.ask("end")
+        finally:
+            client.kill()
+    stage.case.check("with five requests in flight, every record is acknowledged", not errors, errors)
+    judge(stage, len(placed), producers, int(sent))
+
+
+def judge(stage: Stage, partitions: int, producers: int, sent: int) -> None:
+    incomplete, twice, repeated = [], [], 0
+    for name in (f"{TOPIC}-{number}" for number in range(partitions)):
+        # For each producer: its numbers in the order of their first copies, with the epoch of the last copy.
+        written: dict[bytes, dict[int, int]] = defaultdict(dict)
+        for record in replicas.records(max((replicas.content(node.data / name) for node in stage.brokers), key=len)):
+            epochs, number = written[record.key], int(record.value)
+            if epochs.get(number) == record.producer_epoch:
+                twice.append(f"{name}: {record}")
+            elif number in epochs:
+                repeated += 1
+            epochs[number] = record.producer_epoch
+        if list(map(list, written.values())) != [list(range(sent))] * producers:
+            incomplete.append(name)
+    stage.case.check("with five requests in flight, no record is lost or out of order", not incomplete, incomplete)
+    stage.case.check("with five requests in flight, no record is twice in a producer's epoch", not twice, twice[:5])
+    print(f"  librdkafka repeated {repeated} of {sent * partitions * producers} records in a new epoch", flush=True)
