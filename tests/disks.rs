@@ -673,21 +673,27 @@ fn a_broker_that_has_no_room_for_metadata_cannot_be_elected() {
 }
 
 #[test]
-fn a_leader_that_cannot_hear_of_its_successor_for_want_of_room_acknowledges_nothing() {
+fn a_leader_that_cannot_hear_of_its_successor_for_want_of_room_acknowledges_nothing_and_hangs_up() {
     let first = Broker::with(&[]);
     if first.is_oracle() {
         return;
     }
     let world = second(&first);
-    let (mut client, mut stale) = (first.connect(), world.connect());
+    let mut client = first.connect();
     create_on(&mut client, "t", [2, 1], &[]);
     let request = produce_request("t", 0, batch(&["a"]), 1);
-    let mut code = || stale.call(&request, 9).responses[0].partition_responses[0].error_code;
+    let code = || world.connect().call(&request, 9).responses[0].partition_responses[0].error_code;
     wait_for("it to lead", || code() == 0);
     world.disk.break_below(&world.dir.path().join("a/__cluster_metadata-0"), Fault::Full);
     create(&mut client, "meanwhile", 1, &[]);
     wait_for("the other to lead", || produce_code(&mut client, "t", 0) == 0);
     assert_eq!(code(), STORAGE_ERROR);
+    let mut staying = world.connect();
+    wait_for("it to hang up", || {
+        staying.send(&MetadataRequest::default(), 12);
+        staying.is_closed()
+    });
+    assert_eq!(fetch_code(&mut world.connect(), "t", 0), 0, "it serves whoever comes back");
     world.disk.repair();
     wait_for("it to know", || code() == NOT_LEADER_OR_FOLLOWER);
 }
@@ -717,11 +723,10 @@ fn a_broker_without_a_controller_waits_for_room_for_the_metadata_too() {
     let mut client = first.connect();
     let mut world = second(&first);
     let dir = world.dir.path().join("a");
-    let mut second = world.connect();
-    let mut knows = |topic: &str| {
+    let knows = |topic: &str| {
         let asked = MetadataRequestTopic::default().with_name(Some(name(topic)));
         let request = MetadataRequest::default().with_topics(Some(vec![asked])).with_allow_auto_topic_creation(false);
-        second.call(&request, 12).topics[0].error_code != 3
+        world.connect().call(&request, 12).topics[0].error_code != 3
     };
     create(&mut client, "before", 1, &[]);
     wait_for("the first topic", || knows("before"));

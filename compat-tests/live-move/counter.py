@@ -5,6 +5,7 @@ is answered with `ok` and:
 
     progress    how many records of each partition were acknowledged
     gap         the longest that one waited for that since the last `gap`, in ms
+    positions   how far the group has read each partition of the plain topic
     judge       after the load has ended: each rule with what breaks it, as JSON
 """
 
@@ -84,6 +85,9 @@ class Counter:
 
     def progress(self) -> str:
         return " ".join(map(str, self.answered.values()))
+
+    def positions(self) -> str:
+        return " ".join(map(str, self.followed))
 
     def gap(self) -> str:
         seconds, self.gap_seconds = self.gap_seconds, 0.0

@@ -1,4 +1,4 @@
-"""The disk of a broker under Kafka's controller fills, and gets room again. Its partition goes on at the other broker.
+"""The disk of a broker fills, and gets room again. Its partitions go on at other brokers.
 
 Kafka's own broker ends when its only disk is full: that fails with the target `kafka`.
 """
@@ -7,27 +7,35 @@ import contextlib
 import os
 import socket
 import struct
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
 
-from . import replicas
+from .. import nodes
+from . import load, replicas
 from .stage import Case, Stage
 
-TOPIC = "kept"
+TOPIC, SINGLE = "kept", "single"
 # More than the pages that the log files have already.
 LARGE = "x" * 20_000
+# The change of so many leaders needs a new page in the metadata log.
+PARTITIONS = 200
 
 
 def run(case: Case) -> None:
     if os.geteuid() != 0:
         case.report.cannot_run(case.name, "a small disk is mounted, which takes root")
         return
+    under_kafka(case)
+    under_ottla(case)
+
+
+def under_kafka(case: Case) -> None:
     with Stage(case, 2, 1, moved=[1], disks={1: "48m"}) as stage:
         ours, kafka = stage.brokers
         stage.place(TOPIC, "1:2", "--config min.insync.replicas=1")
         stage.write(TOPIC, ["before"])
-        filler = ours.data / "filler"
-        with contextlib.suppress(OSError), filler.open("wb", buffering=0) as file:
-            for _ in range(20_000):
-                file.write(bytes(4096))
+        filler = fill(ours)
         stage.write(TOPIC, [LARGE])
         stage.is_led(TOPIC, kafka.id, in_sync=1)
         # Kafka's controller writes a record twice a second.
@@ -42,6 +50,54 @@ def run(case: Case) -> None:
         found = stage.read(TOPIC)
         case.check("no record is lost or there twice", found == ["before", LARGE, "after"], [it[:9] for it in found])
         replicas.compare(stage, [TOPIC], copies=2)
+
+
+def under_ottla(case: Case) -> None:
+    """The broker never hears who has taken over. Its clients must find that out elsewhere."""
+    with Stage(case, 3, 0, moved=[1, 2, 3], disks={1: "48m"}) as stage, load.running(stage, with_bank=True) as running:
+        full = stage.brokers[0]
+        stage.place("many", ",".join(["1:2"] * PARTITIONS))
+        stage.place(SINGLE, "1", "--config min.insync.replicas=1")
+        stage.place(TOPIC, "1:2:3")
+        for topic in (SINGLE, TOPIC):
+            stage.write(topic, ["before"])
+        with reading(stage, full) as outputs:
+            stage.wait("a reader gets nothing", lambda: all("before" in it.read_text() for it in outputs))
+            filler = fill(full)
+            stage.wait("its metadata log has room", lambda: "No room for metadata" in full.log.read_text())
+            stage.write(TOPIC, [LARGE, "after"])
+            stage.wait("a reader stands still", lambda: all("after" in it.read_text() for it in outputs))
+        running.goes_on()
+        running.is_followed()
+        case.check("a partition without other replicas can be read", stage.read(SINGLE) == ["before"])
+        print(f"  under Ottla's controllers the longest gap was {running.gap_ms()} ms", flush=True)
+        filler.unlink()
+        stage.is_in_sync()
+        running.judge()
+
+
+@contextlib.contextmanager
+def reading(stage: Stage, node: nodes.Kafka) -> Iterator[list[Path]]:
+    """Kafka's console consumer and Ottla's. They commit nothing, so no error tells them to look for another leader."""
+    commands = {
+        stage.directory / "java.out": node.java("org.apache.kafka.tools.consumer.ConsoleConsumer"),
+        stage.directory / "own.out": [nodes.ottla_binary(), "kafka-console-consumer"],
+    }
+    options = f"--bootstrap-server {node.bootstrap} --topic {TOPIC} --partition 0 --offset 0".split()
+    with contextlib.ExitStack() as stack:
+        for path, command in commands.items():
+            output = stack.enter_context(path.open("w"))
+            reader = subprocess.Popen([*command, *options], stdout=output, stderr=subprocess.DEVNULL)
+            stack.callback(stack.enter_context(reader).kill)
+        yield list(commands)
+
+
+def fill(node: nodes.Kafka) -> Path:
+    filler: Path = node.data / "filler"
+    with contextlib.suppress(OSError), filler.open("wb", buffering=0) as file:
+        for _ in range(20_000):
+            file.write(bytes(4096))
+    return filler
 
 
 def hangs_up(address: str) -> bool:

@@ -57,6 +57,14 @@ class Load:
         if self.bank:
             self.bank.goes_on()
 
+    def is_followed(self) -> None:
+        """Waits until the counter's consumer has what was acknowledged by now."""
+        ends = self.progress()
+        self.stage.wait(
+            "a consumer stands still",
+            lambda: all(int(at) >= end for at, end in zip(self.counter.ask("positions"), ends, strict=False)),
+        )
+
     def progress(self) -> list[int]:
         return list(map(int, self.counter.ask("progress")))
 

@@ -82,7 +82,16 @@ def judge(stage: Stage, partitions: int, producers: int, sent: int) -> None:
                 repeated += 1
             epochs[number] = record.producer_epoch
         if list(map(list, written.values())) != [list(range(sent))] * producers:
-            incomplete.append(name)
+            incomplete.append(f"{name}: {[first_fault(epochs, sent) for epochs in written.values()]}")
     stage.case.check("with five requests in flight, no record is lost or out of order", not incomplete, incomplete)
     stage.case.check("with five requests in flight, no record is twice in a producer's epoch", not twice, twice[:5])
     print(f"  librdkafka repeated {repeated} of {sent * partitions * producers} records in a new epoch", flush=True)
+
+
+def first_fault(epochs: dict[int, int], sent: int) -> str:
+    """`epochs` has a producer's numbers as they stand in the log."""
+    for due, (number, epoch) in enumerate(epochs.items()):
+        if number != due:
+            fate = f"follows in epoch {epochs[due]}" if due in epochs else "is lost"
+            return f"{number} of epoch {epoch} stands in place of {due}, which {fate}"
+    return f"{len(epochs)} of {sent} in order"

@@ -82,7 +82,7 @@ struct Known {
     controller_id: i32,
     /// No call has failed since the nodes were learned.
     is_fresh: bool,
-    /// How often one has. After each, another node is asked first: the last one may be silent, or cut off from the news.
+    /// How often an answer was in doubt. After each, another node is asked first: the last one may be silent, or cut off from the news.
     doubts: usize,
     /// By key type and key.
     coordinators: BTreeMap<(i8, String), Node>,
@@ -141,6 +141,11 @@ impl Client {
         if let To::Coordinator(key) | To::TransactionCoordinator(key) = to {
             known.coordinators.retain(|(_, other), _| other != key);
         }
+    }
+
+    /// The next call that any broker can answer goes to another one.
+    pub(crate) fn turn_to_next(&self) {
+        self.known.lock().doubts += 1;
     }
 
     pub(crate) fn all_nodes(&self) -> Vec<Node> {

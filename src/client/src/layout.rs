@@ -93,6 +93,10 @@ impl Lookups {
             if start > Instant::now() {
                 time::sleep_until(start).await;
             }
+            // The broker that was asked last may name a leader that has long been replaced.
+            if number > 1 {
+                client.turn_to_next();
+            }
             let layout = Layout::of(&client.call("metadata", To::Any).metadata(topics.as_deref(), missing).await?);
             report(&client, &layout, number);
             Ok(layout)

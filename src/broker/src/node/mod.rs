@@ -122,6 +122,11 @@ impl Node {
         self.replicas.directories().metadata_waits() && self.controller.is_kafka()
     }
 
+    /// Whether other brokers may take over from this one while it has no room for the metadata that says so.
+    pub fn may_miss_successors(&self) -> bool {
+        self.replicas.directories().metadata_waits() && self.metadata.image().brokers().any(|it| it.id != self.id)
+    }
+
     /// A client is told that another broker leads what it asked for.
     pub fn sends_on(&self) {
         self.redirected_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);

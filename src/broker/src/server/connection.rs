@@ -68,6 +68,8 @@ const STALL_BYTES_PER_MS: usize = 64;
 const STALL_DIVISOR: usize = 8;
 /// How long a peer may take to accept the last responses once its connection is to be closed.
 const CLOSING_TIME: Duration = Duration::from_secs(5);
+/// How long a connection is served by a broker that may have been replaced without hearing of it.
+const STALE_TIME: Duration = Duration::from_secs(2);
 
 /// Why a connection ended, for the debug log.
 #[derive(Debug, thiserror::Error)]
@@ -100,8 +102,8 @@ pub enum Closed {
     #[error("its session has ended")]
     SessionEnded,
     /// The broker would name itself as leader for ever.
-    #[error("the broker is fenced until its metadata log has room")]
-    Fenced,
+    #[error("the metadata log has no room")]
+    StaleMetadata,
     /// A handler asked for it (acks=0 and an error, for one).
     #[error("{0}")]
     Handler(&'static str),
@@ -150,6 +152,7 @@ pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed
         window: None,
         timer: Box::pin(time::sleep(node.config.connections_max_idle)),
         muted: None,
+        stale_since: None,
         info: Arc::clone(info),
     };
     poll_fn(|cx| connection.poll(cx)).await
@@ -221,6 +224,8 @@ struct Connection<'a> {
     timer: Pin<Box<Sleep>>,
     /// A quota was exceeded: until when nothing is read or started. What is answered is still written.
     muted: Option<Pin<Box<Sleep>>>,
+    /// Since when its requests have found the broker without room for metadata.
+    stale_since: Option<Instant>,
 }
 
 impl Connection<'_> {
@@ -331,6 +336,19 @@ impl Connection<'_> {
         self.input.next_key() == Some(registry::PRODUCE_KEY)
     }
 
+    /// Whether to hang up because the broker cannot hear who has taken over from it. A client would wait here for records that
+    /// never come; one that loses its connection asks for leaders and coordinators again, and soon asks another broker.
+    fn must_ask_elsewhere(&mut self, api_key: i16) -> bool {
+        let node = &self.info.node;
+        if self.info.is_controller || !(node.may_miss_successors() || node.wants_fence()) {
+            self.stale_since = None;
+            return false;
+        }
+        // Followers still copy what was acknowledged before.
+        node.wants_fence() && ![registry::FETCH_KEY, registry::API_VERSIONS_KEY].contains(&api_key)
+            || self.stale_since.get_or_insert_with(Instant::now).elapsed() > STALE_TIME
+    }
+
     /// Takes the frame at the head from the input and finds out what it is.
     fn take_frame(&mut self, frame_bytes: usize) -> Result<(), Closed> {
         let frame = self.input.take_frame(frame_bytes);
@@ -342,10 +360,8 @@ impl Connection<'_> {
             }
         }
         let (header, body_at) = parse_header(&frame).map_err(|e| Closed::BadRequest(e.to_string()))?;
-        // Followers still copy what was acknowledged before.
-        if self.info.node.wants_fence() && ![registry::FETCH_KEY, registry::API_VERSIONS_KEY].contains(&header.api_key)
-        {
-            return Err(Closed::Fenced);
+        if self.must_ask_elsewhere(header.api_key) {
+            return Err(Closed::StaleMetadata);
         }
         let body = frame.slice(body_at..);
         let api = match registry::find(&header, &self.info) {

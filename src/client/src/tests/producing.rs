@@ -97,6 +97,19 @@ async fn no_batch_overtakes_a_first_one_that_is_refused() {
 }
 
 #[tokio::test]
+async fn a_broker_that_wrongly_names_itself_as_leader_is_not_the_only_one_asked() {
+    for stale in [0, 1] {
+        let brokers = Brokers::start(1, move |asked, world| {
+            world.partitions[0].leader = if asked.api == "Metadata" { asked.node } else { 1 - stale };
+            Reply::Usual
+        });
+        let brokers = brokers.await;
+        assert_eq!(produce(&brokers, "retries=1000", 1).await, [].into());
+        assert_eq!(written(&brokers), [0]);
+    }
+}
+
+#[tokio::test]
 async fn five_requests_are_under_way_at_once() {
     let brokers = Brokers::start(1, |asked, _| match (asked.api, asked.number) {
         ("Produce", 2..=5) => Reply::Nothing,
