@@ -95,6 +95,11 @@ fn a_broker_that_has_lost_its_metadata_keeps_its_records() {
 
 #[test]
 fn the_last_leader_does_not_lead_again_without_its_segments() {
+    does_not_lead_after(|segment| std::fs::remove_file(segment).unwrap());
+    does_not_lead_after(|segment| std::fs::write(segment, []).unwrap());
+}
+
+fn does_not_lead_after(loss: fn(&std::path::Path)) {
     if std::env::var_os("OTTLA_ORACLE").is_some() {
         return;
     }
@@ -105,7 +110,7 @@ fn the_last_leader_does_not_lead_again_without_its_segments() {
     assert_eq!(produce(&mut leader.connect(), "t", batch(&["a", "b"])).error_code, 0);
     follower.stop();
     leader.stop();
-    std::fs::remove_file(data(dirs[0].path(), "t-0/00000000000000000000.log")).unwrap();
+    loss(&data(dirs[0].path(), "t-0/00000000000000000000.log"));
     let (emptied, whole) = (start(2), start(3));
     assert_eq!(produce(&mut emptied.connect(), "t", batch(&["c"])).error_code, 6, "NOT_LEADER_OR_FOLLOWER");
     wait_for("the other to lead", || fetch(&mut whole.connect(), "t", 0).error_code == 0);

@@ -8,7 +8,7 @@ use crate::log_dirs::checkpoints::{self, CleanShutdown, Offsets};
 use crate::log_dirs::names::DirKind;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::Storage;
+use ottla_base::storage::{DirEntry, Storage};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -82,10 +82,14 @@ impl KnownLog {
 }
 
 /// Whether a partition's directory has no segment left. Such a log is as lost as one without a directory.
-pub fn has_no_segment(storage: &dyn Storage, dir: &Path) -> bool {
+/// An empty file below the recovery point counts as none.
+pub fn has_no_segment(storage: &dyn Storage, dir: &Path, recovery_point: i64) -> bool {
     // A directory that cannot be read fails when its log is opened. A cleaned segment is put in place then.
-    let is_segment = |name: &str| name.ends_with(".log") || name.ends_with(".log.swap");
-    storage.read_dir(dir).is_ok_and(|entries| !entries.iter().any(|entry| is_segment(&entry.name)))
+    let is_segment = |entry: &DirEntry| match entry.name.strip_suffix(".log").map(str::parse::<i64>) {
+        Some(Ok(base_offset)) => entry.len > 0 || entry.link.is_some() || base_offset >= recovery_point,
+        _ => entry.name.ends_with(".log.swap"),
+    };
+    storage.read_dir(dir).is_ok_and(|entries| !entries.iter().any(is_segment))
 }
 
 /// Opens a log with `open`. One of another topic of that name is set aside, and another made: `set_aside` returns what is known of that.

@@ -110,8 +110,8 @@ pub struct Following {
     leader: Leader,
     /// The address at which a leader has failed last, until it serves the log.
     failed_at: Option<Address>,
-    /// The offset at which damaged batches were last logged.
-    damaged_at: Option<i64>,
+    /// The offset at which damaged batches last came, and since when they do.
+    damaged_at: Option<(i64, u64)>,
     /// What the leader wants to be read first.
     snapshot: Option<SnapshotId>,
     /// Nobody is asked before.
@@ -217,7 +217,7 @@ impl Following {
         let refused_since_ms = self.refused_since_ms.take().unwrap_or(now.mono_ms);
         match answer.content {
             Ok(ObserverFetchResult::Records { records, high_watermark }) => match sound_bytes(&records, epoch) {
-                0 if !records.is_empty() => self.got_damage(now),
+                0 if !records.is_empty() => self.got_damage(now)?,
                 sound => self.observer.on_fetched(epoch, &records.slice(..sound), high_watermark, now)?,
             },
             Ok(ObserverFetchResult::Diverging(end)) => self.observer.on_diverging(epoch, end, now)?,
@@ -231,12 +231,21 @@ impl Following {
         Ok(())
     }
 
-    fn got_damage(&mut self, now: Now) {
+    /// Damage that lasts is final: a broker that learns nothing would go on leading what others have taken over.
+    fn got_damage(&mut self, now: Now) -> Result<(), ObserverError> {
         let (id, (offset, _)) = (self.leader.id, self.observer.position());
-        if self.damaged_at.replace(offset) != Some(offset) {
-            tracing::warn!("Controller {id} has sent damaged metadata for offset {offset}. It is fetched again.");
+        match self.damaged_at.filter(|(at, _)| *at == offset) {
+            Some((_, since_ms)) if now.mono_ms.saturating_sub(since_ms) > self.limits.deposed_ms => {
+                return Err(ObserverError::Damaged { controller: id, offset });
+            }
+            Some(_) => {}
+            None => {
+                tracing::warn!("Controller {id} has sent damaged metadata for offset {offset}. It is fetched again.");
+                self.damaged_at = Some((offset, now.mono_ms));
+            }
         }
         self.failed(now);
+        Ok(())
     }
 
     /// Takes the snapshot that the leader wanted to be read.

@@ -59,6 +59,9 @@ pub enum ObserverError {
     /// The disk.
     #[error(transparent)]
     Io(#[from] io::Error),
+    /// The leader's copy of the log.
+    #[error("controller {controller} keeps sending damaged metadata for offset {offset}: check its disk")]
+    Damaged { controller: i32, offset: i64 },
     /// The quorum has lost what it had committed (`KafkaRaftClient.handleFetchResponse`).
     #[error(
         "the leader requested truncation to offset {end}, which is below the current high watermark {high_watermark}: the controllers have \

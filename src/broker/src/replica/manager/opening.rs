@@ -116,7 +116,7 @@ impl ReplicaManager {
         let mut found = self.found.lock();
         let Some(known) = found.get_mut(&(change.topic.to_string(), change.index)) else { return false };
         let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
-        known.was_missing |= has_no_segment(&*self.storage, &dir);
+        known.was_missing |= has_no_segment(&*self.storage, &dir, known.recovery_point);
         known.was_missing
     }
 

@@ -415,7 +415,7 @@ async fn append(
     // Others take over from a broker without room for metadata, and it cannot hear of that. Only acks=all would notice.
     if acks != -1
         && node.replicas.directories().metadata_waits()
-        && topic.partition(index).is_some_and(|partition| partition.isr.len() > 1)
+        && topic.partition(index).is_some_and(|partition| partition.replicas.len() > 1)
     {
         return refuse(KafkaError::KafkaStorageError);
     }

@@ -312,3 +312,14 @@ fn damaged_batches_and_those_of_a_later_epoch_are_fetched_again() {
         assert_eq!(end_of(&mut broker), leader.log.log_end_offset);
     }
 }
+
+#[test]
+fn damage_that_lasts_ends_the_broker() {
+    let mut broker = following(&SimStorage::new());
+    let mut answer = |ms| {
+        let content = Ok(ObserverFetchResult::Records { records: vec![0; 100].into(), high_watermark: 0 });
+        broker.answered(FetchedMetadata { leader: (2, 3), address: None, content }, at(ms))
+    };
+    assert!(answer(0).is_ok() && answer(LIMITS.deposed_ms).is_ok());
+    assert!(matches!(answer(LIMITS.deposed_ms + 1), Err(ObserverError::Damaged { controller: 2, offset: 0 })));
+}
