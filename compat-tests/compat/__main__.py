@@ -1,11 +1,12 @@
 """python3 -m compat SUITE [--target ottla|kafka] …: what scripts/compat runs."""
 
 import argparse
+import os
 import signal
 import sys
 from pathlib import Path
 
-from . import cache
+from . import cache, workspace
 
 
 def main():
@@ -53,6 +54,7 @@ def main():
     avro.add_argument("--cases", type=int, default=10_000)
     avro.add_argument("--seed", type=int, default=1)
     suite("oracles", "kafka-dump-log, kafka-metadata-shell and Apache Kafka itself over a broker's directory")
+    suites.add_parser("log-interop", help="the log without a broker: kafka-dump-log reads what it wrote, and it opens a partition of Kafka's")
     dump = suite("dump-log", "Ottla's kafka-dump-log and Kafka's on the same files")
     dump.add_argument("--program", type=Path, help="what has the tool; default: the broker's binary")
     suite("inplace", "one directory, by turns Apache Kafka's and the broker's ($OTTLA_INPLACE=full: every variant)")
@@ -130,7 +132,7 @@ def main():
     browser.add_argument("--picture", action="store_true", help="write docs/ui.png, which README.md shows, instead")
     suites.add_parser("manual", help="the links of README.md and docs/, and the words of the users' pages")
     suites.add_parser("run", help="`ottla run`, `ottla cluster status` and `stop`, `ottla --version`")
-    suites.add_parser("process", help="the binary as a process: start, stop, refusals, sizes")
+    suites.add_parser("process", help="the binary as a process: start, stop, refusals, idle memory")
     suites.add_parser("scripts", help="the binary under the names of Kafka's scripts: links, storage, start and stop")
     suites.add_parser("recipes", help="the commands of docs/deploy.md, operate.md and security.md, and what people do next")
     suites.add_parser("ready", help="no error and no retry right after a start ($OTTLA_STARTS times); ten brokers side by side")
@@ -177,6 +179,8 @@ def main():
         for flag, value in (("--rounds", args.pairs), ("--seconds", args.seconds), ("--scale", args.scale)):
             if not value > 0:
                 bench.error(f"{flag} {value} must be more than 0")
+        # The figures of a debug build say nothing about the product.
+        os.environ["OTTLA_BIN"] = os.environ.get("OTTLA_BIN") or str(workspace.newest_binary(only_optimised=True))
 
     # Brokers and JVMs are ended by their context managers: a SIGTERM must unwind like Ctrl-C.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -218,6 +222,9 @@ def main():
     if args.suite == "oracles":
         from . import oracles
         return oracles.main(args.target)
+    if args.suite == "log-interop":
+        from . import log_interop
+        return log_interop.main()
     if args.suite == "dump-log":
         from . import dump_log
         return dump_log.main(args.target, args.program)

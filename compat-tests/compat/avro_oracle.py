@@ -12,7 +12,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
-from . import cache, summary
+from . import cache, summary, workspace
 from .avro_pairs import Generator, Json
 
 SOURCES = cache.COMPAT / "avro"
@@ -58,7 +58,7 @@ def answers(scratch: Path, count: int, seed: int) -> Iterator[tuple[Json, Json, 
     with with_payloads.open("w") as file:
         for case, answer in zip(lines(cases), lines(javas), strict=True):
             file.write(json.dumps({**case, "payload": answer.get("payload")}) + "\n")
-    program = ["cargo", "run", "--locked", "--quiet", "-p", "ottla-schema", "--example", "avro_oracle"]
+    program = [workspace.example("avro_oracle")]
     with with_payloads.open() as questions, ours.open("w") as file:
         subprocess.run(program, cwd=cache.ROOT, stdin=questions, stdout=file, check=True)
     return zip(lines(cases), lines(javas), lines(ours), strict=True)

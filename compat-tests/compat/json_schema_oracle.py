@@ -9,7 +9,7 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-from . import cache, clients, summary
+from . import cache, clients, summary, workspace
 from .json_schema_pairs import Json, Pairs
 
 
@@ -17,7 +17,7 @@ def main(cases: int, seed: int) -> int:
     generator = Pairs(seed)
     pairs = [generator.pair() for _ in range(cases)]
     python = clients.virtual_environment("json-schema", cache.COMPAT / "json-schema" / "requirements.txt")
-    ours = ["cargo", "run", "--locked", "--quiet", "-p", "ottla-schema", "--example", "json_schema_oracle"]
+    ours = [str(workspace.example("json_schema_oracle"))]
     verdicts = answers(ours, cache.ROOT, pairs)
     searches = answers([str(python), "-B", "-m", "compat.json_schema_judge"], cache.COMPAT, pairs)
 

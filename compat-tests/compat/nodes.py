@@ -23,7 +23,7 @@ import threading
 import time
 from pathlib import Path
 
-from . import cache
+from . import cache, workspace
 
 # What differs from Kafka's defaults, for both brokers: a single node cannot hold three replicas, and tests do not
 # wait three seconds for a second group member that never comes.
@@ -298,14 +298,10 @@ class Ottla(Node):
 
 
 def ottla_binary() -> Path:
-    """$OTTLA_BIN, or the newest optimised binary of this checkout."""
+    """$OTTLA_BIN, or the newest binary of this checkout."""
     if os.environ.get("OTTLA_BIN"):
         return Path(os.environ["OTTLA_BIN"]).absolute()
-    target = Path(os.environ.get("CARGO_TARGET_DIR") or cache.ROOT / "target")
-    found = sorted(target.glob("*/release/ottla")) + sorted(target.glob("release/ottla")) + sorted(target.glob("dist/ottla"))
-    if not found:
-        raise SystemExit("no release binary of ottla: run `cargo build --release`, or name one in OTTLA_BIN")
-    return max(found, key=lambda path: path.stat().st_mtime)
+    return workspace.newest_binary()
 
 
 def node(name: str, **options) -> Node:

@@ -1,13 +1,11 @@
 """The variant of src/os that macOS takes, with its data on a file system that ignores case: stock clients, and topics
 whose names differ only in case. It must be run by `scripts/compat ignore-case`."""
 
-import json
 import os
-import subprocess
 import tempfile
 from pathlib import Path
 
-from . import cache, caseless, clients, nodes, process, records, summary
+from . import caseless, clients, nodes, process, records, summary, workspace
 
 KAFKA_STORAGE_ERROR, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER = 56, 5, 6
 
@@ -20,12 +18,9 @@ def main(program: Path | None, only_clients: list[str] | None) -> int:
     return max(report.close(), int(clients.main("ottla", only_clients)))
 
 
-def build() -> str:
+def build() -> Path:
     """Not $OTTLA_BIN, which is a binary of the Linux variant."""
-    command = ["cargo", "build", "--locked", "--quiet", "--features", "portable", "--message-format", "json"]
-    lines = subprocess.run(command, cwd=cache.ROOT, stdout=subprocess.PIPE, check=True).stdout.splitlines()
-    (binary,) = (path for line in lines if (path := json.loads(line).get("executable")))
-    return str(binary)
+    return workspace.program("ottla", "--bins", "--examples", "--features", "ottla/portable")
 
 
 def topics_that_differ_in_case(report: summary.Report) -> None:

@@ -4,7 +4,7 @@ import json
 import subprocess
 from pathlib import Path
 
-from . import cache, clients, summary
+from . import cache, clients, summary, workspace
 
 FOLDER = cache.COMPAT / "protobuf"
 # What the generator must reach. Lost data shows that the check of values can fail.
@@ -27,17 +27,17 @@ EXPECTED = [
 ]
 
 
-def built() -> Path:
-    command = ["cargo", "build", "--locked", "--quiet", "-p", "ottla-schema", "--example", "protobuf_oracle"]
-    lines = cache.command([*command, "--message-format=json"], cwd=cache.ROOT).splitlines()
-    messages = [json.loads(line) for line in lines if line.startswith("{")]
-    return next(Path(message["executable"]) for message in messages if message.get("executable"))
-
-
 def main(cases: int, seed: int, program: Path | None) -> int:
     report = summary.Report("protobuf-oracle")
     python = clients.virtual_environment("protobuf", FOLDER / "requirements.txt")
-    command = [python, "-B", FOLDER / "oracle.py", program or built(), str(cases), str(seed)]
+    command = [
+        python,
+        "-B",
+        FOLDER / "oracle.py",
+        program or workspace.example("protobuf_oracle"),
+        str(cases),
+        str(seed),
+    ]
     # protoc's complaints about the invalid schemas go to stderr.
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if report.check("the comparison runs to its end", done.returncode == 0, done.stderr[-3000:]):

@@ -13,10 +13,10 @@ import signal
 import subprocess
 from pathlib import Path
 
-from . import cache, cluster, mixed, nodes, oracles, summary, tools
+from . import cache, cluster, mixed, nodes, oracles, summary, tools, workspace
 
 # Commits that count as releases.
-RELEASES = ["a032c6e", "18550c9"]
+RELEASES = ["a032c6e", "18550c9", "aee1a35"]
 WITHOUT_TRANSACTIONS = {"a032c6e"}
 # They have the feature levels of Kafka 4.3 at most.
 WITH_FORMER_LEVELS = {"a032c6e"}
@@ -28,8 +28,10 @@ def is_known(commit: str) -> bool:
     return found.returncode == 0
 
 
-def released_binary(commit: str) -> Path:
-    """What `cargo build --release` makes of the commit."""
+def released_binary(commit: str, optimised: bool = True) -> Path:
+    """What the suite `build` makes of the commit: a release build, or that of the tests."""
+    profile, options = ("release", ["--release"]) if optimised else ("debug", ["--workspace", "--bins", "--examples"])
+
     def build(folder):
         source, target = folder / "source", folder / "target"
         source.mkdir()
@@ -37,18 +39,19 @@ def released_binary(commit: str) -> Path:
         # -m: as new files. With the commit's times cargo would take what was built of today's sources for theirs.
         subprocess.run(["tar", "-x", "-m", "-C", source], input=archive, check=True)
         # Libraries that both use are built already.
-        for own in [*(cache.ROOT / "target").glob("release"), *(cache.ROOT / "target").glob("*/release")]:
-            shutil.copytree(own, target / own.relative_to(cache.ROOT / "target"), symlinks=True, ignore=shutil.ignore_patterns("incremental"))
+        for own in [*workspace.TARGET.glob(profile), *workspace.TARGET.glob(f"*/{profile}")]:
+            shutil.copytree(own, target / own.relative_to(workspace.TARGET), symlinks=True,
+                            ignore=shutil.ignore_patterns("incremental", "examples", "ottla*", "libottla*"))
         # Not from its own directory: below this checkout cargo would join the flags of both, and build every library again.
-        cache.command(["cargo", "build", "--locked", "--release", "--quiet", "--manifest-path", source / "Cargo.toml"], cwd=cache.ROOT,
+        cache.command(["cargo", "build", "--locked", *options, "--quiet", "--manifest-path", source / "Cargo.toml"], cwd=cache.ROOT,
                       env={**os.environ, "CARGO_TARGET_DIR": str(target)})
-        [binary] = target.glob("*/release/ottla")
+        [binary] = target.glob(f"*/{profile}/ottla")
         assert binary.read_bytes() != nodes.ottla_binary().read_bytes(), f"{commit} was not built"
         binary.rename(folder / "ottla")
         shutil.rmtree(target)
         shutil.rmtree(source)
 
-    return cache.ensure(f"released-{commit}", [commit], build) / "ottla"
+    return cache.ensure(f"released-{profile}-{commit}", [commit], build) / "ottla"
 
 
 def move(run, report, release, moving, binary, name):
@@ -108,7 +111,7 @@ def main():
         if release not in releases:
             report.skip(release, "this checkout does not have its commit: it is no full clone")
     for release in releases:
-        released = released_binary(release)
+        released = released_binary(release, optimised=full)
         with tools.ToolJvm() as jvm, cluster.under_load("ottla", report, release, random.Random(seed), binary=released) as run:
             run.goes_on()
             moving = run.cluster.nodes if full else [run.any()]
