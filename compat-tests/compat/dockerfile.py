@@ -15,14 +15,14 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from . import cache, nodes, summary
+from . import cache, shipped, summary
 from .containers import engine
 
 STAND_IN = "localhost/rust-stand-in"
 NATIVE, OTHER = ("arm64", "amd64") if platform.machine() == "aarch64" else ("amd64", "arm64")
 # Rust's name of each architecture, and ELF's number.
 PROCESSORS = {"amd64": ("x86_64", 62), "arm64": ("aarch64", 183)}
-CONTRACT = "contract (without_settings|every_tool|the_node_is_process_1)"
+CONTRACT = "contract (without_settings|every_tool|the_node_is_process_1|it_has_the_notices|kafkas_console_tools)"
 # The stand-in gets this machine's: behind a proxy, the registries are reached only with them.
 AUTHORITIES = ["etc/ssl/certs/ca-certificates.crt", "usr/local/share/ca-certificates"]
 # The bytes of these depend on the Debian that builds the image, and on the day.
@@ -33,7 +33,7 @@ set -eux
 test "$(git rev-parse HEAD)" = {commit}
 test ! -e .git/config
 test -z "${{OTTLA_COMMIT+set}}"
-echo "$PWD/ready/$3"
+echo "$PWD/ready/$3/ottla"
 """
 
 
@@ -52,24 +52,26 @@ def main(from_source: bool) -> int:
         else:
             check_ready(report, scratch, context)
         shutil.move(scratch / f"{NATIVE}.tar", scratch / engine.ARCHIVE)
+        # The cases have no network to fetch Kafka's tools with.
+        cache.kafka_jars()
         report.check("the image keeps its contract", engine.isolated(scratch, "cases", CONTRACT) == 0)
     return int(report.close())
 
 
 def check_ready(report: summary.Report, scratch: Path, context: Path) -> None:
     (context / "scripts" / "release").write_text(RELEASE_STUB.format(commit=commit(context)))
-    binaries = {arch: context / "ready" / f"{name}-unknown-linux-musl" for arch, (name, _) in PROCESSORS.items()}
-    (context / "ready").mkdir()
+    binaries = {arch: context / f"ready/{name}-unknown-linux-musl/ottla" for arch, (name, _) in PROCESSORS.items()}
     for arch, binary in binaries.items():
-        binary.write_bytes(as_program_for(arch, nodes.ottla_binary().read_bytes()))
+        binary.parent.mkdir(parents=True)
+        binary.write_bytes(as_program_for(arch, shipped.binary().read_bytes()))
+        shipped.write_notices(binary.parent, binary.parent.name)
     for arch in (NATIVE, OTHER):
         compare(report, build(scratch, context, arch), binaries[arch], arch)
 
 
 def check_compiled(report: summary.Report, scratch: Path, context: Path) -> None:
     image, binary = build(scratch, context, NATIVE), scratch / "ottla"
-    with tarfile.open(image) as archive, tarfile.open(fileobj=archive.extractfile(layer_of(archive))) as layer:
-        binary.write_bytes(content(layer, "usr/bin/ottla"))
+    binary.write_bytes(file_of(image, "usr/bin/ottla"))
     binary.chmod(0o755)
     compare(report, image, binary, NATIVE)
     version = cache.command([binary, "--version"])
@@ -170,7 +172,7 @@ def describe(image: Path) -> tuple[set[tuple[object, ...]], dict[str, Any]]:
     with tarfile.open(image) as archive, tarfile.open(fileobj=archive.extractfile(layer_of(archive))) as layer:
         files: set[tuple[object, ...]] = set()
         for entry in layer:
-            is_ours = entry.isfile() and not entry.name.startswith(OF_DEBIAN)
+            is_ours = entry.isfile() and ("/doc/ottla/" in entry.name or not entry.name.startswith(OF_DEBIAN))
             digest = sha256(content(layer, entry.name)).hexdigest() if is_ours else entry.size > 0
             files.add((entry.name, entry.type, oct(entry.mode & 0o7777), entry.uid, entry.gid, entry.linkname, digest))
         config = json.loads(content(archive, json.loads(content(archive, "manifest.json"))[0]["Config"]))
@@ -178,6 +180,11 @@ def describe(image: Path) -> tuple[set[tuple[object, ...]], dict[str, Any]]:
     settings = {key: value for key, value in config["config"].items() if value and key not in ("Image", "Hostname")}
     settings["Labels"].pop("io.buildah.version", None)
     return files, settings | {"Env": sorted(settings["Env"]), "platform": (config["os"], config["architecture"])}
+
+
+def file_of(image: Path, name: str) -> bytes:
+    with tarfile.open(image) as archive, tarfile.open(fileobj=archive.extractfile(layer_of(archive))) as layer:
+        return content(layer, name)
 
 
 def layer_of(archive: tarfile.TarFile) -> str:

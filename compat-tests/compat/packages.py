@@ -19,8 +19,9 @@ import traceback
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
-from . import cache, first_use, fixtures, holders, network, nodes, summary
+from . import cache, first_use, fixtures, holders, network, nodes, process, shipped, summary
 
 PROJECTS = cache.COMPAT / "packages"
 NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES", "AS_VERSION", "SCHEMA_REGISTRY")
@@ -78,7 +79,11 @@ class Project:
         assert done.returncode == code and re.search(says, done.stdout), f"{script}: exit code {done.returncode}\n{done.stdout[-4000:]}"
 
     def build(self) -> None:
-        cache.command([cache.ROOT / "scripts" / "packages", "--binary", nodes.ottla_binary(), "--only", self.name, "--out", self.dist])
+        cache.command([cache.ROOT / "scripts" / "packages", "--binary", shipped.binary(), "--only", self.name, "--out", self.dist])
+        if self.name != "go":
+            with self.case("each package with a binary has the notices"):
+                missing = {name: shipped.missing_phrases(text) for name, text in shipped.notices_by_package(self.dist).items()}
+                assert missing and not any(missing.values()), missing
 
     def build_foreign(self, *targets: str) -> None:
         for target in targets or FOREIGN:
@@ -157,6 +162,9 @@ def python(project: Project) -> None:
             assert (installed / "ottla/ottla").read_bytes() == header and os.access(installed / "ottla/ottla", os.X_OK)
             assert "ottla_broker" in next(installed.glob("*.dist-info/METADATA")).read_text(), "there is no README"
     project.shell(".venv/bin/ottla --version", says=r"^ottla \d")
+    with project.case("Kafka's console tools pass a file of records"):
+        with project.holder("python", project.directory / "holder.py").serving() as (_, bootstrap):
+            shipped.pass_file_of_records(bootstrap)
     project.keeps_promises("python", project.directory / "holder.py")
 
 
@@ -271,10 +279,14 @@ def cargo(project: Project) -> None:
     """Installs what is committed."""
     project.env.update(REPOSITORY=cache.ROOT.as_uri(), CARGO_INSTALL_ROOT=str(project.scratch))
     project.shell(install_command("cargo install --locked --git"), seconds=3600)
-    with nodes.Ottla(binary=project.scratch / "bin" / "ottla") as broker:
-        idle_mib = broker.resident_bytes() / 2**20
-        print(f"  cargo: idle {idle_mib:.1f} MiB", flush=True)
-        project.report.check("cargo: idle memory is at most 16 MiB", idle_mib <= 16, f"{idle_mib:.1f} MiB")
+    binary = project.scratch / "bin" / "ottla"
+    with project.case("an idle node takes little anonymous memory"), mock.patch.dict(os.environ, OTTLA_BIN=str(binary)):
+        idle = process.idle_memory()
+        print(f"  cargo: idle {idle.resident_mib:.1f} MiB resident, {idle.anonymous_mib:.1f} MiB of it anonymous", flush=True)
+        assert idle.anonymous_mib <= process.IDLE_ANONYMOUS_MIB_MAX, idle
+    with nodes.Ottla(binary=binary) as broker:
+        with project.case("Kafka's console tools pass a file of records"):
+            shipped.pass_file_of_records(broker.bootstrap)
         assert not (failures := first_use.failures(project.users, broker.bootstrap)), failures
 
 

@@ -15,12 +15,13 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from . import cache, dist, dockerfile, helm, installed, nodes, runner, summary
+from . import cache, dist, dockerfile, helm, installed, nodes, runner, shipped, summary
 from .containers.engine import until
 
 VERSION = installed.VERSION
 TAG = f"v{VERSION}"
 SCRIPTS = cache.ROOT / "scripts"
+WORKFLOW = {"GITHUB_SERVER_URL": "https://github.example", "GITHUB_REPOSITORY": runner.REPOSITORY}
 USER, PASSWORD = "publisher", "a 'password' $here"
 PASSWORD_BCRYPT = "$2b$04$KW6wUFWuUMpfsLrB3tvMu.QP0XMn/AxvidKQOA6TM9ox3I5VBeo.W"
 
@@ -34,9 +35,12 @@ def main(binaries: Path | None) -> int:
             image = f"{host}/{runner.REPOSITORY}"
             check_refusals(report, scratch, binaries, image)
             cache.command(
-                [SCRIPTS / "gather-release", "--tag", TAG, "--image", image, "--binaries", binaries, "--out", out]
+                [SCRIPTS / "gather-release", "--tag", TAG, "--image", image, "--binaries", binaries, "--out", out],
+                env=os.environ | WORKFLOW,
             )
             check_files(report, binaries, out)
+            check_notices(report, out)
+            check_npm_repository(report, out)
             with runner.github(TAG, out) as server, runner.Job(scratch / "job", server) as job:
                 job.uses(TAG)
                 report.check("the action installs it", job.run("ottla --version").startswith(f"ottla {VERSION}"))
@@ -47,7 +51,7 @@ def main(binaries: Path | None) -> int:
 
 def stand_ins(folder: Path) -> Path:
     commit = dockerfile.commit(cache.ROOT).encode()
-    elf = nodes.ottla_binary().read_bytes()
+    elf = shipped.binary().read_bytes()
     for target in dist.TARGETS:
         arch = "amd64" if target.startswith("x86_64") else "arm64"
         processor = {"amd64": 0x0100_0007, "arm64": 0x0100_000C}[arch]
@@ -57,6 +61,7 @@ def stand_ins(folder: Path) -> Path:
             (mach_o if "apple" in target else dockerfile.as_program_for(arch, elf)) + commit
         )
         (folder / target / "ottla.debug").write_text(f"the symbols of {target}")
+        shipped.write_notices(folder / target, target)
     return folder
 
 
@@ -94,16 +99,18 @@ def registry(scratch: Path) -> Iterator[str]:
 
 
 def check_refusals(report: summary.Report, scratch: Path, binaries: Path, image: str) -> None:
-    stale, out = scratch / "stale", scratch / "refused"
-    (stale / dist.TARGETS[0]).mkdir(parents=True)
-    for name in ("ottla", "ottla.debug"):
-        (stale / dist.TARGETS[0] / name).write_text("of another commit")
+    stale, bare, out = scratch / "stale", scratch / "bare", scratch / "refused"
+    for folder, commit in ((stale, "another commit"), (bare, dockerfile.commit(cache.ROOT))):
+        (folder / dist.TARGETS[0]).mkdir(parents=True)
+        for name in ("ottla", "ottla.debug"):
+            (folder / dist.TARGETS[0] / name).write_text(commit)
     usual: list[str | Path] = ["--tag", TAG, "--image", image, "--binaries", binaries, "--out", out]
     wrong: dict[str, list[str | Path]] = {
         f"--tag is 'v9.9.9', but Cargo.toml has the version {VERSION}": ["--tag", "v9.9.9", "--check"],
         "'owner/name' is no HOST/NAME": ["--image", "owner/name"],
         f"ottla: run `scripts/release --target {dist.TARGETS[0]}`": ["--binaries", scratch],
         "was not built from this commit": ["--binaries", stale],
+        f"has no {shipped.NOTICES}": ["--binaries", bare],
         "exists; remove it": ["--out", stale],
     }
     for reason, options in wrong.items():
@@ -128,6 +135,26 @@ def check_files(report: summary.Report, binaries: Path, out: Path) -> None:
             with tarfile.open(out / f"ottla-{VERSION}-{target}{ending}.tar.gz") as archive:
                 found = dockerfile.content(archive, name), archive.getmember(name).mode
             report.check(f"{target}: {name} is packed", found == ((binaries / target / name).read_bytes(), mode))
+
+
+def check_notices(report: summary.Report, out: Path) -> None:
+    notices = shipped.notices_by_package(out)
+    notices |= {image.name: dockerfile.file_of(image, shipped.IN_IMAGE).decode() for image in out.glob("*-image-*")}
+    for name, text in sorted(notices.items()):
+        processor = "aarch64" if re.search("aarch64|arm64", name) else "x86_64"
+        system = "apple-darwin" if re.search("darwin|macos", name) else "unknown-linux-musl"
+        missing = shipped.missing_phrases(text)
+        report.check(f"{name} has its target's notices", f"for {processor}-{system}" in text and not missing, missing)
+    others = {file.name.replace(f"-{VERSION}", "") for file in out.iterdir() if file.name not in notices}
+    without_binary = {"ottla.tgz", "ottla-registry.tgz", "ottla-chart.tgz", "ottlatest.tar.gz", "SHA256SUMS"}
+    report.check("only files without a binary have no notices", others == without_binary, others)
+
+
+def check_npm_repository(report: summary.Report, out: Path) -> None:
+    expected = {"type": "git", "url": f"git+{WORKFLOW['GITHUB_SERVER_URL']}/{runner.REPOSITORY}.git"}
+    published = [*out.glob(f"ottla-*-*-{VERSION}.tgz"), out / f"ottla-{VERSION}-registry.tgz"]
+    named = [json.loads(shipped.member(file, "package/package.json")).get("repository") for file in published]
+    report.check("the five packages for npm name the workflow's repository", named == [expected] * 5, named)
 
 
 def check_push(report: summary.Report, scratch: Path, out: Path, image: str) -> None:

@@ -19,8 +19,8 @@ def main(only: str, startup_runs: int | None) -> int:
         return len(report.failed)
     with tempfile.TemporaryDirectory(prefix="ottla-containers-") as directory:
         engine.build_image(Path(directory, engine.ARCHIVE))
+        cache.kafka_jars()
         if startup_runs:
-            cache.kafka_jars()
             return engine.isolated(Path(directory), "startup", str(startup_runs))
         for use in harnesses.USES:
             if re.search(only, use.name) and not use.is_left_out():

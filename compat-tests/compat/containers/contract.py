@@ -5,7 +5,7 @@ import urllib.request
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from .. import cache, nodes
+from .. import cache, nodes, shipped
 from . import engine, usage
 from .engine import IMAGE, Container, podman
 
@@ -79,6 +79,21 @@ def without_settings_it_serves_on_9092_and_logs_what_others_wait_for() -> None:
     assert node.shell("id -un; hostname -i").split() == ["appuser", node.inspect(".NetworkSettings.IPAddress")]
     declared = podman("image", "inspect", "--format", "{{.Config.ExposedPorts}} {{.Config.Volumes}}", IMAGE)
     assert declared == "map[9092/tcp:{}] map[/etc/kafka/secrets:{} /mnt/shared/config:{} /var/lib/kafka/data:{}]", declared
+
+
+@case
+def kafkas_console_tools_pass_a_file_of_records() -> None:
+    start(options=["-p", "9092:9092"])
+    shipped.pass_file_of_records("localhost:9092")
+
+
+@case
+def it_has_the_notices_of_the_binary_and_of_debians_packages() -> None:
+    shell = create("sleep", "1000").shell
+    assert not (missing := shipped.missing_phrases(shell(f"cat /{shipped.IN_IMAGE}"))), missing
+    shell("for name in bash busybox glibc ncurses ca-certificates; do test -s /usr/share/doc/$name/copyright; done")
+    sources = shell("sed -n 's/^Package: //p' /usr/share/doc/SOURCES").split()
+    assert sources == ["bash-static", "busybox-static", "ca-certificates"], sources
 
 
 @case

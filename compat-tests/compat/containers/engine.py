@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from .. import cache, nodes
+from .. import cache, nodes, shipped
 
 IMAGE = "ottla"
 # In the working directory of the isolated process.
@@ -67,7 +67,7 @@ def missing() -> str | None:
 
 
 def build_image(path: Path) -> None:
-    cache.command([cache.ROOT / "scripts" / "image", "--binary", nodes.ottla_binary(), "--output", path])
+    cache.command([cache.ROOT / "scripts" / "image", "--binary", shipped.binary(), "--output", path])
 
 
 def isolated(directory: Path, *arguments: str) -> int:
