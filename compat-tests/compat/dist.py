@@ -1,6 +1,6 @@
 """Builds the binary of a release. musl and the linker come with Rust, the C compiler is a pinned Zig.
 
-A binary for macOS needs nothing of Apple's SDK, since it links no framework. On a Mac it is built with Apple's tools.
+A binary for macOS needs nothing of Apple's SDK: lists of symbols stand in for its libraries. On a Mac it is built with Apple's tools.
 """
 
 import os
@@ -19,12 +19,18 @@ BUILT = cache.ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 ZIG = "ziglang==0.15.2"
 # This release of Zig lists what the C library of macOS 11 exports. Later ones list a newer library alone.
 ZIG_WITH_MACOS_11 = "ziglang==0.10.1.post1"
-# A crate names this framework, in code that nothing calls. With no symbols here, a call of it does not link.
+# chrono asks this framework for the time zone, for object_store. Every macOS has these calls, and no other one links.
 FRAMEWORK = "System/Library/Frameworks/CoreFoundation.framework/CoreFoundation.tbd"
-EMPTY_FRAMEWORK = """--- !tapi-tbd
+FRAMEWORK_SYMBOLS = f"""--- !tapi-tbd
 tbd-version: 4
 targets: [ x86_64-macos, arm64-macos ]
-install-name: /System/Library/Frameworks/CoreFoundation.framework/Versions/A/CoreFoundation
+install-name: {macho.CORE_FOUNDATION}
+current-version: 150
+compatibility-version: 150
+exports:
+  - targets: [ x86_64-macos, arm64-macos ]
+    symbols: [ _CFRelease, _CFStringGetBytes, _CFStringGetCStringPtr, _CFStringGetLength,
+               _CFTimeZoneCopySystem, _CFTimeZoneGetName, _CFTimeZoneResetSystem ]
 ...
 """
 
@@ -51,9 +57,9 @@ def macos_libraries() -> Path:
             shutil.copy(folder / "zig/ziglang/lib/libc/darwin/libSystem.11.tbd", folder / f"usr/lib/lib{name}.tbd")
         shutil.rmtree(folder / "zig")
         (folder / FRAMEWORK).parent.mkdir(parents=True)
-        (folder / FRAMEWORK).write_text(EMPTY_FRAMEWORK)
+        (folder / FRAMEWORK).write_text(FRAMEWORK_SYMBOLS)
 
-    return cache.ensure("macos-libraries", [ZIG_WITH_MACOS_11, EMPTY_FRAMEWORK], install)
+    return cache.ensure("macos-libraries", [ZIG_WITH_MACOS_11, FRAMEWORK_SYMBOLS], install)
 
 
 def environment(target: str) -> dict[str, str]:

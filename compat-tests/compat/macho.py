@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 MACOS_MIN = "11.0"
+CORE_FOUNDATION = "/System/Library/Frameworks/CoreFoundation.framework/Versions/A/CoreFoundation"
 # Every Mac has these.
-LIBRARIES = {"/usr/lib/libSystem.B.dylib", "/usr/lib/libiconv.2.dylib"}
+LIBRARIES = {"/usr/lib/libSystem.B.dylib", "/usr/lib/libiconv.2.dylib", CORE_FOUNDATION}
 MAGIC = b"\xcf\xfa\xed\xfe"
 CPU_TYPE_ARM64 = 0x0100000C
 LC_SYMTAB, LC_LOAD_DYLIB, LC_LOAD_WEAK_DYLIB, LC_CODE_SIGNATURE, LC_BUILD_VERSION = 0x2, 0xC, 0x80000018, 0x1D, 0x32
@@ -26,7 +27,7 @@ def faults(binary: bytes) -> list[str]:
         if kind in (LC_LOAD_DYLIB, LC_LOAD_WEAK_DYLIB):
             name = body[struct.unpack_from("<I", body, 8)[0] :].partition(b"\0")[0].decode()
             if name not in LIBRARIES:
-                found.append(f"it loads {name}; allowed are {' and '.join(sorted(LIBRARIES))}")
+                found.append(f"it loads {name}; allowed are {', '.join(sorted(LIBRARIES))}")
     oldest = [f"{body[15] << 8 | body[14]}.{body[13]}" for kind, body in commands if kind == LC_BUILD_VERSION]
     if oldest != [MACOS_MIN]:
         found.append(f"it is for macOS {oldest} and later, not {MACOS_MIN}")
