@@ -1,4 +1,4 @@
-"""Process start → first record through a new group, beside Apache Kafka, and the guards of a node alone: into docs/dev/benchmarks-start.md."""
+"""Process start → first record through a new group, beside Apache Kafka, and the figures of a node alone: into docs/dev/benchmarks-start.md."""
 
 import functools
 import math
@@ -12,8 +12,6 @@ from dataclasses import dataclass
 
 from . import bench, bench_pages, cache, first_use, nodes, process
 
-# The suite `process` fails beyond these. Here they are only printed.
-GUARD_FIRST_ACK_MS, GUARD_IDLE_MIB, GUARD_BINARY_MB = 40, 16, 30
 TOOLS = "Ottla's console tools"
 WARMING_RUNS = 10
 # Uses the broker at an address, and returns the moment at which it had the record.
@@ -57,16 +55,15 @@ def main(runs: int, kafka_runs: int, document: bool) -> int:
     begin, load = time.monotonic(), os.getloadavg()[0]
     table = measure_all(runs, kafka_runs)
     first_ack_ms = statistics.median(process.first_ack(*process.any_port()) for _ in range(runs)) * 1000
-    idle_mib, binary_mb = process.idle_mib(), nodes.ottla_binary().stat().st_size / 1e6
-    alone = [("process start → first acknowledged record, median", first_ack_ms, "ms", GUARD_FIRST_ACK_MS),
-             ("resident memory, idle after one record", idle_mib, "MiB", GUARD_IDLE_MIB), ("size of the binary", binary_mb, "MB", GUARD_BINARY_MB)]
+    idle, binary_mb = process.idle_memory(), nodes.ottla_binary().stat().st_size / 1e6
+    alone = [("process start → first acknowledged record, median", first_ack_ms, "ms"),
+             ("resident memory, idle after one record", idle.resident_mib, "MiB"),
+             ("its anonymous part; the rest is pages of the binary, which nodes share", idle.anonymous_mib, "MiB"), ("size of the binary", binary_mb, "MB")]
     circumstances = f"{bench.machine()}; {(time.monotonic() - begin) / 60:.0f} min; load of the machine before the run {load:.1f}."
     page = render(table, circumstances)
     page += "\n## Ottla without a configuration file\n\n| figure | Ottla |\n|---|---|\n"
-    page += "".join(f"| {name} | {bench.number(value)} {unit} |\n" for name, value, unit, _ in alone)
+    page += "".join(f"| {name} | {bench.number(value)} {unit} |\n" for name, value, unit in alone)
     print(page)
-    for name, value, unit, guard in alone:
-        print(f"{name:<50} {value:7.1f} {unit:<3}   {'kept' if value <= guard else 'BROKEN':<6}   guard: at most {guard} {unit}")
     if document:
         (cache.ROOT / "docs" / "dev" / "benchmarks-start.md").write_text(page)
         if kafka_runs:
