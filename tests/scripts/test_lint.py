@@ -1,10 +1,13 @@
 """Which files scripts/lint checks."""
 
+import io
+import os
 import runpy
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASE = "18550c9"
@@ -29,6 +32,24 @@ class Lint(unittest.TestCase):
         self.assertLessEqual({"scripts/lint", "tests/scripts/run.py"}, set(python))
         self.assertIn("scripts/toolchain", shell)
         self.assertEqual(set(self.exempt) & {*python, *shell}, set())
+
+    def test_only_modules_of_one_name_need_another_run_of_mypy(self):
+        in_packages = ["compat-tests/compat/records.py", "compat-tests/compat/schema_registry/records.py"]
+        first, second = ["a/records.py", *in_packages, "scripts/lint"], ["b/main.py", "b/records.py"]
+        self.assertEqual(self.lint["mypy_runs"](sorted(first + second)), [first, second])
+
+    def test_mypy_gets_each_file_once(self):
+        names = self.lint["files"]("python")
+        self.assertCountEqual([name for run in self.lint["mypy_runs"](names) for name in run], names)
+
+    def test_advisories_without_their_database_fail_in_ci_and_are_skipped_elsewhere(self):
+        advisories = self.lint["advisories"]
+        for ci, failed_and_skipped in (("true", (1, 0)), ("", (0, 1))):
+            report = self.lint["summary"].Report("lint", io.StringIO())
+            failing_fetch = mock.patch.dict(advisories.__globals__, cargo_deny=lambda: ["false"])
+            with failing_fetch, mock.patch.dict(os.environ, CI=ci):
+                advisories(report)
+            self.assertEqual((len(report.failed), len(report.skipped)), failed_and_skipped)
 
     def test_a_script_without_a_suffix_is_known_by_its_first_line(self):
         lines = {"#!/usr/bin/env python3": "python", "#!/bin/sh": "shell", "#!/usr/bin/env bash": "shell", "sh": None}
