@@ -22,7 +22,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
       - run: scripts/gather-release --tag "$GITHUB_REF_NAME" --image "$IMAGE" --check
@@ -41,12 +41,12 @@ jobs:
     env:
       TARGET: ${{ matrix.target }}
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
       - run: scripts/release --target "$TARGET"
-      - uses: actions/upload-artifact@v7
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: ${{ matrix.target }}
           path: target/dist/${{ matrix.target }}
@@ -62,20 +62,17 @@ jobs:
       - run: >-
           apt-get -q update && apt-get -q install -y --no-install-recommends
           ca-certificates default-jdk-headless git maven npm python3-venv
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-          generate-run-shell: false
-      - uses: actions/download-artifact@v8
+      # The third-party notices come from `cargo metadata`.
+      - uses: ./.github/actions/debian
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           pattern: "{x86_64,aarch64}-*"
           path: target/dist
       - run: scripts/gather-release --tag "$GITHUB_REF_NAME" --image "$IMAGE"
-      - uses: actions/upload-artifact@v7
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: release
           path: target/dist/release
@@ -90,11 +87,11 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
       - uses: ./.github/actions/languages
-      - uses: actions/download-artifact@v8
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: release
           path: release
@@ -108,10 +105,10 @@ jobs:
       contents: write
       packages: write
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v8
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: release
           path: release
@@ -141,12 +138,12 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v8
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: release
           path: release
       - run: mkdir dist && mv release/*.whl dist
-      - uses: pypa/gh-action-pypi-publish@release/v1
+      - uses: pypa/gh-action-pypi-publish@dc37677b2e1c63e2034f94d8a5b11f265b73ba33 # v1.14.2
 
   npm:
     needs: publish
@@ -154,17 +151,22 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: npm
-    permissions: {}
+    permissions:
+      id-token: write
     steps:
-      - uses: actions/setup-node@v6
+      # Trusted publishing needs npm 11.5.1, which the first releases of Node.js 24 lack.
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with:
           node-version: 24
+          check-latest: true
+          package-manager-cache: false
           registry-url: https://registry.npmjs.org
-      - uses: actions/download-artifact@v8
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: release
           path: release
       # The binaries come first, because the last package depends on them.
       - run: for file in ./release/ottla-{linux,darwin}-*.tgz ./release/ottla-*-registry.tgz; do npm publish "$file"; done
         env:
+          # npm tries trusted publishing first, and then this token, which the first publication of a name needs.
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}

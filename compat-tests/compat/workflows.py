@@ -22,6 +22,8 @@ WORKFLOWS = sorted(cache.ROOT.glob(".github/workflows/*.yml"))
 ACTIONS = sorted(cache.ROOT.glob(".github/actions/*/action.yml"))
 PACKAGE = tomllib.loads((cache.ROOT / "Cargo.toml").read_text())["workspace"]["package"]
 ARCHIVE = f"ottla-1.2.3-{dist.NATIVE}.tar.gz"
+# These actions restore a cache unless the named input is false.
+CACHING_BY_DEFAULT = {"actions/setup-node": "package-manager-cache", "actions/setup-go": "cache"}
 # In place of cargo and rustup, because a build takes minutes. Each notes how it was called.
 TOOL_STUB = """#!/bin/bash
 echo "${0##*/} $1 in $PWD with $RUSTUP_TOOLCHAIN${RUSTFLAGS:-}" >>"$CALLS"
@@ -43,7 +45,7 @@ def main() -> int:
                 try:
                     check(home, server)
                     report.check(check.__name__, True)
-                except (AssertionError, LookupError, RuntimeError, OSError, subprocess.SubprocessError):
+                except (AssertionError, LookupError, RuntimeError, OSError, ValueError, subprocess.SubprocessError):
                     report.check(check.__name__, False, traceback.format_exc())
     return int(report.close())
 
@@ -85,6 +87,26 @@ def jobs() -> dict[str, Any]:
     return {f"{path.stem}/{name}": job for path in WORKFLOWS for name, job in read_yaml(path)["jobs"].items()}
 
 
+def steps_of(owner: Any) -> list[Any]:
+    """The steps of a job, with those of the project's own actions in the place of their use."""
+    steps = []
+    for step in owner.get("steps", []):
+        is_ours = step.get("uses", "").startswith("./")
+        steps += steps_of(read_yaml(cache.ROOT / step["uses"] / "action.yml")["runs"]) if is_ours else [step]
+    return steps
+
+
+def commands(job: Any) -> list[str]:
+    return [step["run"] for step in steps_of(job) if "run" in step]
+
+
+def restores_a_cache(step: Any) -> bool:
+    action, inputs = step.get("uses", "").partition("@")[0], step.get("with", {})
+    switch = CACHING_BY_DEFAULT.get(action)
+    switches = ({switch: "true"} if switch else {}) | inputs
+    return "cache" in action or any("cache" in name and value != "false" for name, value in switches.items())
+
+
 @case
 def actionlint_finds_nothing(home: Path, _: str) -> None:
     # actionlint reads workflows only, so each action becomes a workflow with its inputs, outputs and steps.
@@ -113,8 +135,60 @@ def only_jobs_that_publish_may_write_and_they_wait_for_the_tests(*_: object) -> 
     assert special == {
         "release/publish": ({"contents": "write", "packages": "write"}, ["test", "try"]),
         "release/pypi": ({"id-token": "write"}, "publish"),
-        "release/npm": ({}, "publish"),
+        "release/npm": ({"id-token": "write"}, "publish"),
     }, special
+
+
+@case
+def every_foreign_action_is_pinned_to_a_commit_that_dependabot_moves(*_: object) -> None:
+    # The files are read as text, because the version is in a comment.
+    uses = [use for path in WORKFLOWS + ACTIONS for use in re.findall(r"(?m)^[ -]*uses: *(.*)", path.read_text())]
+    loose = [use for use in uses if not re.fullmatch(r"\./\S+|\S+@[0-9a-f]{40} # v\d+\.\d+\.\d+", use)]
+    assert len(uses) > 10 and not loose, f"not of the form ACTION@COMMIT # vX.Y.Z: {loose}"
+    updates = read_yaml(cache.ROOT / ".github" / "dependabot.yml")["updates"]
+    [watched] = (update["directories"] for update in updates if update["package-ecosystem"] == "github-actions")
+    assert watched == ["/", "/.github/actions/*"], watched
+
+
+@case
+def tests_have_a_cache_and_what_is_published_has_none(*_: object) -> None:
+    cached = {name for name, job in jobs().items() if any(map(restores_a_cache, steps_of(job)))}
+    assert cached == {"test/linux", "test/affected", "test/macos", "test/action"}, cached
+
+
+@case
+def jobs_install_rust_before_a_script_needs_it(*_: object) -> None:
+    for name, job in jobs().items():
+        before_rust = re.split("rustup toolchain install|scripts/toolchain rust", "\n".join(commands(job)))[0]
+        early = re.findall(r"scripts/(?:release|packages|image|lint|gather-release(?!.* --check))", before_rust)
+        assert not early, f"{name} runs {early} without Rust"
+
+
+@case
+def every_shard_of_the_full_tests_runs_each_night(*_: object) -> None:
+    nightly = read_yaml(cache.ROOT / ".github" / "workflows" / "nightly.yml")
+    [schedule], job = nightly["on"]["schedule"], nightly["jobs"]["full"]
+    assert re.fullmatch(r"\d+ \d+ \* \* \*", schedule["cron"]), schedule
+    [step] = (step for step in job["steps"] if step.get("run") == 'scripts/test --full --shard "$SHARD"')
+    assert step["env"]["SHARD"] == "${{ matrix.shard }}/${{ strategy.job-total }}", step
+    shards = [str(number + 1) for number in range(len(job["strategy"]["matrix"]["shard"]))]
+    assert job["strategy"] == {"fail-fast": "false", "matrix": {"shard": shards}}, job["strategy"]
+    assert int(step["timeout-minutes"]) < int(job["timeout-minutes"]) <= 360, "GitHub ends a job after six hours"
+    assert "--privileged" in job["container"]["options"], "suites make namespaces and mounts"
+
+
+@case
+def a_pull_request_runs_the_suites_that_it_touches(*_: object) -> None:
+    job = jobs()["test/affected"]
+    assert job["if"] == "github.event_name == 'pull_request'" and "scripts/test --affected HEAD^1" in commands(job)
+    assert job["container"] == jobs()["nightly/full"]["container"], "the same suites need the same container"
+
+
+@case
+def the_advisories_are_checked_before_a_tag_and_for_it(*_: object) -> None:
+    job = jobs()["test/advisories"]
+    assert "scripts/lint advisories" in commands(job) and not {"if", "continue-on-error"} & set(job), job
+    assert {"push", "pull_request"} <= set(read_yaml(cache.ROOT / jobs()["release/test"]["uses"])["on"])
 
 
 @case

@@ -41,7 +41,7 @@ runs:
         INPUT_VERSION: ${{ inputs.version }}
     - id: cache
       if: steps.choose.outputs.release == ''
-      uses: actions/cache/restore@v5
+      uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ${{ steps.choose.outputs.folder }}
         key: ${{ steps.choose.outputs.key }}
@@ -52,7 +52,7 @@ runs:
         FOLDER: ${{ steps.choose.outputs.folder }}
     # The binary is saved now and not at the job's end, so that a job whose tests fail keeps it too.
     - if: steps.choose.outputs.release == '' && steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v5
+      uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ${{ steps.choose.outputs.folder }}
         key: ${{ steps.choose.outputs.key }}
