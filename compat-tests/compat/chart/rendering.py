@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import subprocess
 import tomllib
 from typing import Any
@@ -38,6 +39,8 @@ WITH_REGISTRY = {"schemaRegistry": {"enabled": True}}
 REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"replicas": 0}, "replicas"),
     ({"replicaCount": 3}, "replicaCount"),
+    # YAML reads an unquoted 1.0 as the number 1, which would name another image.
+    ({"image": {"tag": 1.0}}, "tag"),
     ({"controllers": 2}, "controllers"),
     ({"controllers": 5}, "controllers is 5, and must be at most replicas, which is 3"),
     ({"clusterId": "production"}, "clusterId"),
@@ -101,6 +104,15 @@ def an_image_without_a_registry_is_not_pulled() -> None:
     assert "imagePullPolicy: IfNotPresent" in render(EVERYTHING), "an image of a registry would not be pulled"
 
 
+def the_documented_command_takes_any_tag() -> None:
+    page = (cache.ROOT / "docs" / "kubernetes.md").read_text()
+    [options] = re.findall(r"(?m)^helm install kafka src/packages/chart (.*\$TAG.*)", page)
+    for tag in ("1234", "0", "0123", "20260101120000", "1.10", "12e4567", "true", "v1"):
+        words = shlex.split(options.replace("$REGISTRY", "registry.invalid").replace("$TAG", tag))
+        done = attempt({}, "template", "kafka", *words)
+        assert f'image: "registry.invalid/ottla:{tag}"' in done.stdout, f"TAG={tag}: {done.stderr}"
+
+
 def one_value_adds_the_schema_registry_to_the_pods_and_the_service() -> None:
     # `helm upgrade --reuse-values` of an older release has no such key.
     assert "8081" not in render({}) + render({"schemaRegistry": None}), "the registry is on by default"
@@ -122,6 +134,7 @@ CASES = [
     the_version_is_that_of_the_workspace,
     the_cluster_id_depends_on_the_release_alone,
     an_image_without_a_registry_is_not_pulled,
+    the_documented_command_takes_any_tag,
     one_value_adds_the_schema_registry_to_the_pods_and_the_service,
     bad_values_are_refused_by_name,
 ]

@@ -17,7 +17,7 @@ clusterDomain: cluster.local
 image:
   # Build the image, push it to your registry, and name it here.
   repository: ottla
-  # If empty, the chart's appVersion.
+  # If empty, the chart's appVersion. A tag that looks like a number needs quotes, or --set-string.
   tag: ""
   # If empty: IfNotPresent, but Never for a name without a slash, which a public registry could resolve to anything.
   pullPolicy: ""
