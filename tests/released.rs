@@ -3,10 +3,13 @@
 //! `tests/released/NAME.tar.gz` holds directories that the binary of release NAME wrote: a single node's and those of a cluster of
 //! three, each stopped cleanly and killed. `scripts/keep-release` makes such an archive: it runs the ignored test below, which has the
 //! binary serve and fills it by [`fill`]. [`check`] knows what has to be there. All releases but the first also have
-//! the directories of [`secured`]. [`peer`] holds the bytes between nodes.
+//! the directories of [`secured`]. Since format version 3 there are those of [`schemas`] and [`tiered`], and a cluster that has taken
+//! over Kafka's metadata logs. [`peer`] holds the bytes between nodes.
 
 mod peer;
+mod schemas;
 mod secured;
+mod tiered;
 
 use crate::client::Client;
 use crate::fixture::*;
@@ -71,6 +74,12 @@ fn config(client: &mut Client, kind: i8, name: &str, key: &str) -> String {
         .with_configuration_keys(Some(vec![s(key)]));
     let response = client.call(&DescribeConfigsRequest::default().with_resources(vec![resource]), 4);
     response.results[0].configs[0].value.as_ref().unwrap().to_string()
+}
+
+fn delete_records(client: &mut Client, topic: &str, before: i64) {
+    let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(before);
+    let topic = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
+    client.call(&DeleteRecordsRequest::default().with_timeout_ms(10_000).with_topics(vec![topic]), 2);
 }
 
 fn commit(client: &mut Client, group: &str, topic: &str, offset: i64) {
@@ -165,9 +174,7 @@ fn fill(client: &mut Client) {
     create_replicated(client, "started", 1, 1, &[KEPT]);
     produce(client, "started", batch_at(TIME, &["a", "b", "c"]));
     produce(client, "started", batch_at(TIME, &["d"]));
-    let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(3);
-    let topic = DeleteRecordsTopic::default().with_name(name("started")).with_partitions(vec![partition]);
-    client.call(&DeleteRecordsRequest::default().with_timeout_ms(10_000).with_topics(vec![topic]), 2);
+    delete_records(client, "started", 3);
     create_replicated(client, "idempotent", 1, 1, &[KEPT]);
     let (producer, epoch) = producer_id(client);
     for sequence in 0..5 {
@@ -291,6 +298,11 @@ pub fn options(dir: &Path, settings: &[String]) -> Options {
     Options { environment, ..Broker::options(dir, &settings) }
 }
 
+fn options_with_registry(dir: &Path) -> Options {
+    let schema_registry_file = Some(dir.join(schemas::URL_FILE));
+    Options { schema_registry: Some("0".to_owned()), schema_registry_file, ..options(dir, &[]) }
+}
+
 pub fn free_ports() -> [u16; 3] {
     let listeners = NODES.map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
     listeners.map(|listener| listener.local_addr().unwrap().port())
@@ -312,6 +324,10 @@ fn archives() -> Vec<PathBuf> {
     files.filter(|path| path.extension().is_some_and(|ending| ending == "gz")).collect()
 }
 
+fn has_format_3(archive: &Path) -> bool {
+    !archive.ends_with(FIRST_RELEASE) && !archive.ends_with(LAST_WITH_TIERED_TOPICS)
+}
+
 pub fn unpack(archive: &Path) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status().unwrap().success());
@@ -330,7 +346,8 @@ fn a_node_of_every_release_opens_whole() {
         for end in ["stopped", "killed"] {
             // What is produced now lies in the future of the node's clock.
             let settings = [format!("log.message.timestamp.after.max.ms={}", i64::MAX)];
-            start_three_times(&dir.path().join(end), &settings, |broker, round| check(&mut broker.connect(), round));
+            let home = &dir.path().join(end);
+            start_three_times(home, || options(home, &settings), |broker, round| check(&mut broker.connect(), round));
         }
     }
 }
@@ -343,17 +360,35 @@ fn transactions_groups_acls_and_tokens_of_a_release_go_on() {
         let dir = unpack(&archive);
         for end in ["secured-stopped", "secured-killed"] {
             let check = |broker: &Broker, round| secured::check(broker.address, round);
-            start_three_times(&dir.path().join(end), &secured::settings(), check);
+            let home = &dir.path().join(end);
+            start_three_times(home, || options(home, &secured::settings()), check);
+        }
+    }
+}
+
+#[test]
+fn schemas_and_tiered_topics_of_a_release_go_on() {
+    let archives: Vec<_> = archives().into_iter().filter(|archive| has_format_3(archive)).collect();
+    assert!(!archives.is_empty());
+    for archive in archives {
+        let dir = unpack(&archive);
+        for end in ["stopped", "killed"] {
+            let home = &dir.path().join(format!("schemas-{end}"));
+            start_three_times(home, || options_with_registry(home), |_, round| schemas::check(home, round));
+
+            let home = &dir.path().join(format!("tiered-{end}"));
+            let check = |broker: &Broker, round| tiered::check(home, broker.address, round);
+            start_three_times(home, || options(home, &tiered::settings(home)), check);
         }
     }
 }
 
 /// Starts a node an hour after its directory was written, since producers, offsets and tokens expire.
-fn start_three_times(home: &Path, settings: &[String], check: impl Fn(&Broker, i32)) {
+fn start_three_times(home: &Path, options: impl Fn() -> Options, check: impl Fn(&Broker, i32)) {
     let written_ms = 1000 * std::fs::metadata(data(home, "meta.properties")).unwrap().mtime();
     for round in 0..3 {
         let clock = Some(Arc::new(MovableClock::starting_at(written_ms + 3_600_000)));
-        let broker = Broker::of(Options { clock, ..options(home, settings) });
+        let broker = Broker::of(Options { clock, ..options() });
         check(&broker, round);
         broker.stop();
     }
@@ -366,7 +401,8 @@ fn a_cluster_of_every_release_opens_whole() {
     }
     for archive in archives() {
         let dir = unpack(&archive);
-        for end in ["cluster-stopped", "cluster-killed"] {
+        let inherited = ["inherited-stopped", "inherited-killed"].into_iter().filter(|_| has_format_3(&archive));
+        for end in ["cluster-stopped", "cluster-killed"].into_iter().chain(inherited) {
             for _ in 0..2 {
                 let brokers = start_cluster(NODES.map(|id| dir.path().join(end).join(format!("{id}"))));
                 check_cluster(&brokers);
@@ -378,6 +414,15 @@ fn a_cluster_of_every_release_opens_whole() {
 }
 
 /// Without raft's files the directories are what Kafka leaves.
+fn remove_raft_files(homes: &[PathBuf]) {
+    for home in homes {
+        let files = std::fs::read_dir(data(home, "__cluster_metadata-0")).unwrap().map(|entry| entry.unwrap().path());
+        for file in files.filter(|file| file.extension().is_some_and(|ending| ending == "raft")) {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+}
+
 #[test]
 fn a_quorum_with_metadata_logs_alone_is_taken_over() {
     if std::env::var_os("OTTLA_ORACLE").is_some() {
@@ -385,12 +430,7 @@ fn a_quorum_with_metadata_logs_alone_is_taken_over() {
     }
     let dir = unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(LAST_WITH_TIERED_TOPICS));
     let homes = NODES.map(|id| dir.path().join(format!("cluster-stopped/{id}")));
-    for home in &homes {
-        let files = std::fs::read_dir(data(home, "__cluster_metadata-0")).unwrap().map(|entry| entry.unwrap().path());
-        for file in files.filter(|file| file.extension().is_some_and(|ending| ending == "raft")) {
-            std::fs::remove_file(file).unwrap();
-        }
-    }
+    remove_raft_files(&homes);
     let brokers = start_cluster(homes);
     check_cluster(&brokers);
     let stopping: Vec<_> = brokers.into_iter().map(|b| std::thread::spawn(move || b.stop())).collect();
@@ -405,12 +445,27 @@ struct Released {
 
 impl Released {
     fn start(binary: &str, dir: &Path, settings: &[String]) -> Released {
-        let options = options(dir, settings);
+        Released::of(binary, dir, options(dir, settings))
+    }
+
+    fn start_cluster(binary: &str, homes: &[PathBuf; 3]) -> [Released; 3] {
+        let ports = free_ports();
+        std::thread::scope(|scope| {
+            let start =
+                |id: usize| scope.spawn(move || Released::start(binary, &homes[id - 1], &of_cluster(id, ports)));
+            NODES.map(start).map(|starting| starting.join().unwrap())
+        })
+    }
+
+    fn of(binary: &str, dir: &Path, options: Options) -> Released {
         let ready = dir.join("ready");
         let mut command = Command::new(binary);
         command.arg(options.properties.unwrap()).arg("--ready-file").arg(&ready).envs(options.environment);
         for setting in options.overrides {
             command.arg("--override").arg(setting);
+        }
+        if let Some((port, file)) = options.schema_registry.zip(options.schema_registry_file) {
+            command.args(["--schema-registry", &port, "--schema-registry-file"]).arg(file);
         }
         let process = command.stdout(Stdio::null()).spawn().unwrap();
         let mut address = None;
@@ -418,12 +473,25 @@ impl Released {
             address = std::fs::read_to_string(&ready).ok().and_then(|text| text.trim().parse().ok());
             address.is_some()
         });
+        std::fs::remove_file(ready).unwrap();
         Released { process, address: address.unwrap() }
     }
 
     fn end(mut self, signal: &str) {
         assert!(Command::new("kill").args([signal, &self.process.id().to_string()]).status().unwrap().success());
         self.process.wait().unwrap();
+    }
+
+    fn end_cluster(nodes: [Released; 3], signal: &'static str) {
+        let ending = nodes.map(|node| std::thread::spawn(move || node.end(signal)));
+        ending.into_iter().for_each(|thread| thread.join().unwrap());
+    }
+}
+
+impl Drop for Released {
+    /// Ends the node of a test that has failed.
+    fn drop(&mut self) {
+        let _ = self.process.kill();
     }
 }
 
@@ -441,16 +509,14 @@ fn keep_a_release() {
         secured::fill(node.address);
         node.end(signal);
 
-        let ports = free_ports();
-        let home = dir.path().join(format!("cluster-{end}"));
-        let start = |id: usize| {
-            let (binary, dir, settings) = (binary.clone(), home.join(format!("{id}")), of_cluster(id, ports));
-            std::thread::spawn(move || Released::start(&binary, &dir, &settings))
-        };
-        let nodes = NODES.map(start).map(|starting| starting.join().unwrap());
+        let homes = NODES.map(|id| dir.path().join(format!("cluster-{end}/{id}")));
+        let nodes = Released::start_cluster(&binary, &homes);
         fill_cluster(&mut Client::connect(nodes[0].address));
-        let ending = nodes.map(|node| std::thread::spawn(move || node.end(signal)));
-        ending.into_iter().for_each(|thread| thread.join().unwrap());
+        Released::end_cluster(nodes, signal);
+
+        if has_format_3(Path::new(&archive)) {
+            keep_format_3(&binary, dir.path(), end, signal);
+        }
     }
     if archive.ends_with(LAST_WITH_TIERED_TOPICS) {
         let settings = ["remote.log.storage.system.enable=true".to_owned()];
@@ -464,6 +530,32 @@ fn keep_a_release() {
     }
     // Sparse: the indexes of a killed node are mostly holes.
     let mut tar = Command::new("tar");
-    tar.arg("-C").arg(dir.path()).args(["--exclude=ready", "--exclude=server.properties", "-Sczf", &archive, "."]);
-    assert!(tar.status().unwrap().success());
+    tar.arg("-C").arg(dir.path()).args(["--exclude=server.properties", "--exclude", schemas::URL_FILE]);
+    assert!(tar.args(["-Sczf", &archive, "."]).status().unwrap().success());
+}
+
+fn keep_format_3(binary: &str, dir: &Path, end: &str, signal: &'static str) {
+    let home = &dir.join(format!("schemas-{end}"));
+    let node = Released::of(binary, home, options_with_registry(home));
+    schemas::fill(home);
+    node.end(signal);
+
+    // One of the two stores has compressed objects, which have another layout.
+    let home = &dir.join(format!("tiered-{end}"));
+    let mut settings = tiered::settings(home);
+    settings.push(format!("rsm.config.compression.enabled={}", end == "killed"));
+    let node = Released::start(binary, home, &settings);
+    tiered::fill(home, node.address);
+    node.end(signal);
+
+    let homes = NODES.map(|id| dir.join(format!("inherited-{end}/{id}")));
+    let nodes = Released::start_cluster(binary, &homes);
+    fill_cluster(&mut Client::connect(nodes[0].address));
+    Released::end_cluster(nodes, "-TERM");
+    remove_raft_files(&homes);
+    // Beside a `quorum-state` that Ottla has written, raft's files count as lost.
+    for home in &homes {
+        std::fs::remove_file(data(home, "__cluster_metadata-0/quorum-state")).unwrap();
+    }
+    Released::end_cluster(Released::start_cluster(binary, &homes), signal);
 }

@@ -10,9 +10,9 @@ use ottla_broker::boot::Options;
 use std::time::Duration;
 
 /// However busy the machine is, markers are written within this.
-const PATIENT: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
-const COMMIT: bool = true;
-const ABORT: bool = false;
+pub const PATIENT: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
+pub const COMMIT: bool = true;
+pub const ABORT: bool = false;
 
 /// Writes to partition 0 of "t", with `transaction.version` 2.
 pub struct Producer {
@@ -33,7 +33,10 @@ impl Producer {
     }
 
     pub fn next(broker: &Broker) -> Producer {
-        let mut client = broker.connect();
+        Producer::on(broker.connect())
+    }
+
+    pub fn on(mut client: Client) -> Producer {
         let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id().0);
         wait_for("a coordinator", || client.call(&find, 3).error_code == 0);
         let mut producer = Producer { client, id: -1, epoch: -1, sequence: 0 };

@@ -10,7 +10,7 @@ use ottla_core::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ottla_core::controller::requests::*;
 use ottla_core::controller::voters::{AddVoter, RemoveVoter};
 use ottla_core::controller::wire::{
-    Answer, Greeting, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
+    Answer, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
 };
 use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
@@ -19,6 +19,10 @@ use ottla_core::raft::checkpoint::SnapshotId;
 use ottla_core::raft::snapshot;
 use ottla_core::raft::voters::Voter;
 use ottla_core::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, Standing};
+use ottla_protocol::audit::Side;
+use ottla_protocol::messages::BrokerHeartbeatRequest;
+use ottla_protocol::own_tag;
+use ottla_registry::call::{Call, Reply, Sender};
 use raft::eraftpb::{Entry, EntryType};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -321,6 +325,33 @@ fn raft_messages() -> Vec<(String, PeerMessage)> {
     requests.into_iter().chain(responses).enumerate().map(message).collect()
 }
 
+fn own_fields() -> [(&'static str, OwnFields); 2] {
+    let all = OwnFields {
+        authorizer: Some(text("settings")),
+        has_same_authorizer: true,
+        full_log_dirs: vec![DIRECTORY],
+        made_anew: Some(BTreeSet::from([(TOPIC_ID, 1)])),
+        offset: Some(9),
+        message: Some(text("why")),
+    };
+    [("tag/all", all), ("tag/default", OwnFields::default())]
+}
+
+/// The body of a BrokerHeartbeat with these fields in Ottla's tag.
+fn tagged_heartbeat(fields: &OwnFields) -> Bytes {
+    let body = bytes_of(|to| BrokerHeartbeatRequest::default().encode(to, 2).unwrap());
+    own_tag::with(BrokerHeartbeatRequest::API_KEY, 2, Side::Request, &body, &fields.encode()).unwrap().freeze()
+}
+
+fn schema_calls() -> [(String, (Sender, Call)); 2] {
+    let call = Call { method: text("POST"), target: text("/subjects/s?normalize=true"), body: Bytes::from("{\n}") };
+    [Sender::Broker, Sender::Port].map(|sender| (format!("schemas/call/{sender:?}"), (sender, call.clone())))
+}
+
+fn schema_reply() -> Reply {
+    Reply { status: 404, body: Bytes::from("{}") }
+}
+
 fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
     let mut out = BytesMut::new();
     write(&mut out);
@@ -345,8 +376,13 @@ fn written() -> BTreeMap<String, Bytes> {
     let question = |(name, it): (String, Question)| (format!("question/{name}"), bytes_of(|to| it.encode(to).unwrap()));
     let answer = |(name, it): (String, Answer)| (format!("answer/{name}"), bytes_of(|to| it.encode(to).unwrap()));
     let raft = |(name, it): (String, PeerMessage)| (format!("raft/{name}"), bytes_of(|to| it.encode(to)));
-    let questions = questions().into_iter().map(question);
-    questions.chain(answers().into_iter().map(answer)).chain(raft_messages().into_iter().map(raft)).collect()
+    let mut all: BTreeMap<_, _> = questions().into_iter().map(question).collect();
+    all.extend(answers().into_iter().map(answer));
+    all.extend(raft_messages().into_iter().map(raft));
+    all.extend(own_fields().map(|(name, fields)| (text(name), tagged_heartbeat(&fields))));
+    all.extend(schema_calls().map(|(name, (sender, call))| (name, call.encode(sender).into())));
+    all.insert(text("schemas/reply"), bytes_of(|to| schema_reply().encode(to)));
+    all
 }
 
 #[test]
@@ -385,6 +421,14 @@ fn every_message_of_the_release_is_read_as_what_it_was() {
         let read = Answer::decode(&recorded[&format!("answer/{name}")]).unwrap();
         assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| answer.encode(to).unwrap()), "{name}");
     }
+    for (name, fields) in own_fields() {
+        let tag = own_tag::find(BrokerHeartbeatRequest::API_KEY, 2, Side::Request, &recorded[name]).unwrap();
+        assert_eq!(OwnFields::decode(tag), Ok(fields), "{name}");
+    }
+    for (name, call) in schema_calls() {
+        assert_eq!(Call::decode(&recorded[&name]), Some(call), "{name}");
+    }
+    assert_eq!(Reply::decode(recorded["schemas/reply"].clone()), Some(schema_reply()));
 }
 
 #[test]

@@ -1,0 +1,110 @@
+//! The directory of a node with a schema registry: each type of schema, references, settings, and both kinds of deletion.
+//!
+//! `answers.json` beside the data has what the release answered. Records name their schema by id or GUID, so these and the
+//! schemas' texts must never change.
+
+use crate::admin_listener::send;
+use crate::fixture::wait_for;
+use serde_json::{Map, Value, json};
+use std::path::Path;
+
+/// The file, in a node's home, that has the registry's URL.
+pub const URL_FILE: &str = "registry-url";
+const ANSWERS_FILE: &str = "answers.json";
+/// The id of the schema that was deleted permanently. No schema has a higher one.
+const HIGHEST_ID: i32 = 8;
+
+/// The status and the body of the answer.
+fn call(home: &Path, method: &str, path: &str, body: Option<&Value>) -> (u16, Value) {
+    let url = std::fs::read_to_string(home.join(URL_FILE)).unwrap();
+    let address = url.trim().strip_prefix("http://").unwrap();
+    let body = body.map(Value::to_string).unwrap_or_default();
+    let headers = format!("Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
+    let answer = send(address.parse().unwrap(), &format!("{method} {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}"));
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    (head.split(' ').nth(1).unwrap().parse().unwrap(), serde_json::from_str(body).unwrap())
+}
+
+fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value {
+    let (status, answer) = call(home, method, path, body);
+    assert_eq!(status, 200, "{method} {path}: {answer}");
+    answer
+}
+
+/// Returns the schema's id.
+fn register(home: &Path, subject: &str, schema: &Value) -> Value {
+    ok(home, "POST", &format!("/subjects/{subject}/versions"), Some(schema))["id"].take()
+}
+
+fn avro(name: &str, fields: Value) -> Value {
+    json!({ "schema": json!({ "type": "record", "name": name, "fields": fields }).to_string() })
+}
+
+/// Subjects and schemas, in the order of their ids.
+fn live_schemas() -> [(&'static str, Value); 6] {
+    let item = json!({ "name": "item", "type": "string" });
+    let mut invoice = avro("Invoice", json!([{ "name": "order", "type": "Order" }]));
+    invoice["references"] = json!([{ "name": "Order", "subject": "orders-value", "version": 1 }]);
+    let customer = r#"syntax = "proto3"; message Customer { string name = 1; }"#;
+    let visit = r#"syntax = "proto3"; import "customer.proto"; message Visit { Customer by = 1; }"#;
+    let imports = json!([{ "name": "customer.proto", "subject": "customer.proto", "version": 1 }]);
+    let click = r#"{"type":"object","properties":{"x":{"type":"integer"}},"additionalProperties":false}"#;
+    [
+        ("orders-value", avro("Order", json!([item]))),
+        ("orders-value", avro("Order", json!([item, { "name": "count", "type": "int", "default": 1 }]))),
+        ("invoices-value", invoice),
+        ("customer.proto", json!({ "schemaType": "PROTOBUF", "schema": customer })),
+        ("visits-value", json!({ "schemaType": "PROTOBUF", "schema": visit, "references": imports })),
+        ("clicks-value", json!({ "schemaType": "JSON", "schema": click })),
+    ]
+}
+
+/// Stores everything that [`check`] looks for.
+pub fn fill(home: &Path) {
+    let deleted = [("soft", avro("Soft", json!([]))), ("permanent", avro("Permanent", json!([])))];
+    for (id, (subject, schema)) in (1..).zip(live_schemas().into_iter().chain(deleted)) {
+        assert_eq!(register(home, subject, &schema), id);
+    }
+    for path in ["/subjects/soft", "/subjects/permanent", "/subjects/permanent?permanent=true"] {
+        ok(home, "DELETE", path, None);
+    }
+    ok(home, "PUT", "/config", Some(&json!({ "compatibility": "NONE" })));
+    ok(home, "PUT", "/config/orders-value", Some(&json!({ "compatibility": "FULL" })));
+    ok(home, "PUT", "/mode/frozen", Some(&json!({ "mode": "READONLY" })));
+
+    let mut paths = Vec::from(["/config", "/config/orders-value", "/mode/frozen"].map(str::to_owned));
+    paths.push("/subjects/orders-value/versions/1/referencedby".to_owned());
+    paths.push("/subjects/soft/versions?deleted=true".to_owned());
+    paths.extend((1..HIGHEST_ID).map(|id| format!("/schemas/ids/{id}")));
+    for (subject, _) in live_schemas() {
+        let latest = format!("/subjects/{subject}/versions/latest");
+        paths.push(format!("/schemas/guids/{}", ok(home, "GET", &latest, None)["guid"].as_str().unwrap()));
+        paths.push(latest);
+    }
+    let answers: Map<_, _> = paths.iter().map(|path| (path.clone(), ok(home, "GET", path, None))).collect();
+    std::fs::write(home.join(ANSWERS_FILE), Value::from(answers).to_string()).unwrap();
+}
+
+/// Checks that everything of [`fill`] is there, and that the registry goes on. `round` counts the earlier calls.
+pub fn check(home: &Path, round: i32) {
+    wait_for("the registry", || call(home, "GET", "/subjects", None).0 == 200);
+    let answers: Map<String, Value> = serde_json::from_slice(&std::fs::read(home.join(ANSWERS_FILE)).unwrap()).unwrap();
+    assert!(answers.len() > HIGHEST_ID as usize);
+    for (path, released) in answers {
+        let mut today = ok(home, "GET", &path, None);
+        // A later release may add fields.
+        if let Some(fields) = today.as_object_mut() {
+            fields.retain(|name, _| released.get(name).is_some());
+        }
+        assert_eq!(today, released, "{path}");
+    }
+    for (id, (subject, schema)) in (1..).zip(live_schemas()) {
+        assert_eq!(register(home, subject, &schema), id, "a serializer that starts again gets the id that it had");
+    }
+    for path in ["/subjects/soft/versions", "/subjects/permanent/versions?deleted=true"] {
+        assert_eq!(call(home, "GET", path, None).0, 404, "{path}");
+    }
+    let new = avro(&format!("New{round}"), json!([]));
+    assert_eq!(call(home, "POST", "/subjects/orders-value/versions", Some(&new)).0, 409);
+    assert_eq!(register(home, "new", &new), HIGHEST_ID + 1 + round, "no id is given twice");
+}
