@@ -66,7 +66,7 @@ def environment(target: str) -> dict[str, str]:
     """No path, time or flag of this machine gets into the binary."""
     sysroot = Path(subprocess.check_output(["rustc", "--print", "sysroot"], text=True).strip())
     if not (sysroot / "lib" / "rustlib" / target).is_dir():
-        cache.command(["rustup", "target", "add", target], tries=3)
+        cache.command(["rustup", "target", "add", "--toolchain", sysroot.name, target], tries=3)
     # The sources must be unpacked before their place is known.
     cache.command(["cargo", "fetch", "--locked", "--target", target], tries=3, cwd=cache.ROOT)
     home = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")

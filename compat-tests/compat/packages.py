@@ -126,10 +126,9 @@ def main(only: list[str] | None) -> int:
     if unknown := set(only or []) - set(USES):
         raise SystemExit(f"no such package: {', '.join(unknown)}; there are {', '.join(USES)}")
     report = summary.Report("packages")
-    is_full = os.environ.get("OTTLA_TEST_SIZE") == "full"
     with first_use.programs("franz-go") as users:
-        # cargo compiles everything once more.
-        for name in only or [name for name in USES if name != "cargo" or is_full]:
+        # cargo compiles everything once more, so it is a suite of its own.
+        for name in only or [name for name in USES if name != "cargo"]:
             if name == "debian" and (why := why_no_debian()):
                 report.skip(name, why)
             else:
