@@ -174,7 +174,18 @@ fn environment() -> Vec<(String, String)> {
     std::env::vars_os().filter_map(|(k, v)| Some((k.into_string().ok()?, v.into_string().ok()?))).collect()
 }
 
+/// Makes a panic end the process in the tests' build too, as `panic = "abort"` does in a release. Otherwise a broken
+/// invariant would end one task, and a client's retry would hide it.
+fn abort_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
+}
+
 fn main() -> ExitCode {
+    abort_on_panic();
     if let Some(code) = scripts::run_if_called() {
         return code;
     }
