@@ -4,8 +4,9 @@
 //! three, each stopped cleanly and killed. `scripts/keep-release` makes such an archive: it runs the ignored test below, which has the
 //! binary serve and fills it by [`fill`]. [`check`] knows what has to be there. All releases but the first also have
 //! the directories of [`secured`]. Since format version 3 there are those of [`schemas`] and [`tiered`], and a cluster that has taken
-//! over Kafka's metadata logs. [`peer`] holds the bytes between nodes.
+//! over Kafka's metadata logs. [`peer`] holds the bytes between nodes, and [`notes`] those of short-lived files.
 
+mod notes;
 mod peer;
 mod schemas;
 mod secured;
