@@ -118,7 +118,8 @@ def stand_in(scratch: Path, has_rust: bool) -> list[str | Path]:
         rustup = shutil.which("rustup")
         assert rustup, "--from-source needs rustup"
         places[toolchain] = f"usr/local/rustup/toolchains/{toolchain.name}"
-        places |= {Path(rustup).with_name(name): f"usr/local/cargo/bin/{name}" for name in ("rustup", "cargo", "rustc")}
+        proxy = Path(rustup).resolve()
+        places |= {proxy.with_name(name): f"usr/local/cargo/bin/{name}" for name in ("rustup", "cargo", "rustc")}
         variables += ["RUSTUP_HOME=/usr/local/rustup", "CARGO_HOME=/usr/local/cargo"]
         variables += [f"RUSTUP_TOOLCHAIN={toolchain.name}"]
     with tarfile.open(archive, "a") as root:

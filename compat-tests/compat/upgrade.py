@@ -2,12 +2,13 @@
 was acknowledged and read). Nothing new is used meanwhile, so every release opens what this build has written. Then it moves for
 good, and its features are raised. Transactions among brokers that are not alike are in mixed.py.
 
-At gate size one of the three nodes moves back, and only the first release is tried, which differs most; with $OTTLA_UPGRADE=full all
+At gate size one of the three nodes moves back, and only the first and the last release are tried; with $OTTLA_UPGRADE=full all
 nodes and releases are. The binary of a release is built once, from the history.
 """
 
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -38,6 +39,11 @@ def released_binary(commit: str, optimised: bool = True) -> Path:
         archive = subprocess.run(["git", "-C", cache.ROOT, "archive", commit], stdout=subprocess.PIPE, check=True).stdout
         # -m: as new files. With the commit's times cargo would take what was built of today's sources for theirs.
         subprocess.run(["tar", "-x", "-m", "-C", source], input=archive, check=True)
+        if not optimised:
+            # With today's profiles for the libraries, and none of its own crates optimised, it compiles in a fraction of the time.
+            manifest, mark = source / "Cargo.toml", "[profile.dev]"
+            profiles = re.sub(r"(?m)^ottla-.*\n", "", (cache.ROOT / "Cargo.toml").read_text().partition(mark)[2])
+            manifest.write_text(manifest.read_text().partition(mark)[0] + mark + profiles)
         # Libraries that both use are built already.
         for own in [*workspace.TARGET.glob(profile), *workspace.TARGET.glob(f"*/{profile}")]:
             shutil.copytree(own, target / own.relative_to(workspace.TARGET), symlinks=True,
@@ -105,7 +111,7 @@ def main():
     print(f"seed {seed}", flush=True)
     today = nodes.ottla_binary()
     full = os.environ.get("OTTLA_UPGRADE") == "full"
-    wanted = RELEASES if full else RELEASES[:1]
+    wanted = RELEASES if full else [RELEASES[0], RELEASES[-1]]
     releases = [release for release in wanted if is_known(release)]
     for release in wanted:
         if release not in releases:

@@ -68,6 +68,8 @@ class Notices(unittest.TestCase):
         self.assertEqual((done.stdout, done.stderr), (text, ""))
         self.assertEqual(self.without_cargo("--target", LINUX, "--check", binary).returncode, 0)
         self.assertEqual(self.without_cargo("--target", MACOS, "--check", binary).returncode, 1)
+        binary.with_name("THIRD-PARTY-NOTICES").write_text(text[:-40])
+        self.assertEqual(self.without_cargo("--target", LINUX, "--check", binary).returncode, 1)
 
     def test_without_cargo_a_package_gets_a_warning_and_a_release_fails(self):
         done = self.without_cargo("--target", LINUX, "--binary", self.folder("ottla") / "ottla")
