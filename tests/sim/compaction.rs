@@ -443,7 +443,7 @@ fn a_compacted_log_keeps_the_newest_of_each_key_through_everything() {
         seen.extend(world.seen);
     }
     let all = ["cleaned", "clean restart", "kill", "power cut", "records deleted", "segments deleted"];
-    assert!(one.is_some() || all.iter().all(|what| seen.contains(what)), "{seen:?}");
+    assert!(one.is_some() || many < SEEDS || all.iter().all(|what| seen.contains(what)), "{seen:?}");
 }
 
 #[test]

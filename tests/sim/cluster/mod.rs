@@ -231,6 +231,7 @@ fn find(load: Load, bugs: &[(Bug, u64)]) {
             .find_map(|seed| Some((seed, run(load, seed, Some(bug)).failure?)))
         {
             Some((seed, failure)) => {
+                assert_eq!(run(load, seed, None).failure, None, "seed {seed} fails without {bug:?} too");
                 println!("{bug:?}: seed {seed}: {}", failure.chars().take(200).collect::<String>())
             }
             None => missed.push(bug),
