@@ -101,8 +101,8 @@ def shard_argument(text: str) -> tuple[int, int]:
 
 
 def jobs_for(cores: int, memory_bytes: int) -> int:
-    """Even the smallest machine runs two suites, because most of them wait much of their time."""
-    return max(2, min(cores, memory_bytes // BYTES_PER_SUITE, JOBS_MAX))
+    """One more than the cores, because most suites wait much of their time."""
+    return max(2, min(cores + 1, memory_bytes // BYTES_PER_SUITE, JOBS_MAX))
 
 
 def container_limit(name: str) -> list[int]:

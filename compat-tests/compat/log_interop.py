@@ -25,7 +25,7 @@ def kafka_reads_ours(report: summary.Report, jvm: tools.ToolJvm) -> None:
         report.check("the log has several segments", len(segments) > 1, f"{len(segments)}")
         for segment in segments:
             ran = jvm.run("kafka-dump-log", ["--deep-iteration", "--files", str(segment)])
-            complaints = oracles.COMPLAINTS.findall(ran.out + ran.err)
+            complaints = oracles.complaints(ran)
             report.check(f"Kafka reads {segment.name}", ran.exit == 0 and not complaints, f"{complaints} {ran.err}")
 
 

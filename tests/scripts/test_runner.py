@@ -169,7 +169,7 @@ class Runner(Checkout):
 
     def test_jobs_follow_cores_and_memory(self):
         jobs_for = runpy.run_path(str(ROOT / "scripts" / "planning.py"))["jobs_for"]
-        for cores, gib, jobs in ((1, 1, 2), (2, 64, 2), (4, 16, 4), (16, 10, 3), (64, 256, 8)):
+        for cores, gib, jobs in ((1, 1, 2), (2, 64, 3), (4, 16, 5), (16, 10, 3), (64, 256, 8)):
             self.assertEqual(jobs_for(cores, gib << 30), jobs)
 
     def test_a_list_runs_and_installs_nothing(self):
