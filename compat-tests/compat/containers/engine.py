@@ -5,6 +5,7 @@ machine's firewall and engine are not touched, and when the first process ends, 
 """
 
 import contextlib
+import fcntl
 import os
 import shutil
 import subprocess
@@ -70,6 +71,15 @@ def build_image(path: Path) -> None:
     cache.command([cache.ROOT / "scripts" / "image", "--binary", shipped.binary(), "--output", path])
 
 
+@contextlib.contextmanager
+def one_engine_at_a_time() -> Iterator[None]:
+    """A suite that ends would remove the control groups and the mount point of another suite's engine."""
+    with open(cache.directory() / "engine.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+@one_engine_at_a_time()
 def isolated(directory: Path, *arguments: str) -> int:
     """Runs this package's __main__ in new namespaces."""
     # Nothing of the caller's may name another engine, or a way out.
