@@ -6,7 +6,7 @@ import signal
 import sys
 import traceback
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from .. import summary
 from . import figures
@@ -15,13 +15,19 @@ from .stage import Stage
 # The longest first.
 MODULES = ["cluster", "clients", "security", "topic", "limits", "options", "levels", "changes", "routes"]
 SIDE_BY_SIDE = 4
+# In the tests' build this case takes seconds of CPU time, which beside the others can outlast the registry's time-out.
+ALONE = "limits: a_comparison_that_takes_too_many_steps_is_refused"
 
 
 def main(only: str) -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     report, pool = summary.Report("schema-registry"), ThreadPoolExecutor(SIDE_BY_SIDE)
     try:
-        runs = {name: pool.submit(run, case) for name, case in cases().items() if re.search(only, name)}
+        chosen = {name: case for name, case in cases().items() if re.search(only, name)}
+        runs = {name: pool.submit(run, case) for name, case in chosen.items() if name != ALONE}
+        if ALONE in chosen:
+            wait(runs.values())
+            runs[ALONE] = pool.submit(run, chosen[ALONE])
         for name, future in runs.items():
             error = future.exception()
             report.check(name, not error, "".join(traceback.format_exception(error)[3:]) if error else "")
