@@ -114,6 +114,7 @@ impl Log {
             last_flush_mono_ms: now.mono_ms,
             end_at_last_retention: -1,
             epochs: Arc::new(loaded.epochs),
+            lost: Arc::default(),
             producers: loaded.producers,
             tail: Arc::default(),
             cache: params.cache.clone(),

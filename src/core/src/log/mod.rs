@@ -40,6 +40,7 @@ mod index_check;
 mod invariants;
 mod last_batches;
 pub mod load;
+mod lost;
 pub mod moving;
 pub mod producers;
 mod reader;
@@ -79,6 +80,7 @@ pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
 pub use files::{file_name, offset_of_name};
 pub use flush::{FlushRequest, FlushToken};
 pub use load::OpenParams;
+pub use lost::LostOffsets;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
 pub use tail::TailCache;
@@ -157,6 +159,7 @@ pub struct Log {
     /// The log end offset at the last retention pass: a log that has not grown since is idle.
     end_at_last_retention: i64,
     epochs: Arc<EpochCache>,
+    lost: Arc<LostOffsets>,
     producers: ProducerStateManager,
     tail: Arc<Tail>,
     cache: Arc<TailCache>,
@@ -311,6 +314,7 @@ impl Log {
             high_watermark: self.high_watermark,
             last_stable_offset: self.last_stable_offset(),
             epochs: self.epochs.clone(),
+            lost: self.lost.clone(),
         });
         self.snapshot = Some(snapshot.clone());
         snapshot

@@ -27,6 +27,7 @@ impl Log {
         // Kafka raises the recovery point too. But a crash may bring an older start back, and what lies between has
         // perhaps not been flushed.
         self.log_start_offset = offset;
+        self.forget_lost(0..offset);
         tracing::info!("[UnifiedLog partition={}] Incremented log start offset to {offset}", self.label);
         self.producers.on_log_start_incremented(offset);
         self.snapshot = None;

@@ -5,6 +5,7 @@
 
 use super::epochs::{EpochCache, OffsetAndEpoch};
 use super::error::{ReadError, StorageError};
+use super::lost::LostOffsets;
 use super::segment::Segment;
 use super::tail::Tail;
 use super::txn_index::AbortedTxn;
@@ -36,6 +37,8 @@ pub struct LogSnapshot {
     pub last_stable_offset: i64,
     /// Leader epochs.
     pub epochs: Arc<EpochCache>,
+    /// Offsets that cannot be read until they are repaired.
+    pub lost: Arc<LostOffsets>,
 }
 
 /// A piece of a fetch.

@@ -84,6 +84,7 @@ impl Log {
         segment.set_size(cut);
         self.start_active(now);
         self.log_end_offset = offset;
+        self.forget_lost(offset..i64::MAX);
         segment.recompute_max_timestamp().map_err(log_error_of_read)?;
         self.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
         self.log_start_offset = self.log_start_offset.min(offset);
@@ -188,6 +189,7 @@ impl Log {
         self.cut_unsynced = false;
         self.start_active(now);
         self.log_end_offset = offset;
+        self.forget_lost(0..i64::MAX);
         self.log_start_offset = log_start_offset.unwrap_or(offset);
         self.lower_recovery_point(offset);
         // Nothing is left that could be flushed.
