@@ -10,7 +10,8 @@
 //! metadata is flushed before it is acknowledged.
 //!
 //! Environment: `OTTLA_SIM_SEEDS` (how many), `OTTLA_SIM_SEED` (this one only), `OTTLA_SIM_BUG` (with this bug planted),
-//! `OTTLA_SIM_TRACE` (print every event; `disk`: and what the disk is asked). `scripts/sim` sets them.
+//! `OTTLA_SIM_TRACE` (print every event; `disk`: and what the disk is asked). `scripts/sim` sets them. `OTTLA_SIM_FAILURES`:
+//! a run ends after so many failed seeds (5).
 
 mod admin;
 mod bugs;
@@ -172,7 +173,7 @@ fn explore(
                     }
                     if let Some(failure) = outcome.failure {
                         failures.push(format!("seed {seed}: {failure}\n{}", replay(seed)));
-                        if failures.len() == 5 {
+                        if failures.len() == variable("OTTLA_SIM_FAILURES").unwrap_or(5) {
                             next.store(seeds.len(), Ordering::Relaxed);
                         }
                     }

@@ -5,7 +5,7 @@ use super::machine::{Machine, WALL_MS};
 use super::network::{Ask, Call, Key, Message, Purpose, Reply, Wish};
 use super::transactions::JOURNAL;
 use super::world::{CLIENTS, Event, Task, World};
-use super::{Load, Run, Stop, TOPICS, ensure};
+use super::{Run, Stop, TOPICS, ensure};
 use crate::sim::model::{key_of, read_batches};
 use bytes::Bytes;
 use ottla_core::controller::requests::*;
@@ -329,7 +329,7 @@ impl World {
     fn delete_records(&mut self) -> Run {
         let Some(image) = self.ask_for_metadata() else { return Ok(()) };
         let n = self.rng.below(TOPICS.len() as u64) as usize;
-        let topic = if self.load == Load::Plain { TOPICS[n].name } else { JOURNAL };
+        let topic = if self.has_transactions { JOURNAL } else { TOPICS[n].name };
         let Some((key, leader)) = leader_of(&image, topic) else { return Ok(()) };
         let Some(replica) = self.machine(leader).replica(key) else { return Ok(()) };
         if !replica.partition.is_leader() || self.machine(leader).paused_until > self.now {

@@ -130,6 +130,7 @@ impl World {
     pub fn calm_down(&mut self) {
         self.is_calm = true;
         self.cuts.clear();
+        self.txn.stragglers.clear();
         self.note(0, || "all is well again".into());
         for id in self.ids() {
             let machine = self.machine(id);

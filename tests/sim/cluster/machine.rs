@@ -236,7 +236,7 @@ impl World {
     // ---- start ----
 
     pub fn start(&mut self, id: i32) -> Run {
-        if self.machine(id).process.is_some() {
+        if self.machine(id).process.is_some() || self.damage.keeps_down(id) {
             return Ok(());
         }
         if !self.is_calm && self.rng.one_in(12) {
@@ -477,17 +477,19 @@ impl World {
             0 => self.checkpoint(id, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint])?,
             1 => {
                 let keys: Vec<Key> = self.process(id)?.replicas.keys().copied().collect();
-                for key in keys {
-                    let deleted = self.with(id, key, |partition, now| {
-                        partition.log_mut().delete_old_segments(now)?;
-                        Ok((Vec::new(), ()))
-                    });
-                    self.unless_refused(id, key, deleted)?;
-                }
+                keys.into_iter().try_for_each(|key| self.apply_retention(id, key))?;
             }
             _ => {}
         }
         self.clean(id)
+    }
+
+    pub fn apply_retention(&mut self, id: i32, key: Key) -> Run {
+        let deleted = self.with(id, key, |partition, now| {
+            partition.log_mut().delete_old_segments(now)?;
+            Ok((Vec::new(), ()))
+        });
+        self.unless_refused(id, key, deleted).map(|_| ())
     }
 
     /// Has checkpoints say what holds now.
@@ -504,7 +506,7 @@ impl World {
 
     /// The process is gone, perhaps with the power.
     pub fn die(&mut self, id: i32) {
-        let is_power_cut = self.rng.one_in(2);
+        let is_power_cut = self.rng.one_in(2) && self.may_lose_writes(id);
         let (mut rng, bug) = (self.rng.fork(), self.bug);
         let machine = self.machine(id);
         machine.process = None;

@@ -4,7 +4,7 @@
 //! In reading order: [`world`] (the event loop), [`network`] (what is said, and what gets lost), [`machine`] (how a process starts
 //! and ends), [`quorum`] (controllers, and asking them), [`replicas`] (metadata becomes roles), [`replication`] (leaders and
 //! followers), [`clients`], [`shards`], [`coordinators`], [`faults`], [`troubles`], [`disks`], [`truth`] (what has to hold), [`bugs`].
-//! [`transactions`] and [`cleaners`] run in seeds of their own.
+//! [`transactions`], [`cleaners`] and [`damage`] run in seeds of their own.
 //!
 //! After every event:
 //! - what the high watermark of a leader has passed is at the same offset, byte for byte, on every later clean leader, and on
@@ -24,6 +24,7 @@ mod bugs;
 mod cleaners;
 mod clients;
 mod coordinators;
+mod damage;
 mod disks;
 mod faults;
 mod machine;
@@ -46,6 +47,7 @@ use world::World;
 /// Seeds of a plain test run.
 const SEEDS: u64 = 52;
 const TRANSACTION_SEEDS: u64 = 40;
+const DAMAGE_SEEDS: u64 = 48;
 /// Seeds among which a planted bug has to be found.
 const SEEDS_PER_BUG: u64 = 2_000;
 /// Seeds that once found something; always run.
@@ -60,6 +62,7 @@ const LAG_MS: u64 = 1_000;
 enum Load {
     Plain,
     Transactions,
+    Damage,
 }
 
 /// A topic of one partition.
@@ -173,12 +176,17 @@ fn run(load: Load, seed: u64, bug: Option<Bug>) -> Outcome {
     let mut seen = world.seen();
     // The other seeds answer for the faults.
     seen.retain(|what, _| load == Load::Plain || !EVERYTHING.contains(what));
+    seen.retain(|what, _| load != Load::Damage || !transactions::EVERYTHING.contains(what));
     Outcome { trace: world.trace(), seen, failure }
 }
 
 fn replay(load: Load, seed: u64, bug: Option<Bug>) -> String {
     let bug = bug.map(|bug| format!(" --bug {bug:?}")).unwrap_or_default();
-    let option = if load == Load::Plain { "--cluster" } else { "--transactions" };
+    let option = match load {
+        Load::Plain => "--cluster",
+        Load::Transactions => "--transactions",
+        Load::Damage => "--damage",
+    };
     format!("replay: scripts/sim {option} --seed {seed}{bug} --trace")
 }
 
@@ -199,6 +207,14 @@ fn transactions_are_seen_whole_and_once_whatever_happens_and_none_hangs() {
         |seed| run(load, seed, bug),
         |seed| replay(load, seed, bug),
     );
+}
+
+#[test]
+#[ignore = "replicas do not heal yet: scripts/sim --damage"]
+fn one_whole_replica_is_enough_and_the_others_heal() {
+    let (load, bug) = (Load::Damage, planted().map(|name| Bug::from_name(&name).expect("no such bug")));
+    let kept = include_str!("damage/seeds");
+    explore(kept, DAMAGE_SEEDS, damage::EVERYTHING, |seed| run(load, seed, bug), |seed| replay(load, seed, bug));
 }
 
 #[test]

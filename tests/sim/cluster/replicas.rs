@@ -8,7 +8,7 @@ use super::network::{Ask, Key, Wish};
 use super::replication::Replica;
 use super::transactions::STATE;
 use super::world::{Task, World};
-use super::{Load, Run, Stop};
+use super::{Load, Run, Stop, damage};
 use crate::sim::node::{Place, settle_gone};
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
 use ottla_base::storage::Storage;
@@ -38,14 +38,18 @@ impl World {
     /// Small enough for several segments.
     fn log_config(&self, topic: &str) -> LogConfig {
         LogConfig {
-            segment_bytes: if self.load == Load::Plain { 3_000 } else { 900 },
+            segment_bytes: match self.load {
+                Load::Plain => 3_000,
+                Load::Transactions => 900,
+                Load::Damage => 600,
+            },
             compact: self.is_compacted(topic),
             delete: !self.is_compacted(topic),
             delete_retention_ms: DELETE_RETENTION_MS,
             index_interval_bytes: 300,
             segment_jitter_ms: 0,
             file_delete_delay_ms: 500,
-            retention_ms: -1,
+            retention_ms: if self.load == Load::Damage { damage::RETENTION_MS } else { -1 },
             retention_bytes: -1,
             ..LogConfig::default()
         }

@@ -5,8 +5,8 @@ use super::bugs::Bug;
 use super::network::{Ask, Call, FetchedPartition, FollowerRequest, Key, Purpose, Reply, Wish};
 use super::quorum::FOR_EVER_MS;
 use super::world::{CLIENTS, Task, World};
-use super::{LAG_MS, Load, Run, Stop};
-use crate::sim::model::{Promise, key_of, read_error};
+use super::{LAG_MS, Run, Stop};
+use crate::sim::model::{Promise, key_of};
 use crate::sim::node::{Wait, begin_truncation};
 use bytes::Bytes;
 use ottla_base::clock::Now;
@@ -142,7 +142,7 @@ impl World {
             return Err(Stop::disk("the machine has stopped"));
         }
         self.check_replica(id, key)?;
-        if self.load == Load::Transactions {
+        if self.has_transactions {
             self.keep_ledger(key)?;
             self.check_stable(id, key)?;
         }
@@ -556,7 +556,8 @@ impl World {
                 Ok(plan) => records = plan.read_all()?,
                 Err(ReadError::OutOfRange { .. }) => return Ok(Err(KafkaError::OffsetOutOfRange)),
                 Err(error) => {
-                    self.unless_refused(id, key, Err::<(), _>(read_error(error)))?;
+                    let read = self.unless_damaged(id, key, Err::<(), _>(error));
+                    self.unless_refused(id, key, read)?;
                     return Ok(Err(KafkaError::KafkaStorageError));
                 }
             }

@@ -7,7 +7,6 @@ use super::network::Key;
 use super::replication::{Token, code_of};
 use super::world::World;
 use super::{Run, Stop};
-use crate::sim::model::read_error;
 use ottla_base::clock::Now;
 use ottla_core::coordinator::entries::{Entries, Record};
 use ottla_core::coordinator::group::GroupCoordinator;
@@ -62,10 +61,12 @@ impl World {
         let log = replica.partition.view().log;
         let mut loading = Loading::new(Shard::new(state, rng, WRITE_TIMEOUT_MS), &log, now);
         while let Some(offset) = loading.next_offset() {
-            let portion = log.read(offset, 4_096, log.log_end_offset, true).map_err(read_error)?.read_all()?;
+            let plan = log.read(offset, 4_096, log.log_end_offset, true);
+            let Some(plan) = self.unless_damaged(id, key, plan)? else { return Ok(()) };
+            let portion = plan.read_all()?;
             loading.replay(&portion, now).map_err(|error| Stop::Violation(error.to_string()))?;
         }
-        *S::of(process) = Some(Coordinator { key, shard: loading.into_shard(), loaded_at, wakes_at: 0 });
+        *S::of(self.process(id)?) = Some(Coordinator { key, shard: loading.into_shard(), loaded_at, wakes_at: 0 });
         Ok(())
     }
 

@@ -114,7 +114,13 @@ impl World {
 
     /// Copies the disk of a broker. A controller's must not come back: what it has promised since would be forgotten.
     fn back_up(&mut self, id: i32) {
-        if self.machine(id).is_voter() || self.machine(id).disk.is_stopped() {
+        if !self.machine(id).is_voter() {
+            self.copy_disk(id);
+        }
+    }
+
+    pub fn copy_disk(&mut self, id: i32) {
+        if self.machine(id).disk.is_stopped() {
             return;
         }
         let mut rng = self.rng.fork();

@@ -59,7 +59,7 @@ pub struct Committed {
     pub history: u32,
     /// One of them has cost records.
     pub has_lost: bool,
-    is_compacted: bool,
+    pub is_compacted: bool,
     /// The history before this one, whose leader has not led yet.
     begins_after: Option<u32>,
     /// Replicas that had everything when the last leader went away.
@@ -93,6 +93,8 @@ struct Losses {
     are_avoided: bool,
     /// The leader's power has failed since it was last seen to have everything.
     is_torn: bool,
+    /// Some replica has everything, so none of this is an excuse (`damage`).
+    has_whole_copy: bool,
 }
 
 /// Who has registered anew since it lost its log of a partition, and has not copied it.
@@ -196,7 +198,10 @@ impl Committed {
             self.elected.insert(after.leader_epoch, after.leader);
             self.since = now;
         }
-        let Losses { restarted, without_log, made_anew, are_allowed, are_avoided, is_torn } = losses;
+        let Losses { restarted, without_log, made_anew, are_allowed, are_avoided, is_torn, has_whole_copy } = losses;
+        if *has_whole_copy {
+            return Ok(false);
+        }
         let (were, are) = (eligible(&before), eligible(&after));
         let is_elected = is_new_epoch && after.leader != NO_LEADER;
         let is_unclean = is_elected
@@ -338,7 +343,7 @@ impl Committed {
         Ok(())
     }
 
-    fn has(&self, batch: &Batch) -> bool {
+    pub fn has(&self, batch: &Batch) -> bool {
         self.batches
             .get(&batch.base)
             .is_some_and(|known| known.bytes == batch.bytes || self.is_compacted && batch.is_left_of(known))
@@ -434,6 +439,7 @@ impl World {
                 without_log: if is_told { without_log } else { BTreeSet::new() },
                 made_anew: self.machines.iter().filter(|m| m.anew.contains(key)).map(|m| m.id).collect(),
                 are_allowed: TOPICS.iter().any(|known| known.name == &*topic.name && known.may_be_unclean),
+                has_whole_copy: self.load == Load::Damage,
                 are_avoided: image.is_elr_enabled(),
                 is_torn: self
                     .machines
@@ -509,8 +515,9 @@ impl World {
     pub fn check_replica(&mut self, id: i32, key: Key) -> Run {
         let _unhindered = self.machine(id).unhindered();
         let history = self.history_of(id, key);
-        let World { machines, truth, now, whole_since, .. } = self;
-        let Some(process) = &mut machines[id as usize - 1].process else { return Ok(()) };
+        let is_harmed = self.damage.is_harmed(id, key);
+        let World { machines, truth, now, whole_since, load, .. } = self;
+        let Machine { process: Some(process), disk, .. } = &mut machines[id as usize - 1] else { return Ok(()) };
         let is_leaving = process.is_leaving();
         let Some(replica) = process.replicas.get_mut(&key) else { return Ok(()) };
         let view = replica.partition.view();
@@ -519,7 +526,7 @@ impl World {
         ensure!(start <= mark && mark <= end, "{id}: high watermark {mark} of {name} is not in {start}..{end}");
         let seen = std::mem::replace(&mut replica.seen, (view.leader_epoch, mark));
         ensure!(
-            seen.0 != view.leader_epoch || seen.1 <= mark,
+            seen.0 != view.leader_epoch || seen.1 <= mark || is_harmed && !view.is_leader,
             "{id}: the high watermark of {name} goes back from {} to {mark} in epoch {}",
             seen.1,
             seen.0
@@ -535,6 +542,11 @@ impl World {
             committed.registration.leader,
             *now - committed.since
         );
+        ensure!(
+            *load != Load::Damage || start <= committed.deleted_to,
+            "{id} begins {name} at {start}, and records were deleted only below {}",
+            committed.deleted_to
+        );
         if process.epoch < 0 || history != Some(committed.history) {
             return Ok(());
         }
@@ -544,7 +556,12 @@ impl World {
         if mark <= replica.compared {
             return Ok(());
         }
-        for batch in read_batches(&view.log, replica.compared.max(start), mark, 1 << 20)? {
+        let batches = match (is_harmed, view.is_leader) {
+            (false, _) => read_batches(&view.log, replica.compared.max(start), mark, 1 << 20)?,
+            (true, true) => committed.news_on(disk, mark)?,
+            (true, false) => Vec::new(),
+        };
+        for batch in batches {
             if view.is_leader { committed.commit(batch)? } else { committed.check(id, &batch)? }
         }
         replica.compared = mark;
@@ -587,7 +604,9 @@ impl World {
         for other in eligible(&committed.registration) {
             let Some(end) = self.end_of(other, key) else { continue };
             ensure!(
-                end >= mark || self.history_of(other, key) != Some(committed.history),
+                end >= mark
+                    || self.damage.is_harmed(other, key)
+                    || self.history_of(other, key) != Some(committed.history),
                 "{id}: the high watermark of {} is {mark}, {other} may lead next and ends at {end}: {:?}",
                 committed.topic,
                 committed.registration
@@ -599,6 +618,7 @@ impl World {
     /// A replica leads, in service: it was elected, and has everything that was ever committed.
     pub fn check_leader(&mut self, id: i32, key: Key) -> Run {
         let _unhindered = self.machine(id).unhindered();
+        let is_harmed = self.damage.is_harmed(id, key);
         let World { machines, truth, .. } = self;
         let machine = &mut machines[id as usize - 1];
         let Some(process) = &mut machine.process else { return Ok(()) };
@@ -630,7 +650,7 @@ impl World {
             view.leader_epoch,
             committed.end
         );
-        let first = replica.compared.max(start);
+        let first = if is_harmed { committed.end } else { replica.compared.max(start) };
         for batch in read_batches(&view.log, first, committed.end, 1 << 20)? {
             committed.check(id, &batch)?;
         }
@@ -663,10 +683,11 @@ impl World {
     pub fn will_truncate(&mut self, id: i32, key: Key, offset: i64) -> Run {
         let history = self.history_of(id, key);
         let committed = self.truth.partitions.get(&key).map(|committed| committed.history);
+        let is_harmed = self.damage.is_harmed(id, key);
         let Some(replica) = self.process(id)?.replicas.get_mut(&key) else { return Ok(()) };
         let mark = replica.partition.log().high_watermark();
         ensure!(
-            offset >= mark || history != committed,
+            offset >= mark || history != committed || is_harmed,
             "{id} truncates {} to {offset}, its high watermark is {mark}",
             replica.name.0
         );
@@ -724,7 +745,7 @@ impl World {
         if let Some(producer) = self.producers.iter().find(|producer| !producer.is_content()) {
             return Some(format!("a producer has no answers: {producer:?}"));
         }
-        if self.load == Load::Transactions
+        if self.has_transactions
             && let Some(what) = self.what_transactions_lack()
         {
             return Some(what);
@@ -741,7 +762,7 @@ impl World {
                 }
             }
         }
-        None
+        self.what_is_damaged()
     }
 
     /// All replicas hold the same: batches, epochs, what they know of producers.

@@ -3,6 +3,7 @@
 use super::bugs::Bug;
 use super::clients::{Consumer, Producer};
 use super::coordinators::{Group, OFFSETS};
+use super::damage::{self, Damage};
 use super::machine::Machine;
 use super::network::{Call, Envelope, Message, Purpose, Reply, Waiting};
 use super::transactions::{self, Act, Transactions};
@@ -119,6 +120,7 @@ impl Task {
 pub struct World {
     pub rng: Rng,
     pub load: Load,
+    pub has_transactions: bool,
     pub bug: Option<Bug>,
     /// Voters are in the metadata log, not in the configuration.
     pub is_dynamic: bool,
@@ -149,6 +151,7 @@ pub struct World {
     pub consumers: Vec<Consumer>,
     pub group: Group,
     pub txn: Transactions,
+    pub damage: Damage,
     seen: BTreeMap<&'static str, u64>,
     trace: u64,
     print: bool,
@@ -158,13 +161,18 @@ impl World {
     pub fn new(load: Load, seed: u64, bug: Option<Bug>) -> World {
         let mut rng = Rng::from_seed(seed ^ 0xc1u64.rotate_left(32));
         let count = 3 + rng.below(3) as i32;
-        let is_apart = Rng::from_seed(seed ^ 0xa9u64.rotate_left(40)).one_in(4);
-        let count = if is_apart { 6 } else { count };
+        let is_apart = Rng::from_seed(seed ^ 0xa9u64.rotate_left(40)).one_in(if load == Load::Damage { 2 } else { 4 });
+        let count = match load {
+            _ if is_apart => 6,
+            Load::Damage => 3,
+            _ => count,
+        };
         let mut world = World {
             is_apart,
             load,
+            has_transactions: load == Load::Transactions || load == Load::Damage && seed % 2 == 1,
             is_rough: load == Load::Plain && seed % 5 == 1,
-            lacks: seed % 10 == 5,
+            lacks: load != Load::Damage && seed % 10 == 5,
             first_level: (load == Load::Plain && seed % 10 == 1)
                 .then(|| 7 + Rng::from_seed(seed ^ 0x1eu64.rotate_left(40)).below(24) as i16),
             is_quorum_lost: false,
@@ -184,6 +192,7 @@ impl World {
             consumers: Vec::new(),
             group: Group::default(),
             txn: Transactions::default(),
+            damage: Damage::default(),
             seen: BTreeMap::new(),
             trace: seed,
             print: std::env::var_os("OTTLA_SIM_TRACE").is_some(),
@@ -195,7 +204,9 @@ impl World {
         }
         world.after(200, 100, Event::Administer);
         world.after(800, 100, Event::Consume);
-        world.after(1_200, 400, Event::Fault);
+        if load != Load::Damage {
+            world.after(1_200, 400, Event::Fault);
+        }
         if world.is_rough {
             world.after(800, 100, Event::UseGroup);
             world.after(1_200, 400, Event::Trouble);
@@ -283,13 +294,14 @@ impl World {
     /// Those that are read and moved.
     pub fn topics_of_load(&self) -> &'static [Topic] {
         match self.load {
-            Load::Plain => &TOPICS,
-            Load::Transactions => &transactions::TOPICS,
+            _ if self.has_transactions => &transactions::TOPICS,
+            Load::Damage => &damage::TOPICS,
+            _ => &TOPICS,
         }
     }
 
     pub fn is_compacted(&self, topic: &str) -> bool {
-        self.load == Load::Transactions && transactions::COMPACTED.contains(&topic)
+        self.has_transactions && transactions::COMPACTED.contains(&topic)
     }
 
     /// Any machine.
@@ -422,6 +434,10 @@ impl World {
             Event::Due(..) => Ok(()),
             Event::Start(id) => self.start(id),
             Event::Produce(n) => self.produce(n),
+            Event::Consume if self.load == Load::Damage => {
+                self.after(5, 20, Event::Consume);
+                self.consume_anywhere()
+            }
             Event::Consume => {
                 self.after(CLIENT_MS / 2, CLIENT_MS, Event::Consume);
                 self.consume()
@@ -479,6 +495,7 @@ impl World {
         let result = match self.load {
             Load::Plain => self.try_to_run(),
             Load::Transactions => self.run_transactions(),
+            Load::Damage => self.run_damage(),
         };
         result.map_err(|stop| {
             let what = match stop {

@@ -96,7 +96,7 @@ pub struct Transactions {
     /// What has come of the markers of a call so far.
     marked: BTreeMap<RequestToken, Vec<Option<KafkaError>>>,
     /// Requests that are stuck on their way: from whom, to which machine, to which of its lives.
-    stragglers: Vec<(i32, i32, u32, Request)>,
+    pub stragglers: Vec<(i32, i32, u32, Request)>,
     last_producer_id: i64,
     /// Some clients know only the old protocol.
     has_old_clients: bool,
@@ -185,6 +185,17 @@ impl World {
     }
 
     fn transact_and_heal(&mut self) -> Run {
+        self.begin_transactions()?;
+        let until = self.now + CHAOS_MS;
+        while self.now < until {
+            self.step()?;
+        }
+        self.calm_down();
+        self.be_whole(HEALING_MS)?;
+        self.read_all_transactions()
+    }
+
+    pub fn begin_transactions(&mut self) -> Run {
         self.txn.has_old_clients = !self.rng.one_in(3);
         self.txn.moves_level = self.rng.one_in(2);
         self.txn.expires_ids = self.rng.one_in(5);
@@ -195,13 +206,11 @@ impl World {
         for act in IDS.map(Act::Start).into_iter().chain([Act::Read, Act::Trouble]) {
             self.after(0, 100, Event::Transact(act));
         }
-        let until = self.now + CHAOS_MS;
-        while self.now < until {
-            self.step()?;
-        }
-        self.calm_down();
-        self.txn.stragglers.clear();
-        self.be_whole(HEALING_MS)?;
+        Ok(())
+    }
+
+    /// Before and after the last compaction.
+    pub fn read_all_transactions(&mut self) -> Run {
         for id in self.ids() {
             self.read_everything(id)?;
             self.clean_for_good(id)?;

@@ -11,7 +11,7 @@ use super::super::world::{Event, World};
 use super::super::{Run, ensure};
 use super::ledger::marker_of;
 use super::{Act, COMPACTED, TOPICS};
-use crate::sim::model::{Batch, read_error};
+use crate::sim::model::Batch;
 use ottla_core::coordinator::runtime::TransactionResult::{Abort, Commit};
 use ottla_core::log::LogSnapshot;
 use std::collections::BTreeSet;
@@ -59,13 +59,15 @@ impl World {
         let _unhindered = self.machine(id).unhindered();
         let bound =
             if self.bug == Some(Bug::UnstableRecordsRead) { log.high_watermark } else { log.last_stable_offset };
+        let Some(key) = self.truth.image().topic(topic).map(|topic| (topic.id, 0)) else { return Ok((from, 0)) };
         let (mut from, mut count) = (from.max(log.log_start_offset), 0);
         while from < bound && count < enough {
-            let (to, shown) = match self.fetch_committed(log, from..bound) {
+            let fetched = match self.fetch_committed(id, key, log, from..bound) {
                 // The machine ends at its next event.
                 Err(_) if self.machine(id).disk.is_stopped() => break,
                 fetched => fetched?,
             };
+            let Some((to, shown)) = fetched else { break };
             if to == from {
                 break;
             }
@@ -76,11 +78,19 @@ impl World {
     }
 
     /// One Fetch (`handlers::fetch`), and what a consumer makes of it: where to go on, and the offsets that it shows.
-    fn fetch_committed(&mut self, log: &LogSnapshot, range: Range<i64>) -> Run<(i64, Vec<i64>)> {
+    fn fetch_committed(
+        &mut self,
+        id: i32,
+        key: Key,
+        log: &LogSnapshot,
+        range: Range<i64>,
+    ) -> Run<Option<(i64, Vec<i64>)>> {
         let bytes_max = [1, 300, 600][self.rng.below(3) as usize];
-        let plan = log.read(range.start, bytes_max, range.end, true).map_err(read_error)?;
-        let mut aborted =
-            log.aborted_transactions(range.start, log.upper_bound_of(&plan).min(range.end)).map_err(read_error)?;
+        let read = log.read(range.start, bytes_max, range.end, true).and_then(|plan| {
+            Ok((log.aborted_transactions(range.start, log.upper_bound_of(&plan).min(range.end))?, plan))
+        });
+        let read = self.unless_damaged(id, key, read)?.filter(|_| !self.damage.is_rotten(id, key));
+        let Some((mut aborted, plan)) = read else { return Ok(None) };
         if self.bug == Some(Bug::AbortLostAtRoll) {
             aborted.retain(|txn| log.segment_base_offset(txn.last_offset) == plan.segment_base_offset);
         }
@@ -98,7 +108,7 @@ impl World {
                 shown.extend(batch.times()?.into_iter().map(|(offset, _)| offset).filter(|at| *at >= range.start));
             }
         }
-        Ok((to, shown))
+        Ok(Some((to, shown)))
     }
 
     fn check_shown(&mut self, id: i32, topic: &str, passed: Range<i64>, shown: &[i64]) -> Run {

@@ -1,0 +1,103 @@
+//! What has to hold in a run with damage, beyond [`truth`](super::super::truth).
+//!
+//! - A consumer gets the committed bytes without a gap, or an error from a harmed replica. A process that has checked or written
+//!   bytes may serve them after they have rotted, until its background pass finds that.
+//! - In the end no replica lacks anything, by its own account and by its files.
+
+use super::super::network::Key;
+use super::super::truth::Committed;
+use super::super::world::World;
+use super::super::{Run, ensure};
+use super::files;
+use crate::sim::model::{Batch, read_error};
+use ottla_base::storage::SimStorage;
+use ottla_core::log::ReadError;
+use ottla_record::batch::BatchHeader;
+
+impl World {
+    /// One fetch of a consumer, from anywhere in any replica.
+    pub fn consume_anywhere(&mut self) -> Run {
+        let id = self.any();
+        let keys = self.truth.held_by(id);
+        if keys.is_empty() || self.machine(id).busy_until > self.now || self.machine(id).disk.is_stopped() {
+            return Ok(());
+        }
+        let key = keys[self.rng.below(keys.len() as u64) as usize];
+        let process = self.machine(id).process.as_mut().filter(|process| process.serves());
+        let Some(replica) = process.and_then(|process| process.replicas.get_mut(&key)) else { return Ok(()) };
+        let log = replica.partition.view().log;
+        if log.log_start_offset >= log.high_watermark {
+            return Ok(());
+        }
+        let mut next = log.log_start_offset + self.rng.below((log.high_watermark - log.log_start_offset) as u64) as i64;
+        let plan = log.read(next, 1_000, log.high_watermark, true);
+        let Some(plan) = self.unless_damaged(id, key, plan)? else { return Ok(()) };
+        if self.damage.is_rotten(id, key) {
+            return Ok(());
+        }
+        let (mut bytes, committed) = (plan.read_all()?, &self.truth.partitions[&key]);
+        let topic = &committed.topic;
+        // The size limit cuts the last batch of a read.
+        while BatchHeader::parse_stored(&bytes).is_ok_and(|header| header.size_in_bytes() <= bytes.len()) {
+            let batch = Batch::parse(&bytes).map_err(|error| format!("{id} serves at {next} of {topic}: {error}"))?;
+            committed.check(id, &batch)?;
+            ensure!(batch.base <= next || committed.is_compacted, "{id} skips {next}..{} of {topic}", batch.base);
+            (bytes, next) = (bytes.slice(batch.bytes.len()..), batch.last + 1);
+        }
+        Ok(())
+    }
+
+    /// What came of a read; `None` if a harmed replica has failed it.
+    pub fn unless_damaged<T>(&mut self, id: i32, key: Key, result: Result<T, ReadError>) -> Run<Option<T>> {
+        match result {
+            Ok(read) => Ok(Some(read)),
+            Err(error) if self.damage.is_harmed(id, key) && !self.machine(id).disk.is_stopped() => {
+                self.note(id, || format!("cannot read: {error}"));
+                Ok(None)
+            }
+            Err(error) => Err(read_error(error)),
+        }
+    }
+
+    /// A harmed replica that is not whole yet.
+    pub fn what_is_damaged(&self) -> Option<String> {
+        self.damage.harmed.iter().find_map(|(id, key)| {
+            let (machine, committed) = (&self.machines[*id as usize - 1], &self.truth.partitions[key]);
+            let log = machine.replica(*key)?.partition.log();
+            let flaw = match log.lost() {
+                lost if lost.is_empty() => committed.flaw_of(&machine.disk, log.log_start_offset())?,
+                lost => format!("it has lost {lost}"),
+            };
+            Some(format!("{} is not repaired on {id}: {flaw}", committed.topic))
+        })
+    }
+}
+
+impl Committed {
+    /// What a harmed leader's high watermark has passed and no other's has.
+    pub fn news_on(&self, disk: &SimStorage, high_watermark: i64) -> Run<Vec<Batch>> {
+        let (mut news, mut next) = (Vec::new(), self.end);
+        while next < high_watermark {
+            let batch = files::batch_at(disk, &self.topic, next)?;
+            let batch = batch.ok_or_else(|| format!("{next} of {} is committed and not on the leader", self.topic))?;
+            next = batch.last + 1;
+            news.push(batch);
+        }
+        Ok(news)
+    }
+
+    /// How the segments on a disk differ from what is committed from `start` on.
+    fn flaw_of(&self, disk: &SimStorage, start: i64) -> Option<String> {
+        let Ok(segments) = files::segments(disk, &self.topic) else { return Some("its disk has stopped".into()) };
+        let mut held = segments.iter().flat_map(|segment| &segment.batches).map(|(_, batch)| batch);
+        let is_live = |batch: &Batch| batch.last >= start;
+        if self.is_compacted {
+            let unsound = segments.iter().find(|segment| !segment.is_sound()).map(|it| it.path.display().to_string());
+            let other = held.find(|batch| !self.has(batch)).map(|batch| format!("the batch at {}", batch.base));
+            return unsound.or(other).map(|what| format!("{what} is damaged"));
+        }
+        let mut expected = self.batches.values().filter(|batch| is_live(batch));
+        let lacking = expected.find(|batch| !held.any(|held| held.bytes == batch.bytes));
+        lacking.map(|batch| format!("it lacks the batch at {}", batch.base))
+    }
+}

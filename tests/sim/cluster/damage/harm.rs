@@ -1,0 +1,271 @@
+//! What is done to a broker's replicas.
+//!
+//! Only committed batches are changed in place: what is committed later then has a whole copy on its leader.
+
+use super::super::machine::LOG_DIR;
+use super::super::network::Key;
+use super::super::world::World;
+use super::super::{Load, Run};
+use super::RETENTION_MS;
+use super::files::{self, SegmentFile};
+use ottla_base::ids::CLUSTER_METADATA_TOPIC;
+use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use std::io::IoSlice;
+use std::ops::Range;
+use std::path::Path;
+
+/// A page, in proportion to the segments here.
+const PAGE_BYTES: usize = 128;
+
+/// The parts of a batch in which a bit flips. The CRC covers the last one only.
+const FIELDS: [(&str, Range<usize>); 4] = [
+    ("bit flipped: base offset", 0..8),
+    ("bit flipped: length", 8..12),
+    ("bit flipped: leader epoch", 12..16),
+    ("bit flipped: payload", 16..usize::MAX),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Harm {
+    NewDisk,
+    RestoredDisk,
+    LostDirectory,
+    LostSegment,
+    ShortSegment,
+    FlippedBit,
+    ZeroedPage,
+    LostAbortIndexes,
+    /// A bit flips under a running process.
+    Rot,
+    ClockAhead,
+    HungDisk,
+}
+
+impl Harm {
+    pub fn needs_stop(self) -> bool {
+        !matches!(self, Harm::Rot | Harm::ClockAhead | Harm::HungDisk)
+    }
+}
+
+impl World {
+    pub(super) fn any_harm(&mut self) -> Harm {
+        use Harm::*;
+        let of_indexes = if self.has_transactions { LostAbortIndexes } else { ClockAhead };
+        let others = [NewDisk, RestoredDisk, LostDirectory, ShortSegment, ZeroedPage, Rot, ClockAhead, HungDisk];
+        let all = [&others[..], &[LostSegment, FlippedBit].repeat(2), &[of_indexes]].concat();
+        all[self.rng.below(all.len() as u64) as usize]
+    }
+
+    pub(super) fn harm(&mut self, id: i32, harm: Harm) -> Run {
+        if self.machine(id).disk.is_stopped() {
+            return Ok(());
+        }
+        // No stop that was arranged for the process hits whoever does the harm.
+        self.machine(id).disk.calm();
+        match harm {
+            Harm::ClockAhead => return self.expire_by_wrong_clock(id),
+            Harm::HungDisk => self.hang_disk(id),
+            Harm::NewDisk | Harm::RestoredDisk if !self.may_lose_writes(id) => {}
+            Harm::NewDisk => self.replace_disk(id)?,
+            Harm::RestoredDisk => self.restore_disk(id)?,
+            _ => {
+                for key in self.truth.held_by(id) {
+                    if !self.rng.one_in(4) && self.is_whole_elsewhere(id, key) {
+                        self.harm_log(id, key, harm)?;
+                    }
+                }
+            }
+        }
+        if harm.needs_stop() {
+            self.machine(id).disk.sync_all(Path::new(LOG_DIR))?;
+        }
+        Ok(())
+    }
+
+    /// Whether a machine may lose what it has written, as by a power cut. Its replicas count as harmed then.
+    pub fn may_lose_writes(&mut self, id: i32) -> bool {
+        if self.load != Load::Damage {
+            return true;
+        }
+        let keys = self.truth.held_by(id);
+        let may = keys.iter().all(|key| self.is_whole_elsewhere(id, *key));
+        keys.into_iter().filter(|_| may).for_each(|key| self.count_as_harmed(id, key));
+        may
+    }
+
+    fn is_whole_elsewhere(&self, id: i32, key: Key) -> bool {
+        let committed = &self.truth.partitions[&key];
+        let Some((_, last)) = committed.batches.last_key_value() else { return false };
+        let has_last = |other: i32| {
+            let held = files::batch_at(&self.machines[other as usize - 1].disk, &committed.topic, last.base);
+            held.ok().flatten().is_some_and(|held| held.epoch == last.epoch)
+        };
+        let mut others = committed.registration.replicas.iter().copied().filter(|other| *other != id);
+        others.any(|other| !self.damage.is_harmed(other, key) && has_last(other))
+    }
+
+    fn count_as_harmed(&mut self, id: i32, key: Key) {
+        if self.damage.harmed.iter().any(|(other, of)| *other != id && *of == key) {
+            self.saw("two replicas harmed");
+        }
+        self.damage.harmed.insert((id, key));
+    }
+
+    fn did(&mut self, id: i32, what: &'static str, place: &Path) {
+        self.note(id, || format!("is harmed: {what}, {}", place.display()));
+        self.saw(what);
+    }
+
+    // ---- machines ----
+
+    /// Retention runs once while the clock is wrong. A leader would be right to delete, so its logs are left out.
+    fn expire_by_wrong_clock(&mut self, id: i32) -> Run {
+        let Some(process) = &self.machine(id).process else { return Ok(()) };
+        let followed = process.replicas.iter().filter(|(_, replica)| !replica.partition.is_leader());
+        let followed: Vec<Key> = followed.map(|(key, _)| *key).collect();
+        self.did(id, "follower's clock ahead", Path::new(LOG_DIR));
+        self.machine(id).skew_ms = RETENTION_MS + 86_400_000;
+        let expired = followed.into_iter().try_for_each(|key| self.apply_retention(id, key));
+        self.machine(id).skew_ms = 0;
+        // What follows a retention may have arranged a stop.
+        if self.machine(id).disk.is_stopped() { Ok(()) } else { expired }
+    }
+
+    fn hang_disk(&mut self, id: i32) {
+        self.machine(id).busy_until = self.now + 500 + self.rng.below(4_000);
+        self.did(id, "disk hung", Path::new(LOG_DIR));
+    }
+
+    fn replace_disk(&mut self, id: i32) -> Run {
+        self.did(id, "disk replaced", Path::new(LOG_DIR));
+        let is_needed = self.machines.iter().any(|other| other.is_voter() && other.id != id && !other.is_whole);
+        if self.machine(id).is_voter() && is_needed {
+            return remove_all_but_metadata(&self.machine(id).disk);
+        }
+        self.empty_disk(id);
+        Ok(())
+    }
+
+    /// A voter keeps its metadata, as on a disk of its own: it must not forget what it has promised.
+    fn restore_disk(&mut self, id: i32) -> Run {
+        let Some(copy) = self.machine(id).backup.take() else { return Ok(()) };
+        self.did(id, "disk restored", Path::new(LOG_DIR));
+        let machine = self.machine(id);
+        machine.histories.clear();
+        if machine.is_voter() {
+            remove_all_but_metadata(&machine.disk)?;
+            return copy_all_but_metadata(&copy, &machine.disk, Path::new(LOG_DIR));
+        }
+        machine.disk = copy;
+        Ok(())
+    }
+
+    // ---- logs ----
+
+    fn harm_log(&mut self, id: i32, key: Key, harm: Harm) -> Run {
+        let disk = self.machine(id).disk.clone();
+        let committed = &self.truth.partitions[&key];
+        let (topic, end) = (committed.topic.clone(), committed.end);
+        let mut segments = files::segments(&disk, &topic)?;
+        segments.retain(|segment| !segment.batches.is_empty());
+        if segments.is_empty() {
+            return Ok(());
+        }
+        let last = segments.len() - 1;
+        let at = [0, self.rng.below(segments.len() as u64) as usize, last][self.rng.below(3) as usize];
+        let segment = &segments[at];
+        let known = segment.batches.iter().filter(|(_, batch)| batch.last < end);
+        let known: Vec<Range<usize>> = known.map(|(at, batch)| *at..at + batch.bytes.len()).collect();
+        if known.is_empty() || at < last && known.len() < segment.batches.len() {
+            return Ok(());
+        }
+        let batch = known[self.rng.below(known.len() as u64) as usize].clone();
+        let what = match harm {
+            Harm::LostDirectory => {
+                disk.remove_dir_all(&files::dir_of_topic(&topic))?;
+                "partition directory lost"
+            }
+            Harm::LostAbortIndexes => {
+                let indexes = files::paths(&disk, &topic, ".txnindex");
+                if indexes.is_empty() {
+                    return Ok(());
+                }
+                indexes.iter().try_for_each(|path| disk.remove_file(path))?;
+                "abort indexes lost"
+            }
+            Harm::LostSegment => {
+                self.remove_segment(&disk, segment)?;
+                match at {
+                    _ if at == last => "last segment lost",
+                    0 => "first segment lost",
+                    _ => "middle segment lost",
+                }
+            }
+            Harm::ShortSegment => {
+                let size = [0, batch.start, batch.start + batch.len() / 2][self.rng.below(3) as usize];
+                disk.open(&segment.path, OpenMode::ReadWrite)?.set_len(size as u64)?;
+                if size == 0 { "segment emptied" } else { "segment shortened" }
+            }
+            Harm::ZeroedPage => {
+                let start = batch.start / PAGE_BYTES * PAGE_BYTES;
+                let zeros = vec![0; PAGE_BYTES.min(known[known.len() - 1].end - start)];
+                let file = disk.open(&segment.path, OpenMode::ReadWrite)?;
+                file.write_vectored_at(&[IoSlice::new(&zeros)], start as u64)?;
+                "page zeroed"
+            }
+            _ => self.flip_bit(&disk, segment, batch)?,
+        };
+        if harm == Harm::Rot && self.machine(id).process.is_some() {
+            self.damage.rotten.insert((id, key));
+            self.saw("bit rots under a process");
+        }
+        self.count_as_harmed(id, key);
+        self.did(id, what, &segment.path);
+        Ok(())
+    }
+
+    /// With its indexes, or without.
+    fn remove_segment(&mut self, disk: &SimStorage, segment: &SegmentFile) -> Run {
+        let extensions = ["log", "index", "timeindex", "txnindex"];
+        let count = if self.rng.one_in(2) { 1 } else { extensions.len() };
+        let paths = extensions[..count].iter().map(|extension| segment.path.with_extension(extension));
+        Ok(paths.filter(|path| disk.exists(path)).try_for_each(|path| disk.remove_file(&path))?)
+    }
+
+    fn flip_bit(&mut self, disk: &SimStorage, segment: &SegmentFile, batch: Range<usize>) -> Run<&'static str> {
+        let (what, field) = FIELDS[self.rng.below(FIELDS.len() as u64) as usize].clone();
+        let end = field.end.min(batch.len());
+        // A low bit leaves a number plausible.
+        let is_low = self.rng.one_in(2);
+        let byte = if is_low { end - 1 } else { field.start + self.rng.below((end - field.start) as u64) as usize };
+        let bit = self.rng.below(if is_low { 3 } else { 8 }) as u8;
+        disk.flip_bit(&segment.path, (batch.start + byte) as u64, bit)?;
+        self.note(0, || format!("bit {bit} of byte {byte} of the batch at position {} flips", batch.start));
+        Ok(what)
+    }
+}
+
+fn remove_all_but_metadata(disk: &SimStorage) -> Run {
+    for entry in disk.read_dir(Path::new(LOG_DIR))?.iter().filter(|entry| !is_of_quorum(&entry.name)) {
+        let path = Path::new(LOG_DIR).join(&entry.name);
+        if entry.is_dir { disk.remove_dir_all(&path)? } else { disk.remove_file(&path)? }
+    }
+    Ok(())
+}
+
+fn copy_all_but_metadata(from: &SimStorage, to: &SimStorage, dir: &Path) -> Run {
+    to.create_dir_all(dir)?;
+    for entry in from.read_dir(dir)?.iter().filter(|entry| !is_of_quorum(&entry.name)) {
+        let path = dir.join(&entry.name);
+        if entry.is_dir {
+            copy_all_but_metadata(from, to, &path)?;
+        } else {
+            to.open(&path, OpenMode::Create)?.write_vectored_at(&[IoSlice::new(&from.read(&path)?)], 0)?;
+        }
+    }
+    Ok(())
+}
+
+fn is_of_quorum(name: &str) -> bool {
+    name.starts_with(CLUSTER_METADATA_TOPIC) || name.starts_with("bootstrap")
+}

@@ -1,0 +1,183 @@
+//! Damaged replicas in a simulated cluster of three brokers. They have seeds of their own; every second one has transactions.
+//!
+//! In reading order: this file (a round), [`harm`] (what is done to a replica), [`files`] (what a disk holds), [`checks`].
+//!
+//! A replica is harmed only while another one, which was not harmed in this round, has everything that is committed. So no loss
+//! has an excuse, whatever the controllers call an election.
+
+mod checks;
+mod files;
+mod harm;
+
+use super::network::Key;
+use super::world::{HEALING_MS, World};
+use super::{Run, Topic};
+use harm::Harm;
+use ottla_core::partition::Acks;
+use std::collections::BTreeSet;
+
+/// `retention.ms`. Nothing gets so old, except by a wrong clock.
+pub const RETENTION_MS: i64 = 7 * 86_400_000;
+/// How long a process may take to stop cleanly. Then it is killed.
+const STOP_MS: u64 = 2_000;
+
+const PRODUCERS: &[(bool, Option<Acks>)] = &[(true, Some(Acks::All)), (true, Some(Acks::All))];
+pub const TOPICS: [Topic; 2] = [
+    Topic { name: "two-of-three", replicas: 3, min_isr: "2", may_be_unclean: false, producers: PRODUCERS },
+    Topic { name: "one-of-three", replicas: 3, min_isr: "1", may_be_unclean: false, producers: PRODUCERS },
+];
+
+/// What is counted of damage; a full run in which one of these never happened fails.
+pub const EVERYTHING: &[&str] = &[
+    "abort indexes lost",
+    "all brokers down",
+    "bit flipped: base offset",
+    "bit flipped: leader epoch",
+    "bit flipped: length",
+    "bit flipped: payload",
+    "bit rots under a process",
+    "disk hung",
+    "disk replaced",
+    "disk restored",
+    "first segment lost",
+    "follower's clock ahead",
+    "healed",
+    "last segment lost",
+    "middle segment lost",
+    "page zeroed",
+    "partition directory lost",
+    "segment emptied",
+    "segment shortened",
+    "two replicas harmed",
+];
+
+/// What has been done in this round.
+#[derive(Debug, Default)]
+pub struct Damage {
+    /// Replicas that may lack something, and need not know it yet.
+    harmed: BTreeSet<(i32, Key)>,
+    /// Those whose bytes changed under a process, which may have checked them before.
+    rotten: BTreeSet<(i32, Key)>,
+    /// Machines that do not start.
+    kept_down: BTreeSet<i32>,
+}
+
+impl Damage {
+    pub fn is_harmed(&self, id: i32, key: Key) -> bool {
+        self.harmed.contains(&(id, key))
+    }
+
+    pub fn is_rotten(&self, id: i32, key: Key) -> bool {
+        self.rotten.contains(&(id, key))
+    }
+
+    pub fn keeps_down(&self, id: i32) -> bool {
+        self.kept_down.contains(&id)
+    }
+}
+
+impl World {
+    /// A whole run.
+    pub fn run_damage(&mut self) -> Run {
+        if self.has_transactions {
+            self.begin_transactions()?;
+            self.damage_and_heal()?;
+            return self.read_all_transactions();
+        }
+        while self.producers.is_empty() && self.now < HEALING_MS {
+            self.step()?;
+        }
+        self.damage_and_heal()?;
+        self.damage_and_heal()
+    }
+
+    fn damage_and_heal(&mut self) -> Run {
+        self.is_calm = false;
+        self.run_for(300, 1_000)?;
+        let brokers = self.shuffled_brokers();
+        brokers.iter().for_each(|id| self.copy_disk(*id));
+        self.run_for(600, 600)?;
+
+        let count = if self.rng.one_in(3) { 1 } else { 2 };
+        let victims: Vec<(i32, Harm)> = brokers[..count].iter().map(|id| (*id, self.any_harm())).collect();
+        let stops_all = self.rng.one_in(2);
+        let mut stopped = self.shuffled_brokers();
+        stopped.retain(|id| {
+            let harm = victims.iter().find(|(victim, _)| victim == id).map(|(_, harm)| harm);
+            harm.map_or(stops_all, |harm| harm.needs_stop())
+        });
+        self.stop_all(&stopped)?;
+        for (id, harm) in victims {
+            self.harm(id, harm)?;
+        }
+        for id in self.shuffled_brokers() {
+            self.damage.kept_down.remove(&id);
+            self.start(id)?;
+            self.pause()?;
+        }
+        // A replica that has not noticed its damage gets a chance to lead.
+        if self.rng.one_in(2) {
+            self.run_for(200, 800)?;
+            let id = self.shuffled_brokers()[0];
+            self.stop_cleanly(id)?;
+            self.pause()?;
+        }
+
+        self.calm_down();
+        self.be_whole(HEALING_MS)?;
+        self.damage = Damage::default();
+        self.saw("healed");
+        Ok(())
+    }
+
+    /// Stops machines in this order, at once or with pauses, and keeps them down.
+    fn stop_all(&mut self, ids: &[i32]) -> Run {
+        let (is_at_once, cleanly_in) = (self.rng.one_in(2), [1, 2, u64::MAX][self.rng.below(3) as usize]);
+        for &id in ids {
+            self.damage.kept_down.insert(id);
+            if self.rng.one_in(cleanly_in) {
+                self.stop_cleanly(id)?;
+            } else if self.machine(id).process.is_some() {
+                self.die(id);
+            }
+            if !is_at_once {
+                self.pause()?;
+            }
+        }
+        let deadline = self.now + STOP_MS;
+        for &id in ids {
+            while self.machine(id).process.is_some() && self.now < deadline {
+                self.step()?;
+            }
+            if self.machine(id).process.is_some() {
+                self.die(id);
+            }
+        }
+        if ids.len() == 3 {
+            self.saw("all brokers down");
+        }
+        Ok(())
+    }
+
+    /// For a moment, or for longer than a broker's session.
+    fn pause(&mut self) -> Run {
+        let spread = [20, 400, 2_500][self.rng.below(3) as usize];
+        self.run_for(0, spread)
+    }
+
+    fn run_for(&mut self, least: u64, spread: u64) -> Run {
+        let until = self.now + least + self.rng.below(spread);
+        while self.now < until {
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    fn shuffled_brokers(&mut self) -> Vec<i32> {
+        let mut ids: Vec<i32> = self.machines.iter().filter(|machine| machine.is_broker).map(|it| it.id).collect();
+        for n in (1..ids.len()).rev() {
+            ids.swap(n, self.rng.below(n as u64 + 1) as usize);
+        }
+        ids
+    }
+}
