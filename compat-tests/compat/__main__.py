@@ -111,6 +111,12 @@ def main():
     cluster.add_argument("--only", default="", help="a regular expression that names of faults match; default: all")
     bank = suite("transactions", "transactions of four libraries while clients and nodes fail ($OTTLA_ROUNDS times)")
     bank.add_argument("--only", default="", help="a regular expression that names of faults match; default: all")
+    damaged = suites.add_parser("damage", help="up to two replicas of three are damaged: nothing is lost, and all become whole again")
+    damaged.add_argument("--seed", type=int, default=int(os.environ.get("OTTLA_SEED", "1")))
+    damaged.add_argument("--rounds", type=int, default=4)
+    damaged.add_argument("--first", type=int, default=1, metavar="ROUND", help="the number of the first round")
+    damaged.add_argument("--only", default="", help="a regular expression that names of cases match; `round` leaves out the fixed ones")
+    damaged.add_argument("--tiered", action="store_true", help="with a tiered topic too")
     suites.add_parser("upgrade", help="a cluster moves from each release to this build and back, under load ($OTTLA_UPGRADE=full: all of it)")
     moving = suite("live-move", "a running cluster of Apache Kafka becomes Ottla and goes back, as docs/migrate.md says")
     moving.add_argument("--only", action="append", metavar="CASE", help="default: under-kafka")
@@ -153,6 +159,7 @@ def main():
     bench.add_argument("--only", choices=["gaps", "first_ack", "many", "warm"], help="with --cluster: this step alone, without the document")
     bench.add_argument("--cluster", action="store_true", help="three nodes each, into docs/dev/benchmarks-cluster.md")
     bench.add_argument("--costs", action="store_true", help="what records cost at full speed, beside the limit: a section of docs/dev/benchmarks.md")
+    bench.add_argument("--first-read", action="store_true", help="the first read of old data after a start, beside the second; writes no page")
     bench.add_argument("--start", action="store_true", help="process start to first record, idle memory and size, into docs/dev/benchmarks-start.md")
     bench.add_argument("--transactions", action="store_true", help="transactions, into their section of docs/dev/benchmarks.md")
     bench.add_argument("--shares", action="store_true", help="share consumers, into docs/dev/benchmarks-shares.md")
@@ -169,10 +176,10 @@ def main():
     fetch.add_argument("--only", action="append", choices=["java", "python", "go", "node", "rust"], help="of this language; default: all")
     args = parser.parse_args()
     if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security or args.tiered):
-        bench.error("--against goes alone, or with --resources, --costs, --cluster or --transactions")
+        bench.error("--against goes alone, or with --resources, --costs, --cluster, --first-read or --transactions")
     if args.suite == "bench":
         is_other = args.resources or args.costs or args.cluster or args.transactions or args.start or args.groups or args.shares or args.security
-        if (is_other or args.tiered) and (args.stream or args.only_ottla or args.perf):
+        if (is_other or args.tiered or args.first_read) and (args.stream or args.only_ottla or args.perf):
             bench.error("--stream, --only-ottla and --perf go only with the streams")
         if args.only_ottla and args.against:
             bench.error("--only-ottla does not go with --against")
@@ -300,6 +307,9 @@ def main():
     if args.suite == "transactions":
         from . import transactions
         return transactions.main(args.target, args.only)
+    if args.suite == "damage":
+        from . import damage
+        return damage.main(args.seed, args.first, args.rounds, args.only, args.tiered)
     if args.suite == "upgrade":
         from . import upgrade
         return upgrade.main()
@@ -351,6 +361,9 @@ def main():
     if args.suite == "packages":
         from . import packages
         return packages.main(args.only)
+    if args.suite == "bench" and args.first_read:
+        from . import bench_first_read
+        return bench_first_read.main(args.pairs, args.scale, args.against)
     if args.suite == "bench" and args.start:
         from . import bench_start
         return bench_start.main(args.runs, args.runs if args.kafka_runs is None else args.kafka_runs, not args.no_document)

@@ -1,0 +1,137 @@
+"""Fixed cases: orders of events that once lost records, and what happens when no whole replica is there."""
+
+from collections.abc import Callable
+
+from . import faults, segments
+from .load import LEDGER, NUMBERS
+from .plan import CONTROLLER, Step, step
+from .stage import Stage, staged, until
+
+NUMBERED = [f"{NUMBERS}-{index}" for index in range(3)]
+
+
+def damage(node: int, *kinds: str) -> list[Step]:
+    """One fault for each numbered partition. Every broker is the preferred leader of one."""
+    return [step("damage", node, partition, kind) for partition, kind in zip(NUMBERED, kinds, strict=True)]
+
+
+def starts(*ids: int) -> list[Step]:
+    return [step("start", id) for id in ids]
+
+
+# They are played one after the other, on three brokers and a controller.
+ROUNDS = {
+    "two new disks do not outvote the last copy": [
+        step("kill", 1, 2, 3),
+        step("replace_disk", 2),
+        step("replace_disk", 3),
+        *starts(1, 2, 3),
+    ],
+    "a short log that returns last after a crash does not win": [
+        step("kill", 1, 2, 3),
+        *damage(3, "bit in the last segment", "short segment", "lost last segment"),
+        *starts(1, 2, 3),
+    ],
+    "a short log that stopped last and cleanly does not win": [
+        *(step("stop", id) for id in (1, 2, 3)),
+        *damage(3, "lost last segment", "lost directory", "lost last segment"),
+        *starts(3, 2, 1),
+    ],
+    "a missing old segment is neither skipped nor passed on": [
+        step("stop", 1),
+        *damage(1, "lost middle segment", "lost first segment", "emptied segment"),
+        *starts(1),
+        step("prefer"),
+        step("read"),
+    ],
+    "a leader's wrong bits reach neither a consumer nor a new replica": [
+        step("stop", 2),
+        *damage(2, "bit in a leader epoch", "bit in a payload", "bit in a length"),
+        step("damage", 2, f"{LEDGER}-0", "lost .txnindex"),
+        *starts(2),
+        step("prefer"),
+        step("stop", 3),
+        step("replace_disk", 3),
+        *starts(3),
+        step("read"),
+    ],
+}
+
+
+def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
+    with staged(has_controller_apart=True) as stage:
+        partition = NUMBERED[0]
+        stage.play([step("write"), step("kill", 1, 2, 3)])
+        # Broker 2 comes first in the assignment, but has the shorter log.
+        cut(stage, 2, partition, kept_segments=1)
+        end_offset = cut(stage, 3, partition, kept_segments=3)
+        stage.play(starts(2, 3))
+        waits = rf"{partition}\b.* waits for .*\b1\b"
+        until(lambda: not stage.lines(CONTROLLER, waits) and "the controller does not say for whom it waits")
+        assert leader(stage) == -1, f"broker {leader(stage)} leads, although broker 1 may have more"
+
+        said = stage.elect("unclean", "--topic", NUMBERS, "--partition", "0")
+        until(lambda: leader(stage) == -1 and f"there is no leader after: {said}")
+        assert leader(stage) == 3, f"broker {leader(stage)} leads, although broker 3 has more"
+        until(lambda: (count := readable(stage)) != end_offset and f"{count} records instead of {end_offset}")
+
+
+def a_single_node_refuses_lost_offsets_and_names_them() -> None:
+    with staged(brokers=1) as stage:
+        stage.play([step("write"), step("stop", 1)])
+        flipped, removed = (segments.files(stage.replica(1, partition)) for partition in NUMBERED[:2])
+        batch = next(batch for batch in log(stage, 1, NUMBERED[0]) if batch.base_offset == int(flipped[1].stem))
+        faults.flip(flipped[1], segments.HEADER.size + 20, 0)
+        removed[1].unlink()
+        lost = [range(batch.base_offset, batch.end_offset), range(int(removed[1].stem), int(removed[2].stem))]
+        stage.play(starts(1))
+
+        for index, offsets in enumerate(lost):
+            check_refusal(stage, index, offsets)
+        assert stage.metric(1, "ottla_damaged_replicas") == 2
+        assert stage.get(1, "/in-sync")[0] == 200, "no peer can repair it, so a restart has nothing to wait for"
+        stage.load.write_numbers()
+
+
+def check_refusal(stage: Stage, index: int, offsets: range) -> None:
+    def lacks_error() -> str:
+        reading = stage.load.read(1, [(NUMBERS, index)])
+        count = len(reading.records[NUMBERS, index])
+        assert reading.unfinished and count <= offsets.start, f"{count} records were read, though {offsets} is lost"
+        return "" if reading.errors and count == offsets.start else f"{count} records, and errors {reading.errors}"
+
+    until(lacks_error)
+    named = rf"(?=.*{NUMBERED[index]}\b).*\b{offsets.start} to {offsets[-1]}\b"
+    until(lambda: not stage.lines(1, named) and f"the log does not name {offsets}")
+    series = f'ottla_partition_lost_offsets{{partition="{index}",topic="{NUMBERS}"}}'
+    until(lambda: (found := stage.metric(1, series)) != len(offsets) and f"{series} is {found}")
+
+
+def log(stage: Stage, id: int, partition: str) -> list[segments.Batch]:
+    return segments.batches(stage.replica(id, partition))
+
+
+def cut(stage: Stage, id: int, partition: str, kept_segments: int) -> int:
+    """Removes the end of a log, and returns where it ends now."""
+    removed = segments.files(stage.replica(id, partition))[kept_segments:]
+    for segment in removed:
+        for path in list(segment.parent.glob(f"{segment.stem}.*")):
+            path.unlink()
+    return int(removed[0].stem)
+
+
+def leader(stage: Stage) -> int:
+    return int(stage.metadata()[NUMBERS].partitions[0].leader)
+
+
+def readable(stage: Stage) -> int:
+    return len(stage.load.read(2, [(NUMBERS, 0)]).records[NUMBERS, 0])
+
+
+ALONE: dict[str, Callable[[], None]] = {
+    case.__name__.replace("_", " "): case
+    for case in (
+        a_partition_waits_for_an_absent_replica_until_an_unclean_election,
+        a_single_node_refuses_lost_offsets_and_names_them,
+    )
+}

@@ -1,0 +1,119 @@
+"""What happens to the files of a stopped broker's replica. Each fault returns what it did, for the report."""
+
+import os
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+from random import Random
+
+from . import segments
+
+PAGE = 4096
+Fault = Callable[[Path, Random], str]
+
+
+def lost_directory(replica: Path, _: Random) -> str:
+    shutil.rmtree(replica)
+    return "removed"
+
+
+def lost_first_segment(replica: Path, draw: Random) -> str:
+    return remove(segments.files(replica)[0], draw)
+
+
+def lost_middle_segment(replica: Path, draw: Random) -> str:
+    files = segments.files(replica)
+    return remove(draw.choice(files[1:-1] or files), draw)
+
+
+def lost_last_segment(replica: Path, draw: Random) -> str:
+    return remove(segments.files(replica)[-1], draw)
+
+
+def remove(segment: Path, draw: Random) -> str:
+    pattern = draw.choice([segment.name, f"{segment.stem}.*"])
+    for path in list(segment.parent.glob(pattern)):
+        path.unlink()
+    return f"removed {pattern}"
+
+
+def short_segment(replica: Path, draw: Random) -> str:
+    segment, batch = any_batch(replica, draw)
+    size = draw.choice([batch.start, draw.choice(batch)])
+    os.truncate(segment, size)
+    return f"cut {segment.name} to {size} bytes"
+
+
+def emptied_segment(replica: Path, draw: Random) -> str:
+    segment, _ = any_batch(replica, draw)
+    os.truncate(segment, 0)
+    return f"emptied {segment.name}"
+
+
+def bit_in_payload(replica: Path, draw: Random) -> str:
+    segment, batch = any_batch(replica, draw)
+    return flip(segment, draw.choice(batch[segments.CHECKED :]), draw.randrange(8))
+
+
+def bit_in_field(start: int, size: int) -> Fault:
+    """The CRC does not cover these fields. Low bits leave a plausible number, so they are drawn more often."""
+
+    def fault(replica: Path, draw: Random) -> str:
+        segment, batch = any_batch(replica, draw)
+        byte = draw.choice([size - 1, draw.randrange(size)])
+        return flip(segment, batch.start + start + byte, draw.randrange(8))
+
+    return fault
+
+
+def flip(segment: Path, position: int, bit: int) -> str:
+    with segment.open("r+b") as file:
+        [byte] = os.pread(file.fileno(), 1, position)
+        os.pwrite(file.fileno(), bytes([byte ^ 1 << bit]), position)
+    return f"flipped bit {bit} of byte {position} in {segment.name}"
+
+
+def zeroed_page(replica: Path, draw: Random) -> str:
+    segment, batch = any_batch(replica, draw)
+    start = batch.start // PAGE * PAGE
+    with segment.open("r+b") as file:
+        os.pwrite(file.fileno(), bytes(min(PAGE, segment.stat().st_size - start)), start)
+    return f"zeroed the page at byte {start} of {segment.name}"
+
+
+def lost_txnindex(replica: Path, draw: Random) -> str:
+    indexes = [path for path in sorted(replica.glob("0*.txnindex")) if path.stat().st_size]
+    if not indexes:
+        return bit_in_payload(replica, draw)
+    index = draw.choice(indexes)
+    index.unlink()
+    return f"removed {index.name}"
+
+
+def bit_in_last_segment(replica: Path, _: Random) -> str:
+    return flip(segments.files(replica)[-1], segments.HEADER.size + 2, 0)
+
+
+def any_batch(replica: Path, draw: Random) -> tuple[Path, range]:
+    """A start treats the last segment differently from all others, so that one is drawn more often."""
+    files = segments.files(replica)
+    segment = files[-1] if draw.random() < 0.3 else draw.choice(files)
+    spans = [span for span in segments.spans(segment.read_bytes()) if len(span) >= segments.HEADER.size]
+    return segment, draw.choice(spans)
+
+
+FAULTS: dict[str, Fault] = {
+    "lost directory": lost_directory,
+    "lost first segment": lost_first_segment,
+    "lost middle segment": lost_middle_segment,
+    "lost last segment": lost_last_segment,
+    "short segment": short_segment,
+    "emptied segment": emptied_segment,
+    "bit in a payload": bit_in_payload,
+    "bit in the last segment": bit_in_last_segment,
+    "bit in a base offset": bit_in_field(segments.BASE_OFFSET, 8),
+    "bit in a length": bit_in_field(segments.LENGTH, 4),
+    "bit in a leader epoch": bit_in_field(segments.LEADER_EPOCH, 4),
+    "zeroed page": zeroed_page,
+    "lost .txnindex": lost_txnindex,
+}

@@ -1,0 +1,291 @@
+"""A cluster with its topics and its load, the steps that a round takes on it, and what must hold after them."""
+
+import contextlib
+import re
+import shutil
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from http.client import HTTPConnection
+from pathlib import Path
+from random import Random
+from typing import Any
+
+from confluent_kafka import KafkaException
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+
+from .. import nodes
+from . import segments
+from .faults import FAULTS
+from .load import LEDGER, NUMBERS, PATIENCE_SECONDS, STATE, TIERED, Load
+from .plan import Step
+
+OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_state", "__remote_log_metadata"
+COMPACTED = (STATE, OFFSETS, TRANSACTIONS)
+SEGMENT_BYTES = "internal.segment.bytes"
+SETTINGS = {
+    "auto.create.topics.enable": "false",
+    "auto.leader.rebalance.enable": "false",
+    "broker.heartbeat.interval.ms": "500",
+    "replica.fetch.backoff.ms": "100",
+    "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "1",
+    "log.cleaner.backoff.ms": "500",
+    "log.cleaner.dedupe.buffer.size": "4000000",
+    "log.index.size.max.bytes": "4096",
+    "log.index.interval.bytes": "2048",
+    "log.initial.task.delay.ms": "100",
+}
+TIERED_SETTINGS = {
+    "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
+    "remote.log.manager.task.interval.ms": "500",
+    "log.retention.check.interval.ms": "500",
+}
+# Each broker is the preferred leader of some partitions, and each order of the two others occurs.
+ASSIGNMENTS = {NUMBERS: [[1, 2, 3], [2, 1, 3], [3, 2, 1]], LEDGER: [[2, 3, 1]], STATE: [[3, 1, 2]], TIERED: [[1, 3, 2]]}
+CONFIGS = {
+    STATE: {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.3"},
+    TIERED: {"remote.storage.enable": "true", "local.retention.bytes": "24000"},
+}
+# Set when the suite is told to end, so that the threads of its clusters stop waiting.
+ENDING = threading.Event()
+
+
+def until(lacks: Callable[[], object]) -> None:
+    """Waits until nothing is lacking."""
+    begin = time.monotonic()
+    while lacking := lacks():
+        waited = time.monotonic() - begin
+        assert waited < PATIENCE_SECONDS and not ENDING.is_set(), f"after {waited:.0f} s: {lacking}"
+        time.sleep(min(1, 0.05 + waited / 10))
+
+
+class Stage:
+    def __init__(self, cluster: nodes.Cluster, is_tiered: bool) -> None:
+        self.cluster = cluster
+        self.brokers = [node for node in cluster.nodes if "broker" in node.roles]
+        self.topics = [NUMBERS, LEDGER, STATE] + [TIERED] * is_tiered
+        self.internal_topics = [OFFSETS, TRANSACTIONS] + [REMOTE_METADATA] * is_tiered
+        self.load = Load(cluster.bootstrap, [(NUMBERS, index) for index in range(3)] + [(TIERED, 0)] * is_tiered)
+        self.admin_ports = dict(enumerate(nodes.free_ports(len(cluster.nodes)), 1))
+        for node in cluster.nodes:
+            node.host = ["env", f"OTTLA_ADMIN_LISTENER=127.0.0.1:{self.admin_ports[node.id]}"]
+        self.draw = Random(0)
+        self.history: list[str] = []
+
+    @property
+    def partitions(self) -> list[str]:
+        topics = self.topics + self.internal_topics
+        return [f"{topic}-{index}" for topic in topics for index in range(3 if topic == NUMBERS else 1)]
+
+    def set_up(self) -> None:
+        admin, ids = self.load.admin(), [node.id for node in self.brokers]
+        until(lambda: len(admin.list_topics(timeout=PATIENCE_SECONDS).brokers) < len(ids) and "a broker is unknown")
+        topics = [
+            NewTopic(
+                topic,
+                len(ASSIGNMENTS[topic]),
+                replica_assignment=[[id for id in replicas if id in ids] for replicas in ASSIGNMENTS[topic]],
+                config={SEGMENT_BYTES: "8192", **CONFIGS.get(topic, {})},
+            )
+            for topic in self.topics
+        ]
+        for created in admin.create_topics(topics, request_timeout=PATIENCE_SECONDS).values():
+            created.result()
+        until(lambda: self.out_of_sync(self.topics))
+        self.load.write_numbers()
+        self.load.write_transactions()
+        until(self.out_of_sync)
+        small = [ConfigEntry(SEGMENT_BYTES, "2048", incremental_operation=AlterConfigOpType.SET)]
+        resources = [ConfigResource("topic", topic, incremental_configs=small) for topic in self.internal_topics]
+        for altered in admin.incremental_alter_configs(resources, request_timeout=PATIENCE_SECONDS).values():
+            altered.result()
+
+    def play(self, steps: list[Step]) -> None:
+        for step in steps:
+            assert not ENDING.is_set(), "the suite ends"
+            self.history.append(f"{time.strftime('%H:%M:%S')} {step}")
+            if outcome := getattr(self, step.action)(*step.arguments):
+                self.history[-1] += f": {outcome}"
+
+    # The steps.
+
+    def write(self) -> None:
+        """Afterwards every running broker has all records."""
+        until(self.out_of_sync)
+        self.load.write_numbers()
+        self.load.write_transactions()
+        until(self.out_of_sync)
+
+    def read(self) -> None:
+        self.load.read(1.5)
+
+    def prefer(self) -> None:
+        """The election may fail: a preferred leader can be down or out of sync."""
+        if self.has_quorum() and self.running():
+            self.elect("preferred", "--all-topic-partitions")
+
+    def stop(self, id: int) -> None:
+        node = self.cluster.node(id)
+        has_served = node.serves()
+        code, _ = node.stop(PATIENCE_SECONDS)
+        assert code == 0 or not has_served, f"node {id} stopped with exit code {code}"
+
+    def kill(self, *ids: int) -> None:
+        """None of them sees another die."""
+        self.check_processes()
+        for id in ids:
+            self.cluster.node(id).process.send_signal(signal.SIGSTOP)
+        for id in ids:
+            self.cluster.node(id).kill()
+
+    def start(self, id: int) -> None:
+        self.cluster.node(id).prepare()
+        self.cluster.node(id).launch()
+        if self.has_quorum():
+            for node in self.cluster.nodes:
+                if node.process:
+                    node.wait_until_served(PATIENCE_SECONDS)
+
+    def snapshot(self, id: int) -> None:
+        """Copies the disk of a running node at one moment."""
+        node = self.cluster.node(id)
+        node.process.send_signal(signal.SIGSTOP)
+        try:
+            tasks = Path(f"/proc/{node.pid}/task")
+            until(lambda: [stat for stat in tasks.glob("*/stat") if ") T " not in stat.read_text()])
+            shutil.copytree(node.data, node.directory / "copy")
+        finally:
+            node.process.send_signal(signal.SIGCONT)
+
+    def back_up(self, id: int) -> None:
+        """Copies the disk after a clean stop."""
+        node = self.cluster.node(id)
+        self.stop(id)
+        shutil.copytree(node.data, node.directory / "copy")
+        self.start(id)
+
+    def restore(self, id: int) -> None:
+        node = self.cluster.node(id)
+        shutil.rmtree(node.data)
+        (node.directory / "copy").rename(node.data)
+
+    def replace_disk(self, id: int) -> None:
+        shutil.rmtree(self.cluster.node(id).data)
+
+    def damage(self, id: int, partition: str, fault: str) -> str:
+        replica = self.replica(id, partition)
+        return FAULTS[fault](replica, self.draw) if segments.files(replica) else "it has no records"
+
+    def heal(self) -> None:
+        """Nobody helps the cluster. Then the preferred replicas lead, so that clients read the repaired ones too."""
+        until(lambda: self.not_whole() or self.out_of_sync() or self.failing_probes())
+        self.prefer()
+        self.load.fence()
+        until(self.load.lacks)
+        self.load.check_offsets()
+        until(lambda: self.not_whole() or self.out_of_sync())
+        for node in self.cluster.nodes:
+            assert not self.lines(node.id, "panicked"), f"node {node.id} panicked"
+
+    # What the steps and the cases look at.
+
+    def replica(self, id: int, partition: str) -> Path:
+        return Path(self.cluster.node(id).data / partition)
+
+    def running(self) -> list[Any]:
+        return [node for node in self.brokers if node.process]
+
+    def has_quorum(self) -> bool:
+        voters = [node for node in self.cluster.nodes if "controller" in node.roles]
+        return 2 * sum(bool(node.process) for node in voters) > len(voters)
+
+    def check_processes(self) -> None:
+        for node in self.cluster.nodes:
+            assert not node.process or node.process.poll() is None, f"node {node.id} ended:\n{node.tail(5)}"
+
+    def elect(self, kind: str, *which: str) -> str:
+        tool = ["kafka-leader-election", "--bootstrap-server", str(self.running()[0].bootstrap)]
+        done = subprocess.run(
+            [nodes.ottla_binary(), *tool, "--election-type", kind, *which],
+            capture_output=True,
+            text=True,
+            timeout=2 * PATIENCE_SECONDS,
+            check=False,
+        )
+        return done.stdout + done.stderr
+
+    def metadata(self) -> Any:
+        return self.load.admin().list_topics(timeout=PATIENCE_SECONDS).topics
+
+    def out_of_sync(self, topics: list[str] | None = None) -> str:
+        """Names a partition whose ISR is not the running brokers."""
+        self.check_processes()
+        running = [node.id for node in self.running()]
+        try:
+            known = self.metadata()
+        except KafkaException as error:
+            return str(error)
+        for topic in topics or self.topics + self.internal_topics:
+            if topic not in known or not known[topic].partitions:
+                return f"{topic} is unknown"
+            for index, partition in known[topic].partitions.items():
+                if sorted(partition.isrs) != running or partition.leader not in running:
+                    return f"{topic}-{index} has leader {partition.leader} and ISR {partition.isrs}"
+        return ""
+
+    def not_whole(self) -> str:
+        self.check_processes()
+        faults = []
+        for partition in self.partitions:
+            topic = partition.rpartition("-")[0]
+            replicas = [self.replica(node.id, partition) for node in self.brokers]
+            try:
+                segments.compare(replicas, is_compacted=topic in COMPACTED, is_tiered=topic == TIERED)
+            except (segments.NotWhole, OSError) as error:
+                faults.append(str(error))
+        return "\n".join(faults)
+
+    def failing_probes(self) -> list[str]:
+        answers = {node.id: self.get(node.id, "/in-sync") for node in self.brokers}
+        return [f"/in-sync of node {id}: {text}" for id, (status, text) in answers.items() if status != 200]
+
+    def get(self, id: int, path: str) -> tuple[int, str]:
+        with contextlib.closing(HTTPConnection("127.0.0.1", self.admin_ports[id], timeout=PATIENCE_SECONDS)) as link:
+            link.request("GET", path)
+            response = link.getresponse()
+            return response.status, response.read().decode()
+
+    def metric(self, id: int, series: str) -> float | None:
+        found = re.search(rf"^{re.escape(series)} (\S+)$", self.get(id, "/metrics")[1], re.MULTILINE)
+        return float(found[1]) if found else None
+
+    def lines(self, id: int, pattern: str) -> list[str]:
+        log = self.cluster.node(id).log
+        return [line for line in log.read_text(errors="replace").splitlines() if re.search(pattern, line)]
+
+    def account(self) -> str:
+        lines = ["The steps:", *self.history]
+        for node in self.cluster.nodes:
+            warnings = self.lines(node.id, " (WARN|ERROR|FATAL) |panicked")[-8:]
+            lines += [f"The last warnings in {node.log}:", *(line[:400] for line in warnings)]
+        return "\n  ".join(lines)
+
+
+@contextlib.contextmanager
+def staged(*, brokers: int = 3, has_controller_apart: bool = False, is_tiered: bool = False) -> Iterator[Stage]:
+    settings = SETTINGS | ({} if brokers > 1 else {**nodes.SETTINGS, "min.insync.replicas": "1"})
+    cluster = nodes.Cluster("ottla", brokers, int(has_controller_apart), settings)
+    if is_tiered:
+        for node in cluster.nodes:
+            node.settings |= {**TIERED_SETTINGS, "rsm.config.storage.url": (cluster.directory / "store").as_uri()}
+    stage = Stage(cluster, is_tiered)
+    with cluster:
+        try:
+            stage.set_up()
+            yield stage
+        except Exception as error:
+            error.add_note(stage.account())
+            raise
