@@ -94,6 +94,20 @@ module.exports = {
     await tab.shows('Requests', ['Client id', 'Error'], [['careless', 'TOPIC_ALREADY_EXISTS']])
   },
 
+  async 'a damaged replica and its lost offsets'({ start, tab }) {
+    const broker = await start(['cluster', '--nodes', '1'])
+    const { send } = await broker.topic('orders', values(10), { configEntries: [{ name: 'internal.segment.bytes', value: '1024' }] })
+    for (let segment = 0; segment < 3; segment++) await send(Array(10).fill({ value: 'x'.repeat(80) }))
+    await tab.visit(broker.url, 'brokers')
+    await tab.sees('No damage is known.')
+    tab.expected = /net::ERR_|503/
+    await broker.stop()
+    fs.truncateSync(path.join(broker.env.OTTLA_CLUSTER_DIR, 'node-1/data/orders-0/00000000000000000010.log'))
+    await broker.start()
+    await tab.visit(broker.url, 'brokers')
+    await tab.shows('Damaged replicas', ['Topic', 'Partition', 'Lost offsets', 'Repair', 'Count'], [['orders', 0, '10–19', 'no peer in sync', 10]])
+  },
+
   async 'the page says when its node is away, and goes on when it is back'({ start, tab, page }) {
     const broker = await start()
     await broker.topic('orders', values(3))

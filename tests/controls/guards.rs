@@ -132,6 +132,7 @@ fn a_user_sees_and_does_what_the_acls_allow() {
     );
     assert_eq!(each(&node.ask("group", json!({ "group": "g" }))["offsets"], "topic"), json!(["listed", "mine"]));
     assert_eq!(node.ask("brokers", json!({}))["brokers"][0]["endpoints"], json!([]));
+    assert_eq!(node.ask("brokers", json!({}))["damage"], json!(null));
     for (path, body) in [
         ("/api/records", json!({ "topic": "listed" })),
         ("/api/record", json!({ "topic": "listed", "partition": 0, "offset": 0 })),

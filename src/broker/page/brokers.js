@@ -1,15 +1,15 @@
-// The brokers of the cluster.
+// The brokers of the cluster, and the damaged replicas of this one.
 
 import { ask } from "./api.js";
 import { h } from "./dom.js";
 import { live } from "./poll.js";
-import { absent, line, number } from "./text.js";
-import { badge, facts, heading, table } from "./widgets.js";
+import { absent, counted, digits, line, number } from "./text.js";
+import { badge, empty, facts, footer, heading, link, section, table } from "./widgets.js";
 
 /** @param {Scope} scope */
 export function brokersView({ node, signal }) {
   const { element } = live(signal, async (signal) => {
-    const { controller, brokers } = await ask("brokers", {}, signal);
+    const { controller, brokers, damage } = await ask("brokers", {}, signal);
     return [
       facts(
         ["Active controller", controller < 0 ? badge("none", "bad") : `node ${controller}`],
@@ -26,7 +26,28 @@ export function brokersView({ node, signal }) {
         { title: "Leaders", kind: "number", cell: (it) => number(it.leaders) },
         { title: "Replicas", kind: "number", cell: (it) => number(it.replicas) },
       ]),
+      damage && section(`Damaged replicas of broker ${node.node_id}`, damaged(damage),
+        brokers.length > 1 && footer("Each broker’s page shows only its own damaged replicas.")),
     ];
   });
   return [heading("Brokers"), element];
+}
+
+/** @param {Damage} damage */
+function damaged({ total, replicas }) {
+  if (!total) return empty("No damage is known.");
+  return [
+    table("Damaged replicas", replicas, (it) => `${it.topic}-${it.partition}`, [
+      { title: "Topic", cell: (it) => link("topics", it.topic, { tab: "partitions" }) },
+      { title: "Partition", cell: (it) => it.partition },
+      { title: "Lost offsets", cell: (it) => [
+        it.ranges.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", "),
+        it.more_ranges > 0 && [" ", absent(`and ${counted(it.more_ranges, "more range")}`)],
+      ] },
+      { title: "Repair", cell: (it) =>
+        (it.peer === null ? badge("no peer in sync", "bad") : badge(`from broker ${it.peer}`, "busy")) },
+      { title: "Count", kind: "number", cell: (it) => number(it.lost) },
+    ]),
+    total > replicas.length && footer(`The first ${digits(replicas.length)} of ${digits(total)}`),
+  ];
 }

@@ -18,6 +18,11 @@ interface NodeInfo {
 }
 interface Broker { id: number; endpoints: string[]; rack: string | null; fenced: boolean; leaders: number;
   replicas: number }
+interface Damage { total: number; replicas: DamagedReplica[] }
+interface DamagedReplica {
+  topic: string; partition: number; lost: number; ranges: [first: number, last: number][]; more_ranges: number;
+  peer: number | null;
+}
 interface TopicRow {
   name: string; internal: boolean; partitions: number; replication_factor: number; under_replicated: number;
   records: number | null;
@@ -66,7 +71,7 @@ interface Fault {
 
 interface Answers {
   node: NodeInfo;
-  brokers: { controller: number; brokers: Broker[] };
+  brokers: { controller: number; brokers: Broker[]; damage: Damage | null };
   topics: { total: number; topics: TopicRow[] };
   topic: Topic;
   records: { records: KafkaRecord[]; cursor: Cursor; more: boolean; scanned: number; unavailable: number[] };

@@ -11,6 +11,7 @@
 
 mod ask;
 mod control;
+mod damage;
 mod fields;
 mod metrics;
 pub(super) mod offsets;

@@ -1,5 +1,6 @@
 //! Why `/ready` and `/in-sync` say no.
 
+use super::damage::damaged_replicas;
 use crate::node::Node;
 use ottla_core::broker_lifecycle::Phase;
 use std::sync::atomic::Ordering;
@@ -35,6 +36,13 @@ pub fn why_not_in_sync(node: &Node) -> Option<String> {
         });
         behind.map(|(index, _)| (&topic.name, index))
     });
-    let (topic, index) = behind.next()?;
+    let Some((topic, index)) = behind.next() else { return why_not_repaired(node) };
     Some(format!("replicas that are not in sync: {}, such as {topic}-{index}", 1 + behind.count()))
+}
+
+/// A replica can be in the ISR and lack offsets. Restarting the peer that has them would leave nobody to serve them.
+fn why_not_repaired(node: &Node) -> Option<String> {
+    let mut waiting = damaged_replicas(node).into_iter().filter(|replica| replica.peer.is_some());
+    let first = waiting.next()?;
+    Some(format!("replicas that wait for repair: {}, such as {}-{}", 1 + waiting.count(), first.topic, first.index))
 }

@@ -1,6 +1,7 @@
 //! `/metrics`. In reading order: [`series`] (what it says of the node), [`groups`] and [`lag`] (of its groups),
-//! [`process`] (of its process), [`page`] (the format).
+//! [`damage`] (of its damaged replicas), [`process`] (of its process), [`page`] (the format).
 
+mod damage;
 mod groups;
 mod lag;
 mod page;

@@ -2,7 +2,7 @@
 //! of replicas, and waits for no partition. It does wait for the coordinators' shards, and for the sizes of the volumes.
 
 use super::page::{Counter, Gauge, Page};
-use super::{groups, lag};
+use super::{damage, groups, lag};
 use crate::node::Node;
 use crate::remote::RemoteLogManager;
 use crate::replica::Replica;
@@ -36,6 +36,7 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         node.remote.iter().try_for_each(|remote| tiered_storage(page, remote))?;
         replica_manager(page, node, &local)?;
         partitions(page, &local)?;
+        damage::write(page, node)?;
         transactions(page, node, &local)?;
         groups::write(page, node)?;
         lag::write(page, node)?;

@@ -2,10 +2,11 @@
 //! others, and change with the page.
 //!
 //! In reading order: this file (the node, brokers, requests), [`topics`], [`records`], [`groups`] with [`history`],
-//! [`transactions`], [`schemas`].
+//! [`transactions`], [`schemas`], [`damage`].
 //!
 //! Invariant: an answer has only what Kafka's protocol would tell the same user. Nothing here changes anything.
 
+mod damage;
 mod files;
 mod groups;
 mod history;
@@ -155,7 +156,8 @@ fn brokers(node: &Node, user: &User) -> Value {
             "leaders": leaders, "replicas": replicas,
         })
     });
-    json!({ "controller": node.controller.leader().id, "brokers": Vec::from_iter(brokers) })
+    let damage = damage::describe(node, user);
+    json!({ "controller": node.controller.leader().id, "brokers": Vec::from_iter(brokers), "damage": damage })
 }
 
 fn requests(node: &Node, user: &User, body: Value) -> Answer {
