@@ -44,6 +44,7 @@ mod scram;
 mod security;
 mod share_partitions;
 mod sim;
+mod space;
 mod startup;
 mod tiered;
 mod topics;

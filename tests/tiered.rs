@@ -102,6 +102,22 @@ fn a_log_without_a_local_segment_goes_on_behind_its_remote_ones() {
 }
 
 #[test]
+fn expired_segments_go_without_a_copy_while_the_store_is_away() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    let (client, store) = (&mut broker.connect(), dir.path().join("store"));
+    let _ = std::fs::remove_dir_all(&store);
+    std::fs::write(&store, "no directory").unwrap();
+    create(client, TOPIC, 1, &[("remote.storage.enable", "true"), ("internal.segment.bytes", "100")]);
+    for timestamp in [1_000, 2_000, now_ms(), now_ms()] {
+        assert_eq!(produce(client, TOPIC, batch_at(timestamp, &["v"])).error_code, 0);
+    }
+    let has_segment = |base: i64| log_dir(dir.path()).join(format!("tiered-0/{base:020}.log")).exists();
+    wait_for("the old segments are gone", || !has_segment(0) && !has_segment(1));
+    assert_eq!((offset(client, -2), has_segment(2)), (2, true));
+}
+
+#[test]
 fn nothing_is_uploaded_to_a_directory_that_has_lost_its_volume() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path());

@@ -91,6 +91,7 @@ fn requests_of_nodes() -> Vec<(&'static str, Request)> {
         want_shut_down: false,
         offline_log_dirs: vec![DIRECTORY],
         full_log_dirs: vec![TOPIC_ID],
+        short_log_dirs: Vec::new(),
         cordoned_log_dirs: Some(vec![DIRECTORY, TOPIC_ID]),
     };
     let partitions = vec![AlterPartitionData {
@@ -330,6 +331,7 @@ fn own_fields() -> [(&'static str, OwnFields); 2] {
         authorizer: Some(text("settings")),
         has_same_authorizer: true,
         full_log_dirs: vec![DIRECTORY],
+        short_log_dirs: Vec::new(),
         made_anew: Some(BTreeSet::from([(TOPIC_ID, 1)])),
         offset: Some(9),
         message: Some(text("why")),

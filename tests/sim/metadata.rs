@@ -258,6 +258,7 @@ impl World {
             want_shut_down: false,
             offline_log_dirs: Vec::new(),
             full_log_dirs: Vec::new(),
+            short_log_dirs: Vec::new(),
             cordoned_log_dirs: Some(Vec::new()),
         });
         self.ask_controller(core, &beat).map(drop)

@@ -93,6 +93,8 @@ def reading(stage: Stage, node: nodes.Kafka) -> Iterator[list[Path]]:
 
 
 def fill(node: nodes.Kafka) -> Path:
+    """Takes the reserve too: with that, the node would go on writing its metadata."""
+    (node.data / "ottla-reserve").unlink(missing_ok=True)
     filler: Path = node.data / "filler"
     with contextlib.suppress(OSError), filler.open("wb", buffering=0) as file:
         for _ in range(20_000):

@@ -28,6 +28,8 @@ pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 /// The topic that says which segments are in remote storage. To clients it is no internal one.
 pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
+/// The topic of the schema registry.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// Whether clients other than the admin tools must not write to `topic` (`Topic.isInternal`).
 pub fn is_internal_topic(topic: &str) -> bool {

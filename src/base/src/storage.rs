@@ -11,6 +11,7 @@ pub mod failure;
 pub mod sim;
 
 pub use failure::Failure;
+pub use ottla_os::file::Space;
 pub use ottla_os::lock;
 pub use sim::SimStorage;
 
@@ -141,6 +142,12 @@ pub trait Storage: Send + Sync + Debug {
     /// that follow have little to do.
     fn sync_all(&self, path: &Path) -> io::Result<()>;
 
+    /// The size of the volume that has `path`. A storage that wraps another must pass this on: without it no margin is
+    /// kept free.
+    fn space(&self, _path: &Path) -> io::Result<Space> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// The whole content of a small file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let file = self.open(path, OpenMode::Read)?;
@@ -194,7 +201,7 @@ pub enum SyncMode {
 
 impl DiskStorage {
     /// A view of the file system.
-    pub fn new(sync: SyncMode) -> DiskStorage {
+    pub const fn new(sync: SyncMode) -> DiskStorage {
         DiskStorage { sync }
     }
 }
@@ -319,6 +326,10 @@ impl Storage for DiskStorage {
             SyncMode::Durable => os::sync_tree(path),
             SyncMode::Ephemeral => Ok(()),
         }
+    }
+
+    fn space(&self, path: &Path) -> io::Result<Space> {
+        os::space(path)
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {

@@ -80,6 +80,8 @@ pub struct Directories {
     pub offline: Vec<Uuid>,
     /// They take no appends until there is room.
     pub full: Vec<Uuid>,
+    /// They take no records of users' topics until there is room.
+    pub short: Vec<Uuid>,
     /// They take no new partitions.
     pub cordoned: Vec<Uuid>,
 }
@@ -312,6 +314,7 @@ impl BrokerLifecycle {
             want_shut_down: wish == Wish::Leave,
             offline_log_dirs: self.directories.offline.clone(),
             full_log_dirs: self.directories.full.clone(),
+            short_log_dirs: self.directories.short.clone(),
             cordoned_log_dirs: Some(self.directories.cordoned.clone()),
         }
     }

@@ -27,4 +27,4 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub const TOPIC: &str = "_schemas";
+pub const TOPIC: &str = ottla_base::ids::SCHEMAS_TOPIC;

@@ -172,7 +172,8 @@ impl World {
             return Ok(());
         }
         let known = &self.process(id)?.directories;
-        let directories = Directories { offline: known.offline_ids(), full: known.stalled_ids(), cordoned: Vec::new() };
+        let directories =
+            Directories { offline: known.offline_ids(), full: known.stalled_ids(), ..Directories::default() };
         self.process(id)?.life.directories_are(directories);
         self.due(id, 0, 1, Task::Live);
         Ok(())

@@ -8,6 +8,7 @@
 //! Runs on the control runtime.
 
 use crate::node::Node;
+use crate::replica::Replica;
 use crate::time;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
 use ottla_core::broker_lifecycle::BrokerLifecycle;
@@ -93,7 +94,7 @@ pub async fn step_aside_when_full(node: Arc<Node>) {
     let mut changes = directories.subscribe();
     loop {
         let full = directories.stalled_ids();
-        if full.is_empty() {
+        if full.is_empty() && !directories.any_lacking() {
             // The sender lives as long as the node.
             let _ = changes.changed().await;
             continue;
@@ -102,7 +103,8 @@ pub async fn step_aside_when_full(node: Arc<Node>) {
         if node.controller.is_kafka() && !directories.metadata_waits() {
             let image = node.metadata.image_full();
             let is_other = |id: &i32| *id != node.id && image.broker(*id).is_some_and(|broker| broker.is_active());
-            for replica in node.replicas.all().iter().filter(|replica| full.contains(&replica.directory())) {
+            let is_full = |it: &&Arc<Replica>| full.contains(&it.directory()) || directories.lacks_space_for(it);
+            for replica in node.replicas.all().iter().filter(is_full) {
                 let partition = image.partition(replica.topic_id, replica.index);
                 if partition.is_some_and(|it| it.isr.contains(&node.id) && it.isr.iter().any(is_other)) {
                     node.replicas.queue_assignment((replica.topic_id, replica.index), DIRECTORY_LOST);

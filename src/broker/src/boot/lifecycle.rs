@@ -195,8 +195,12 @@ async fn run(node: Arc<Node>, registration: Registration) {
             }
             _ = directories.changed() => {
                 let known = node.replicas.directories();
-                let directories =
-                    Directories { offline: known.offline_ids(), full: known.stalled_ids(), cordoned: known.cordoned_ids() };
+                let directories = Directories {
+                    offline: known.offline_ids(),
+                    full: known.stalled_ids(),
+                    short: known.short_ids(),
+                    cordoned: known.cordoned_ids(),
+                };
                 node.lifecycle.with(|lifecycle| lifecycle.directories_are(directories));
             }
             () = node.lifecycle.notified() => {}

@@ -4,7 +4,8 @@
 //! and [`ephemeral`] (log directories),
 //! [`binding`] (ports), [`wiring`] (the parts of a node), [`lifecycle`], [`registration`] and [`assignments`] (the
 //! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
-//! [`running`] (the order of a stop). [`check`] says beforehand what a start would meet.
+//! [`space`] (a disk that fills), [`running`] (the order of a stop). [`check`] says beforehand what a start
+//! would meet.
 
 mod assignments;
 mod binding;
@@ -24,6 +25,7 @@ pub mod registration;
 mod reserve;
 mod running;
 mod signals;
+mod space;
 mod start;
 mod volume;
 mod wiring;

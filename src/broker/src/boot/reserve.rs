@@ -1,29 +1,98 @@
-//! Disk space that is reserved for the next start. A node has to write metadata before it serves, and only a node that
-//! serves frees space, by retention. Without a reserve, a node whose metadata shares a full disk with its logs could
-//! never start.
+//! Disk space that is reserved for when another program fills the disk to its last byte. Only a node that can write its
+//! metadata learns of a lower retention or of a deleted topic, and only one that has written metadata starts.
+//!
+//! A running node releases a third of the reserve. It keeps the rest for its next start, because the other program may
+//! take whatever is released.
 
+use ottla_core::log_dirs::space::resume_bytes;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The file that holds the space, in the metadata directory. Kafka ignores it.
 const FILE_NAME: &str = "ottla-reserve";
 /// A start takes some blocks for metadata, and one for the producer snapshot of each log that it recovers.
-const BYTES: u64 = 4 << 20;
+const BYTES: u64 = 6 << 20;
 const STEP_BYTES: usize = 32 << 10;
+/// A volume with less free space than this is the one that is full.
+const FULL_BELOW_BYTES: u64 = 1 << 20;
 
-/// Frees the space, before a start writes.
+/// Frees all of the space, before a start writes.
 pub(super) fn release(metadata_dir: &Path) {
     // A first start finds no file.
     let _ = std::fs::remove_file(metadata_dir.join(FILE_NAME));
 }
 
-/// Reserves [`BYTES`], or as much of that as is free, before clients can fill the disk. A file system that cannot
-/// preallocate has no reserve.
-pub(super) fn take(metadata_dir: &Path) {
-    let Ok(file) = File::create(metadata_dir.join(FILE_NAME)) else { return };
+/// The reserve of a running node.
+#[derive(Debug)]
+pub(super) struct Reserve {
+    metadata_dir: PathBuf,
+    state: State,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// It is as large as it can be on this file system.
+    Whole,
+    /// The disk had too little space for it.
+    Partial,
+    /// Only the part for the next start is left.
+    Released,
+}
+
+impl Reserve {
+    /// Reserves [`BYTES`], or as much of that as is free, before clients can fill the disk. A file system that cannot
+    /// preallocate has no reserve.
+    pub(super) fn take(metadata_dir: &Path) -> Reserve {
+        let state = if allocate(metadata_dir).is_ok() { State::Whole } else { State::Partial };
+        Reserve { metadata_dir: metadata_dir.to_owned(), state }
+    }
+
+    /// Whether [`Reserve::restore`] has nothing to do.
+    pub(super) fn is_whole(&self) -> bool {
+        self.state == State::Whole
+    }
+
+    /// Whether the volume of the reserve has no space left.
+    pub(super) fn is_on_full_volume(&self) -> bool {
+        ottla_os::file::space(&self.metadata_dir).is_ok_and(|space| space.usable_bytes < FULL_BELOW_BYTES)
+    }
+
+    /// Frees the part that a running node may use, once.
+    pub(super) fn release_part(&mut self) {
+        if self.state == State::Released {
+            return;
+        }
+        let path = self.metadata_dir.join(FILE_NAME);
+        let shorten = |file: File| {
+            let bytes = file.metadata()?.len();
+            file.set_len(bytes - bytes / 3).map(|()| bytes / 3)
+        };
+        match File::options().write(true).open(&path).and_then(shorten) {
+            Ok(bytes) => {
+                self.state = State::Released;
+                tracing::warn!("The disk is full: {bytes} bytes of {} are released for metadata", path.display());
+            }
+            Err(error) => tracing::debug!(%error, "{} cannot be released", path.display()),
+        }
+    }
+
+    /// Makes the reserve whole again, unless that would leave the volume short of space.
+    pub(super) fn restore(&mut self) {
+        let Ok(space) = ottla_os::file::space(&self.metadata_dir) else { return };
+        let held = std::fs::metadata(self.metadata_dir.join(FILE_NAME)).map_or(0, |file| file.len());
+        if space.usable_bytes >= resume_bytes(space) + BYTES.saturating_sub(held) {
+            // What fails in spite of the space would fail again.
+            let _ = allocate(&self.metadata_dir);
+            self.state = State::Whole;
+        }
+    }
+}
+
+fn allocate(metadata_dir: &Path) -> std::io::Result<()> {
+    let file = File::create(metadata_dir.join(FILE_NAME))?;
     let allocate = |offset, bytes| ottla_os::file::allocate(&file, offset, bytes);
     let in_steps = |_| (0..BYTES).step_by(STEP_BYTES).try_for_each(|offset| allocate(offset, STEP_BYTES as u64));
-    if let Err(error) = allocate(0, BYTES).or_else(in_steps) {
-        tracing::debug!(%error, "less than {BYTES} bytes are set aside for the next start");
-    }
+    allocate(0, BYTES)
+        .or_else(in_steps)
+        .inspect_err(|error| tracing::debug!(%error, "less than {BYTES} bytes are reserved"))
 }

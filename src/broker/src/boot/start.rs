@@ -16,9 +16,10 @@ use super::memory::{self, ReleaseRounds};
 use super::options::Options;
 use super::ready_file;
 use super::registration::{self, Registration};
-use super::reserve;
+use super::reserve::{self, Reserve};
 use super::running::RunningNode;
 use super::signals::Signals;
+use super::space;
 use super::wiring::{Wired, Wiring};
 use crate::coordinator::Coordinators;
 use crate::node::Node;
@@ -183,9 +184,8 @@ fn start_with(
         return Err(error);
     }
     // A controller without a broker has written nothing yet, and has no logs that fill its disk.
-    if node.config.roles.broker && ephemeral.is_none() {
-        reserve::take(&dirs.metadata_dir);
-    }
+    let reserve = (node.config.roles.broker && ephemeral.is_none()).then(|| Reserve::take(&dirs.metadata_dir));
+    control.spawn(space::run(Arc::clone(node), reserve));
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
     spawn_background_tasks(&wired, &registration, release_rounds, control.handle(), data.handle());
 
@@ -285,6 +285,7 @@ fn spawn_background_tasks(
     control.spawn(memory::run(Arc::clone(&node.connections), data.clone(), release_rounds));
     control.spawn(crate::replica::cleaner::run(Arc::clone(&node.replicas)));
     control.spawn(crate::replica::moves::run(Arc::clone(&node.replicas)));
+    data.spawn(crate::replica::log_starts::run(Arc::clone(node)));
     control.spawn(housekeeping::probes(Arc::clone(node), wired.notices.clone()));
     control.spawn(housekeeping::watch_metadata_disk(Arc::clone(node), wired.metadata_source.is_disk_full()));
     control.spawn(crate::replica::isr::run(node.id, Arc::clone(&node.replicas), Arc::clone(&node.controller)));

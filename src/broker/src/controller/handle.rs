@@ -362,6 +362,7 @@ mod tests {
             want_shut_down: false,
             offline_log_dirs: Vec::new(),
             full_log_dirs: Vec::new(),
+            short_log_dirs: Vec::new(),
             cordoned_log_dirs: None,
         });
         let asked = async {

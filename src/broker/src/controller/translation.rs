@@ -40,6 +40,7 @@ pub(super) fn encode(
         Request::RegisterBroker(asked) => body(&registration(asked), 4),
         Request::BrokerHeartbeat(asked) => {
             own.full_log_dirs.clone_from(&asked.full_log_dirs);
+            own.short_log_dirs.clone_from(&asked.short_log_dirs);
             let lacks_2 = |api: &ApiVersion| api.api_key == m::BrokerHeartbeatRequest::API_KEY && api.max_version < 2;
             match of_kafka.iter().any(lacks_2) {
                 true => body(&m::BrokerHeartbeatRequest { cordoned_log_dirs: None, ..heartbeat(asked) }, 1),

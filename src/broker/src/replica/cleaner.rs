@@ -19,6 +19,7 @@ use ottla_base::rng::Rng;
 use ottla_core::log::cleaner::{AbortFlag, Candidate, CleanError, CleanerConfig, Cleaning};
 use ottla_core::log::{Damage, ReadError, StorageError};
 use ottla_core::log_dirs::checkpoints::{self, Offsets};
+use ottla_core::log_dirs::space::may_use_margin;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -348,8 +349,17 @@ impl Job {
     fn clean(&mut self, manager: &ReplicaManager) -> Result<(), CleanError> {
         let abort = self.cleaning.abort_flag();
         let mut is_flushed = false;
+        let space = manager.directories().space(manager.directories().index_of(self.replica.directory()));
         loop {
-            match self.cleaning.work(&mut |bytes| pace(manager, &abort, bytes)) {
+            let mut has_room = true;
+            let mut goes_on = |bytes| {
+                has_room = may_use_margin(&self.replica.topic) || space.admits_compaction();
+                has_room && pace(manager, &abort, bytes)
+            };
+            match self.cleaning.work(&mut goes_on) {
+                Err(CleanError::Aborted) if !has_room => {
+                    return Err(CleanError::Storage(StorageError::DiskFull { path: manager.path_of(&self.replica) }));
+                }
                 // The new files are in their places, and their names have still to be synced.
                 Err(CleanError::Sync(error))
                     if error.damage() == Damage::None && !manager.cleaner.stopping.load(Ordering::Acquire) =>

@@ -6,13 +6,17 @@
 //!
 //! Invariants
 //! - A full directory refuses appends only; it is back in service when a probe could write as much as one large request.
+//! - A directory that is short of space ([`DirSpace`]) is in service. It refuses only the records of users' topics.
 //! - An offline directory stays offline for the life of the process, and nothing more is written to it.
 
+use super::Replica;
 use super::manager::LogDir;
+use super::space::DirSpace;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::Storage;
 use ottla_core::log::StorageError;
 pub use ottla_core::log_dirs::Outcome;
+use ottla_core::log_dirs::space::may_use_margin;
 use ottla_core::log_dirs::{LogDirs, has_room};
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
@@ -25,8 +29,8 @@ use tracing::{error, info};
 #[derive(Debug)]
 pub struct Directories {
     dirs: Vec<LogDir>,
-    /// Of each directory: appends are refused. Shared with the partitions that lie in it.
-    full: Vec<Arc<AtomicBool>>,
+    /// Of each directory: which appends are refused. Shared with the partitions that lie in it.
+    spaces: Vec<Arc<DirSpace>>,
     state: Mutex<LogDirs>,
     /// Of each directory: it gets no new partitions (`cordoned.log.dirs`, KIP-1066).
     cordoned: Vec<AtomicBool>,
@@ -39,7 +43,7 @@ pub struct Directories {
 
 impl Directories {
     /// All in service that could be used at start.
-    pub fn new(dirs: Vec<LogDir>, metadata_dir: PathBuf) -> Directories {
+    pub fn new(dirs: Vec<LogDir>, metadata_dir: PathBuf, storage: &Arc<dyn Storage>) -> Directories {
         let id = |dir: &LogDir| dir.failed.is_none().then_some(dir.id);
         let mut state = LogDirs::new(dirs.iter().map(|d| (d.scan.path.clone(), id(d))));
         for dir in &dirs {
@@ -48,14 +52,17 @@ impl Directories {
                 state.on_error(&path, &StorageError::new(path.clone(), std::io::Error::other(reason.clone())));
             }
         }
+        let changes = watch::Sender::new(0);
+        let space =
+            |dir: &LogDir| DirSpace::new(Arc::clone(storage), dir.scan.path.clone(), dirs.len(), changes.clone());
         Directories {
-            full: dirs.iter().map(|_| Arc::default()).collect(),
+            spaces: dirs.iter().map(space).map(Arc::new).collect(),
             cordoned: dirs.iter().map(|_| AtomicBool::new(false)).collect(),
             dirs,
             state: Mutex::new(state),
             metadata_dir,
             metadata_waits: AtomicBool::new(false),
-            changes: watch::Sender::new(0),
+            changes,
         }
     }
 
@@ -78,9 +85,25 @@ impl Directories {
         self.dirs.iter().position(|d| d.id == id).unwrap_or(0)
     }
 
-    /// Whether appends to a directory are refused.
-    pub fn full_flag(&self, directory: usize) -> Arc<AtomicBool> {
-        Arc::clone(&self.full[directory])
+    /// Says which appends to a directory are refused.
+    pub fn space(&self, directory: usize) -> &Arc<DirSpace> {
+        &self.spaces[directory]
+    }
+
+    /// Ids of the directories that are short of space.
+    pub fn short_ids(&self) -> Vec<Uuid> {
+        self.dirs.iter().zip(&self.spaces).filter(|(_, space)| space.is_short()).map(|(dir, _)| dir.id).collect()
+    }
+
+    /// Whether some directory is short or full.
+    pub fn any_lacking(&self) -> bool {
+        self.spaces.iter().any(|space| space.is_lacking())
+    }
+
+    /// Whether the directory of `replica` refuses its records.
+    pub fn lacks_space_for(&self, replica: &Replica) -> bool {
+        let space = self.space(self.index_of(replica.directory()));
+        space.is_full() || (space.is_short() && !may_use_margin(&replica.topic))
     }
 
     /// Whether a directory is out of service.
@@ -134,9 +157,11 @@ impl Directories {
         cordoned.filter(|(_, dir)| dir.failed.is_none()).map(|(_, dir)| dir.id).collect()
     }
 
-    /// Where a new partition goes: not into a cordoned directory if there is another.
+    /// Where a new partition goes: not into a cordoned or a short directory if there is another.
     pub fn choose(&self, partitions_in: &[usize]) -> usize {
-        let load = |directory: usize| (self.is_cordoned(directory), partitions_in.get(directory).copied());
+        let load = |directory: usize| {
+            (self.is_cordoned(directory), self.spaces[directory].is_short(), partitions_in.get(directory).copied())
+        };
         self.state.lock().choose(load).unwrap_or(0)
     }
 
@@ -163,31 +188,31 @@ impl Directories {
                 ottla_base::ids::uuid_to_text(self.dirs[directory].id)
             ),
         }
-        self.full[directory].store(outcome == Outcome::BecameFull, Ordering::Release);
+        self.spaces[directory].on_failure(outcome);
         self.changes.send_modify(|n| *n += 1);
         outcome
     }
 
     /// Whether some directory waits for room.
     pub fn any_full(&self) -> bool {
-        self.full.iter().any(|full| full.load(Ordering::Acquire))
+        self.spaces.iter().any(|space| space.is_full())
     }
 
     /// Looks whether full directories have room again. True when one has. Blocks.
     pub fn probe(&self, storage: &dyn Storage) -> bool {
         let mut found = false;
-        for (directory, full) in self.full.iter().enumerate() {
-            if !full.load(Ordering::Acquire) {
+        for (directory, space) in self.spaces.iter().enumerate() {
+            if !space.is_full() {
                 continue;
             }
             let path = self.path(directory);
             match has_room(storage, path) {
                 Ok(()) => {
                     if self.state.lock().on_room(path) {
-                        full.store(false, Ordering::Release);
+                        space.on_room();
                         info!(
                             target: "kafka.server.LogDirFailureChannel",
-                            "Log directory {} has room again: its partitions take appends",
+                            "Log directory {} has room again",
                             path.display()
                         );
                         self.changes.send_modify(|n| *n += 1);

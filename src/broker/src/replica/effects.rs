@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -243,11 +243,15 @@ impl EffectRunner {
         self.enqueue(self.clock.now().mono_ms.saturating_add(delay_ms), Removal::Dir(path));
     }
 
-    /// Lets every removal that waits be due.
-    pub fn hurry_removals(&self) {
+    /// Lets the removals that wait be due: those below a directory, or else all.
+    pub fn hurry_removals(&self, below: Option<&Path>) {
+        let is_hurried = |removal: &Removal| match removal {
+            Removal::Files(paths) => below.is_none_or(|dir| paths.iter().any(|path| path.starts_with(dir))),
+            Removal::Dir(path) => below.is_none_or(|dir| path.starts_with(dir)),
+        };
+        let hurry = |((due, id), removal)| ((if is_hurried(&removal) { 0 } else { due }, id), removal);
         let mut removals = self.removals.lock();
-        removals.due =
-            std::mem::take(&mut removals.due).into_iter().map(|((_, id), removal)| ((0, id), removal)).collect();
+        removals.due = std::mem::take(&mut removals.due).into_iter().map(hurry).collect();
         self.changed.notify_one();
     }
 

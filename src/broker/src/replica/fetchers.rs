@@ -347,10 +347,15 @@ impl Fetcher {
         let is_over = |(key, refusal): &(&Key, &Refusal)| refusal.until <= now && !self.positions.contains_key(key);
         let over: Vec<Key> = self.refused.iter().filter(is_over).map(|(key, _)| *key).collect();
         over.into_iter().for_each(|key| self.look(key));
-        let stalled = self.shared.replicas.directories().stalled_ids();
-        if !stalled.is_empty() {
+        let directories = self.shared.replicas.directories();
+        let stalled = directories.stalled_ids();
+        if !stalled.is_empty() || directories.any_lacking() {
             // They must not count as caught up, however quiet their partitions are.
-            let is_stalled = |key: &&Key| self.replicas.get(key).is_some_and(|r| stalled.contains(&r.directory()));
+            let is_stalled = |key: &&Key| {
+                self.replicas
+                    .get(key)
+                    .is_some_and(|r| stalled.contains(&r.directory()) || directories.lacks_space_for(r))
+            };
             let waiting: Vec<Key> = self.positions.keys().filter(is_stalled).copied().collect();
             waiting.into_iter().for_each(|key| self.delay(key, KafkaError::KafkaStorageError));
         }

@@ -162,9 +162,9 @@ impl ReplicaManager {
         let throttles = Throttles::new(parts.node_id, &parts.clock, &parts.config);
         let manager = Arc::new(ReplicaManager {
             node_id: parts.node_id,
+            directories: Directories::new(parts.dirs, parts.metadata_dir, &parts.storage),
             storage: parts.storage,
             clock: parts.clock,
-            directories: Directories::new(parts.dirs, parts.metadata_dir),
             assignments: Mutex::default(),
             recreated: Mutex::new(recreated),
             assigned: Notify::new(),

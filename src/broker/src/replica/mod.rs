@@ -6,7 +6,8 @@
 //! done elsewhere: syncs, removals), [`manager`] (all of them: creation, roles, deletion, checkpoints, retention),
 //! [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch from
 //! their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync),
-//! [`validation`] (what producers send).
+//! [`validation`] (what producers send), [`space`] (which appends a disk has room for), [`log_starts`] (followers
+//! that have none).
 //!
 //! Who runs it: connections append and read on the data runtime; roles change on the metadata publisher's thread;
 //! syncs and removals run on the blocking pool.
@@ -19,11 +20,13 @@ pub mod fetchers;
 pub mod inbox;
 pub mod isr;
 pub mod local;
+pub mod log_starts;
 pub mod manager;
 pub mod moves;
 pub mod producer_bound;
 #[allow(clippy::module_inception)]
 pub mod replica;
+pub mod space;
 pub mod throttles;
 pub mod validation;
 pub mod waiter;

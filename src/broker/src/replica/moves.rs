@@ -19,7 +19,7 @@ use super::replica::Replica;
 use crate::time;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_core::errors::KafkaError;
-use ottla_core::log::moving::{FutureLog, MoveError, announce, retract};
+use ottla_core::log::moving::{CHUNK_BYTES, FutureLog, MoveError, announce, retract};
 use ottla_core::log::{Log, LogError, OpenParams, ReadError, StorageError, TailCache};
 use ottla_core::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
 use ottla_core::log_manager::FoundFuture;
@@ -468,7 +468,7 @@ impl ReplicaManager {
             self.drop_move(this);
             return Ok(Step::Over);
         }
-        if dirs.full_flag(this.target).load(Ordering::Acquire) {
+        if !dirs.space(this.target).admits_copy(CHUNK_BYTES.into()) {
             return Ok(Step::Wait);
         }
         let view = this.replica.view();
@@ -520,9 +520,9 @@ impl ReplicaManager {
         logs.of(this.target).insert(&**storage, &name, [start, future.log().recovery_point(), high_watermark])?;
         let old = dirs.path(source).join(&live);
         announce(&**storage, &old).map_err(|e| MoveError::Source(ReadError::Storage(StorageError::new(&old, e))))?;
-        let (id, flag) = (dirs.all().get(this.target).map(|dir| dir.id), dirs.full_flag(this.target));
+        let (id, space) = (dirs.all().get(this.target).map(|dir| dir.id), Arc::clone(dirs.space(this.target)));
         let Some(id) = id else { return Ok(Step::Over) };
-        let done = replica.take_over(id, flag, |log, now| future.take_over(log, start, (&live, &gone), now));
+        let done = replica.take_over(id, space, |log, now| future.take_over(log, start, (&live, &gone), now));
         this.end.store(future.log().log_end_offset(), Ordering::Release);
         if !done? {
             return Ok(Step::Copied(0));

@@ -6,6 +6,7 @@
 use super::effects::EffectRunner;
 use super::inbox::{Actor, Handle};
 use super::producer_bound::CountedProducers;
+use super::space::DirSpace;
 use super::waiter::{FetchWaiter, Parked};
 use super::watchers::Watchers;
 use crate::telemetry::metrics::{BatchSize, TopicMeter, TopicMeters};
@@ -18,9 +19,10 @@ use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::{Slot, Watch};
 use ottla_core::log::moving::MoveError;
 use ottla_core::log::{
-    AppendError, AppendInfo, EpochCache, FlushToken, Log, LogEffect, LogError, Producer, ReadError, StorageError,
-    TxnCheck,
+    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, Producer, ReadError,
+    StorageError, TxnCheck,
 };
+use ottla_core::log_dirs::space::may_use_margin;
 use ottla_core::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
     Leadership, Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
@@ -29,7 +31,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::sync::oneshot;
 
 /// Messages that may wait at one partition.
@@ -72,8 +74,10 @@ pub struct State {
     effects: Arc<EffectRunner>,
     /// (topic id, partition), for effects that come back.
     key: (Uuid, i32),
-    /// The log directory has no room: appends are refused.
-    disk_full: Arc<AtomicBool>,
+    /// Says which appends the log directory has room for.
+    space: Arc<DirSpace>,
+    /// See [`may_use_margin`].
+    may_use_margin: bool,
     /// Up to where the coordinator that keeps its state here knows it to be replicated: it answers then. `None` where there is none.
     told_coordinator: Option<i64>,
     /// Somebody has been told that the log went offline.
@@ -122,9 +126,16 @@ impl State {
         }
     }
 
-    /// What an append to a full directory is answered; `None` when there is room.
-    fn refusal(&self) -> Option<StorageError> {
-        self.disk_full.load(Ordering::Acquire).then(|| StorageError::DiskFull { path: self.partition.log().dir() })
+    /// Counts an append of `bytes` against the free space, and refuses it if there is too little. Internal topics and
+    /// transaction markers may use the margin.
+    fn admit(&self, bytes: usize, origin: AppendOrigin, now: Now) -> Result<(), StorageError> {
+        let fits = self.space.charge(bytes, now.mono_ms) || self.may_use_margin || origin == AppendOrigin::Coordinator;
+        if fits && !self.space.is_full() { Ok(()) } else { Err(self.no_room()) }
+    }
+
+    /// This refusal is not reported, because no write has failed.
+    fn no_room(&self) -> StorageError {
+        StorageError::DiskFull { path: self.partition.log().dir() }
     }
 
     /// Tells of disks that said no.
@@ -186,19 +197,22 @@ impl State {
         }
     }
 
-    fn append_all(&mut self, works: SmallVec<[PartitionAppend<ProduceToken>; 1]>) {
+    fn append_all(&mut self, mut works: SmallVec<[PartitionAppend<ProduceToken>; 1]>) {
         if works.is_empty() {
             return;
         }
-        if self.disk_full.load(Ordering::Relaxed) {
-            for work in works {
-                if let Some(error) = self.refusal() {
-                    let _ = work.token.send(Err(AppendFailure::Log(error.into())));
-                }
+        let now = self.clock.now();
+        let mut at = 0;
+        // A replica that does not lead says so, whatever its disk has: the producer then looks for the leader.
+        while let Some(work) = works.get(at).filter(|_| self.partition.is_leader()) {
+            match self.admit(bytes_of(work), work.origin, now) {
+                Ok(()) => at += 1,
+                Err(error) => drop(works.remove(at).token.send(Err(AppendFailure::Log(error.into())))),
             }
+        }
+        if works.is_empty() {
             return;
         }
-        let now = self.clock.now();
         let done = self.partition.append(works, now);
         self.report(&done);
         // Readers must find what an acknowledgement promises.
@@ -215,12 +229,10 @@ impl State {
         work: PartitionAppend<ProduceToken>,
         mut result: oneshot::Receiver<AppendResult>,
     ) -> AppendResult {
-        if let Some(error) = self.refusal() {
-            return Err(AppendFailure::Log(error.into()));
-        }
+        let now = self.clock.now();
+        self.admit(bytes_of(&work), work.origin, now).map_err(AppendError::from)?;
         // Whoever is told of it is told when all that are in sync have it.
         self.partition.check_min_isr()?;
-        let now = self.clock.now();
         let done = self.partition.append([work], now);
         self.report(&done);
         for (token, result) in done {
@@ -275,10 +287,23 @@ impl State {
         Ok(())
     }
 
+    /// Publishes what a follower has changed, and reports what its disk has said.
+    fn after_following<R>(&mut self, result: Result<R, FollowError>) -> Result<R, FollowError> {
+        self.publish();
+        if let Some(error) = result.as_ref().err().and_then(FollowError::storage) {
+            self.effects.report(self.key, error);
+        }
+        result
+    }
+
     /// The core, for maintenance under the lock. Whatever it changes is published afterwards.
     pub fn partition(&mut self) -> &mut Partition<ProduceToken, Parked> {
         &mut self.partition
     }
+}
+
+fn bytes_of(work: &PartitionAppend<ProduceToken>) -> usize {
+    work.batches.iter().map(|batch| batch.records.len()).sum()
 }
 
 impl Handle for State {
@@ -286,7 +311,7 @@ impl Handle for State {
 
     fn bytes(message: &Message) -> usize {
         match message {
-            Message::Append(work) => work.batches.iter().map(|batch| batch.records.len()).sum(),
+            Message::Append(work) => bytes_of(work),
             Message::Park { .. } => 0,
         }
     }
@@ -333,7 +358,7 @@ impl Replica {
         directory: Uuid,
         mut partition: Partition<ProduceToken, Parked>,
         settings: TopicSettings,
-        disk_full: Arc<AtomicBool>,
+        space: Arc<DirSpace>,
         clock: Arc<dyn Clock>,
         effects: Arc<EffectRunner>,
     ) -> Replica {
@@ -349,7 +374,8 @@ impl Replica {
             clock,
             effects,
             key: (topic_id, index),
-            disk_full,
+            space,
+            may_use_margin: may_use_margin(&topic),
             told_coordinator: (is_internal_topic(&topic) || &*topic == ottla_registry::TOPIC).then_some(-1),
             told_offline: false,
             unflushed: Vec::new(),
@@ -554,7 +580,15 @@ impl Replica {
     /// Takes over what the leader answered to a fetch from `asked`.
     pub fn on_fetched(&self, asked: &FetchPosition, fetched: &Fetched) -> Result<Follow, FollowError> {
         self.leader_high_watermark.store(fetched.high_watermark, Ordering::Relaxed);
-        self.following(|partition, now| partition.on_fetched(asked, fetched, now))
+        self.actor.with(|state| {
+            let now = state.clock.now();
+            // An answer without records may raise the log start offset, which frees space.
+            if !fetched.records.is_empty() {
+                state.admit(fetched.records.len(), AppendOrigin::Replication, now).map_err(AppendError::from)?;
+            }
+            let result = state.partition.on_fetched(asked, fetched, now);
+            state.after_following(result)
+        })
     }
 
     /// As the leader last told it to this follower.
@@ -587,18 +621,12 @@ impl Replica {
         f: impl FnOnce(&mut Partition<ProduceToken, Parked>, Now) -> Result<R, FollowError>,
     ) -> Result<R, FollowError> {
         self.actor.with(|state| {
-            if let Some(error) = state.refusal() {
-                return Err(AppendError::from(error).into());
+            if state.space.is_full() {
+                return Err(AppendError::from(state.no_room()).into());
             }
             let now = state.clock.now();
             let result = f(&mut state.partition, now);
-            state.publish();
-            if let Err(error) = &result
-                && let Some(error) = error.storage()
-            {
-                state.effects.report(state.key, error);
-            }
-            result
+            state.after_following(result)
         })
     }
 
@@ -656,7 +684,7 @@ impl Replica {
     pub fn take_over(
         &self,
         directory: Uuid,
-        disk_full: Arc<AtomicBool>,
+        space: Arc<DirSpace>,
         f: impl FnOnce(&mut Log, Now) -> Result<bool, MoveError>,
     ) -> Result<bool, MoveError> {
         self.actor.with(|state| {
@@ -665,7 +693,7 @@ impl Replica {
             let now = state.clock.now();
             let exchanged = f(state.partition.log_mut(), now);
             if let Ok(true) = exchanged {
-                state.disk_full = disk_full;
+                state.space = space;
                 *self.directory.lock() = directory;
                 // All of it is on the medium, and syncs of the old log count no more.
                 let done = state.partition.on_log_replaced(now);

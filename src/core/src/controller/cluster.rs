@@ -6,6 +6,7 @@ use crate::controller::elections::{PartitionsOf, change, leader_and_isr_updates}
 use crate::controller::heartbeats::{BrokerControlState, HeartbeatManager};
 use crate::controller::requests::*;
 use crate::errors::{ApiError, KafkaError};
+use crate::log_dirs::space::may_use_margin;
 use crate::metadata::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::metadata::partition::NO_LEADER;
 use crate::metadata::{BrokerRegistration, Endpoint, MetadataVersion, VersionRange, VersionedRecord};
@@ -342,16 +343,19 @@ fn directories_offline(ctx: &Context<'_>, request: &BrokerHeartbeat, records: &m
 }
 
 /// What lies in a full directory cannot keep up: others that are in sync go on without it. It comes back as any follower does, when
-/// it has caught up; where nobody else is in sync, it stays and serves reads.
+/// it has caught up; where nobody else is in sync, it stays and serves reads. The same holds for users' topics in a
+/// short directory.
 fn directories_full(ctx: &Context<'_>, request: &BrokerHeartbeat, records: &mut Vec<VersionedRecord>) {
-    if request.full_log_dirs.is_empty() {
+    if request.full_log_dirs.is_empty() && request.short_log_dirs.is_empty() {
         return;
     }
     let id = request.broker_id;
     let is_acceptable = |broker: i32| broker != id && ctx.is_active(broker);
     for topic in ctx.image.topics() {
         for (index, partition) in topic.partitions.iter() {
-            let is_full = partition.directory(id).is_some_and(|directory| request.full_log_dirs.contains(&directory));
+            let is_in = |directories: &[Uuid]| partition.directory(id).is_some_and(|it| directories.contains(&it));
+            let is_full =
+                is_in(&request.full_log_dirs) || (is_in(&request.short_log_dirs) && !may_use_margin(&topic.name));
             if is_full && partition.isr.contains(&id) && partition.isr.iter().any(|broker| is_acceptable(*broker)) {
                 records.extend(change(ctx, topic, *index, partition, &is_acceptable, |builder| {
                     builder.target_isr.retain(|broker| *broker != id);

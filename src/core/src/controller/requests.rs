@@ -308,6 +308,9 @@ pub struct BrokerHeartbeat {
     /// Directories that take no appends until there is room. Kafka's brokers have none: theirs fail.
     #[serde(default)]
     pub full_log_dirs: Vec<Uuid>,
+    /// Directories that take no records of users' topics until there is room.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub short_log_dirs: Vec<Uuid>,
     /// Directories that take no new partitions; `None` when not known yet.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
 }

@@ -78,6 +78,7 @@ fn heartbeat(id: i32, epoch: i64, offset: i64) -> BrokerHeartbeat {
         want_shut_down: false,
         offline_log_dirs: Vec::new(),
         full_log_dirs: Vec::new(),
+        short_log_dirs: Vec::new(),
         cordoned_log_dirs: Some(Vec::new()),
     }
 }
@@ -1130,6 +1131,19 @@ fn others_go_on_without_a_broker_whose_directory_is_full() {
     let offset = bench.image().last_offset();
     bench.ask(Request::BrokerHeartbeat(full)).unwrap();
     assert_eq!(bench.image().last_offset(), offset, "nothing is left to do");
+}
+
+#[test]
+fn only_the_topics_of_users_leave_a_directory_that_is_short_of_space() {
+    let mut bench = Bench::with_brokers(&[1, 2]);
+    let ids = ["orders", "__consumer_offsets", "__remote_log_metadata", "_schemas"].map(|name| {
+        bench.create(CreatableTopic { assignments: vec![(0, vec![1, 2])], ..topic(name, -1, -1) }).topic_id
+    });
+    let (epoch, offset) = (bench.image().broker(1).unwrap().epoch, bench.image().last_offset());
+    let short = BrokerHeartbeat { short_log_dirs: vec![Uuid::from_u128(0xd1)], ..heartbeat(1, epoch, offset) };
+    bench.ask(Request::BrokerHeartbeat(short)).unwrap();
+    let isrs = ids.map(|id| bench.image().partition(id, 0).unwrap().isr.to_vec());
+    assert_eq!(isrs, [vec![2], vec![1, 2], vec![1, 2], vec![1, 2]]);
 }
 
 #[test]

@@ -72,6 +72,9 @@ pub struct OwnFields {
     pub has_same_authorizer: bool,
     /// In BrokerHeartbeat: directories that take no appends until there is room.
     pub full_log_dirs: Vec<Uuid>,
+    /// In BrokerHeartbeat: directories that take no records of users' topics until there is room.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub short_log_dirs: Vec<Uuid>,
     /// In AssignReplicasToDirs: the partitions whose logs were lost.
     pub made_anew: Option<BTreeSet<(Uuid, i32)>>,
     /// In a response: the offset of the last record that it depends on.

@@ -52,6 +52,32 @@ impl Log {
         deleted
     }
 
+    /// Deletes all segments of a log that starts at its end. Kafka keeps the active one, which may be what fills a disk.
+    pub fn delete_if_all_below_start(&mut self, now: Now) -> Result<usize, LogError> {
+        self.check_online()?;
+        if self.log_start_offset < self.log_end_offset || self.cleaning.strong_count() > 0 {
+            return Ok(0);
+        }
+        let deleted = self.delete_while(now, |_, _| Ok(true));
+        self.check_after_change();
+        deleted
+    }
+
+    /// Raises the log start offset to the high watermark, if retention keeps the first segment only because it reaches
+    /// above that. Returns whether the start has moved.
+    pub fn expire_up_to_high_watermark(&mut self, now: Now) -> Result<bool, LogError> {
+        let upper_bound = self.segments.get(1).map_or(self.log_end_offset, |next| next.base_offset);
+        let is_held = self.config.delete && self.config.tiering.is_none() && self.high_watermark < upper_bound;
+        let Some(first) = self.segments.first().filter(|_| is_held && self.cleaning.strong_count() == 0) else {
+            return Ok(false);
+        };
+        let rest_bytes: u64 = self.segments.iter().skip(1).map(|segment| segment.size()).sum();
+        let (bytes_max, ms_max) = (self.config.retention_bytes, self.config.retention_ms);
+        let is_expired = u64::try_from(bytes_max).is_ok_and(|bytes_max| rest_bytes >= bytes_max)
+            || (ms_max >= 0 && now.wall_ms.saturating_sub(first.ages_from_ms()?) > ms_max);
+        if is_expired { self.increment_log_start_offset(self.high_watermark) } else { Ok(false) }
+    }
+
     fn delete_by_retention(&mut self, now: Now) -> Result<usize, LogError> {
         self.check_online()?;
         if self.cleaning.strong_count() > 0 {

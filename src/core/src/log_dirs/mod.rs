@@ -1,8 +1,8 @@
 //! The directories of `log.dirs`: who owns them, what lies in them, and whether they are in service.
 //!
 //! Reading order: [`names`] (of partition directories), [`checkpoints`], [`meta_properties`], [`scan`] (what to open at
-//! start), [`state`] (in service, full, offline). The lock on a directory is a matter of the real disk and is in
-//! [`ottla_base::storage::lock`].
+//! start), [`state`] (in service, full, offline), [`space`] (the margin that users' topics leave free). The lock on a
+//! directory is a matter of the real disk and is in [`ottla_base::storage::lock`].
 //!
 //! Synchronous and without a thread; called while a node starts and by whoever looks after its logs.
 
@@ -10,6 +10,7 @@ pub mod checkpoints;
 pub mod meta_properties;
 pub mod names;
 pub mod scan;
+pub mod space;
 pub mod state;
 
 pub use checkpoints::{CheckpointError, Offsets};

@@ -350,6 +350,15 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(())
     }
 
+    /// Retention for a leader whose high watermark stands still because too few replicas are in sync. Its followers may
+    /// be waiting for disk space, which they get only when the log start offset moves.
+    pub fn expire_committed(&mut self, now: Now) -> Result<bool, LogError> {
+        match self.check_min_isr() {
+            Err(AppendFailure::NotEnoughReplicas { .. }) => self.log.expire_up_to_high_watermark(now),
+            _ => Ok(false),
+        }
+    }
+
     /// [`Log::start_verification`] at a leader.
     pub fn start_verification(
         &mut self,

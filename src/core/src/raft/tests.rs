@@ -200,6 +200,7 @@ impl Life<'_> {
             want_shut_down: false,
             offline_log_dirs: Vec::new(),
             full_log_dirs: Vec::new(),
+            short_log_dirs: Vec::new(),
             cordoned_log_dirs: Some(Vec::new()),
         };
         self.ask(Request::BrokerHeartbeat(beat))?;

@@ -8,7 +8,7 @@
 //! has nothing to learn first. The broker's `remote/` does what is decided.
 //!
 //! Invariants
-//! - A local segment goes only when finished copies of this log's history cover it.
+//! - A local segment goes only when finished copies of this log's history cover it, or the log starts behind it.
 //! - While its topic is tiered, a remote segment goes only when the log starts behind it, or it is unfinished and finished ones cover it.
 //! - The log start offset passes records only by retention, or if the epochs or a recorded deletion show that it had passed them before.
 

@@ -97,9 +97,32 @@ impl TieredLog<'_> {
             let is_old =
                 config.retention_ms >= 0 && wall_ms.saturating_sub(segment.max_timestamp) > config.retention_ms;
             if !(is_old || excess >= bytes.max(1)) || end > self.log.high_watermark {
-                break;
+                return start;
             }
             (start, excess) = (start.max(end), excess.saturating_sub(bytes));
+        }
+        // Offsets that neither the store nor the disk has are for an operator to give up.
+        if config.delete && start >= self.log.local_start_offset {
+            self.retained_local_start(start, config, wall_ms)
+        } else {
+            start
+        }
+    }
+
+    /// Goes on from `start`, with nothing left in remote storage. Expired segments need no copy, so retention frees
+    /// the disks while the store is away.
+    fn retained_local_start(&self, mut start: i64, config: &LogConfig, wall_ms: i64) -> i64 {
+        let mut later_bytes = None;
+        for segment in self.log.closed_segments(start) {
+            let end = segment.offsets.end;
+            let later = later_bytes.map_or_else(|| self.log.size_from(end), |it: u64| it.saturating_sub(segment.size));
+            let is_old = |newest: i64| wall_ms.saturating_sub(newest) > config.retention_ms;
+            let is_expired = u64::try_from(config.retention_bytes).is_ok_and(|limit| later >= limit)
+                || (config.retention_ms >= 0 && segment.max_timestamp().is_ok_and(is_old));
+            if !is_expired || end > self.log.high_watermark {
+                break;
+            }
+            (start, later_bytes) = (start.max(end), Some(later));
         }
         start
     }

@@ -16,7 +16,12 @@ use std::sync::atomic::Ordering;
 impl ReplicaManager {
     /// Begins to remove the files of what is deleted, without waiting for `file.delete.delay.ms`.
     pub fn remove_deleted_now(&self) {
-        self.effects.hurry_removals();
+        self.effects.hurry_removals(None);
+    }
+
+    /// The same for one log directory. A reader that finds a file gone is told to try again.
+    pub fn remove_deleted_in(&self, directory: usize) {
+        self.effects.hurry_removals(Some(self.directories.path(directory)));
     }
 
     /// Takes replicas out of service for good. Their logs are removed after a delay, or kept as strays. Checkpoints are

@@ -74,7 +74,7 @@ impl ReplicaManager {
             self.directories.all()[known.directory].id,
             partition,
             settings,
-            self.directories.full_flag(known.directory),
+            Arc::clone(self.directories.space(known.directory)),
             Arc::clone(&self.clock),
             Arc::clone(&self.effects),
         ));

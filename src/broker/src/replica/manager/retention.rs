@@ -4,6 +4,7 @@
 
 use super::ReplicaManager;
 use crate::replica::replica::Replica;
+use ottla_core::log::LogError;
 use std::sync::Arc;
 
 impl ReplicaManager {
@@ -11,6 +12,17 @@ impl ReplicaManager {
     pub fn enforce_retention(self: &Arc<Self>) {
         for replica in self.all() {
             self.enforce_retention_of(&replica);
+        }
+    }
+
+    /// The same in a directory that lacks space. There the active segment goes too, if the log starts at its end.
+    pub fn enforce_retention_in(self: &Arc<Self>, directory: usize) {
+        for replica in self.all().iter().filter(|replica| self.directories.index_of(replica.directory()) == directory) {
+            self.enforce_retention_of(replica);
+            let deleted = replica.with_partition(|partition, now| partition.log_mut().delete_if_all_below_start(now));
+            if let Some(error) = deleted.as_ref().err().and_then(LogError::storage) {
+                self.report(replica, error);
+            }
         }
     }
 
@@ -25,7 +37,10 @@ impl ReplicaManager {
 
     /// Deletes what retention no longer keeps of one replica.
     pub(in crate::replica) fn enforce_retention_of(self: &Arc<Self>, replica: &Arc<Replica>) {
-        let deleted = replica.with_partition(|partition, now| partition.log_mut().delete_old_segments(now));
+        let deleted = replica.with_partition(|partition, now| {
+            partition.log_mut().delete_old_segments(now)?;
+            partition.expire_committed(now)
+        });
         if let Err(error) = deleted {
             tracing::error!(topic = %replica.topic, partition = replica.index, %error, "retention failed");
             if let Some(error) = error.storage() {

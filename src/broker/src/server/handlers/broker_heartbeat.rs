@@ -23,6 +23,7 @@ async fn handle(context: RequestContext, request: BrokerHeartbeatRequest) -> Bro
         want_shut_down: request.want_shut_down,
         offline_log_dirs: request.offline_log_dirs,
         full_log_dirs: context.own.as_ref().map(|own| own.asked.full_log_dirs.clone()).unwrap_or_default(),
+        short_log_dirs: context.own.as_ref().map(|own| own.asked.short_log_dirs.clone()).unwrap_or_default(),
         cordoned_log_dirs: request.cordoned_log_dirs,
     });
     let mut response = BrokerHeartbeatResponse::default();

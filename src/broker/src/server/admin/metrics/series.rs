@@ -101,7 +101,11 @@ fn disks(page: &mut Page<'_>, node: &Node) -> fmt::Result {
         let sample = |(path, space): &(&Path, Space)| (vec![("path", path.display().to_string())], value(space) as f64);
         page.family(name, Gauge, &mut spaces.iter().map(sample))?;
     }
-    Ok(())
+    let is_full = |at: usize| {
+        let labels = vec![("path", directories.path(at).display().to_string())];
+        (labels, f64::from(u8::from(directories.space(at).is_lacking())))
+    };
+    page.family("ottla_log_dir_full", Gauge, &mut (0..directories.all().len()).map(is_full))
 }
 
 fn controller(page: &mut Page<'_>, node: &Node, image: &MetadataImage) -> fmt::Result {

@@ -1,0 +1,61 @@
+//! Gets a node out of a lack of disk space: while a log directory is short or full, retention runs there every second,
+//! and what is deleted is removed without its delay. The [`Reserve`] is released when the disk has no space at all.
+//!
+//! Runs on the control runtime; disk work goes to the blocking pool. It sleeps while there is enough space.
+
+use super::reserve::Reserve;
+use crate::node::Node;
+use crate::time;
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until dropped. An ephemeral node has no reserve.
+pub(super) async fn run(node: Arc<Node>, mut reserve: Option<Reserve>) {
+    let directories = node.replicas.directories();
+    let (mut states, mut writes) = (directories.subscribe(), node.replicas.changes());
+    loop {
+        if !directories.any_lacking() && !directories.metadata_waits() {
+            tokio::select! {
+                // The sender lives as long as the node.
+                _ = states.changed() => continue,
+                () = writes.wait(), if reserve.as_ref().is_some_and(|reserve| !reserve.is_whole()) => {}
+            }
+        }
+        let node = Arc::clone(&node);
+        let round = move || {
+            make_room(&node, reserve.as_mut());
+            reserve
+        };
+        let Ok(kept) = tokio::task::spawn_blocking(round).await else { return };
+        reserve = kept;
+        time::sleep(INTERVAL).await;
+    }
+}
+
+fn make_room(node: &Node, reserve: Option<&mut Reserve>) {
+    let directories = node.replicas.directories();
+    // That delay gives an operator the time to raise a retention that is too low.
+    let initial_delay_ms = u64::try_from(node.config.logs.initial_task_delay_ms).unwrap_or(0);
+    let may_expire = node.clock.now().mono_ms >= initial_delay_ms;
+    for directory in (0..directories.all().len()).filter(|directory| !directories.is_offline(*directory)) {
+        let space = directories.space(directory);
+        if space.is_lacking() || directories.metadata_waits() {
+            space.measure();
+        }
+        if space.is_lacking() {
+            // Removals come first, so readers have one interval to finish with what retention deletes now.
+            node.replicas.remove_deleted_in(directory);
+            if may_expire {
+                node.replicas.enforce_retention_in(directory);
+            }
+        }
+    }
+    let Some(reserve) = reserve else { return };
+    if directories.metadata_waits() || (directories.any_full() && reserve.is_on_full_volume()) {
+        reserve.release_part();
+    } else if !reserve.is_whole() {
+        reserve.restore();
+    }
+}

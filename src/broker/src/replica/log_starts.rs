@@ -1,0 +1,166 @@
+//! Followers that lack disk space do not fetch, yet only their leaders' log start offsets let them delete anything. So
+//! they ask for these with ListOffsets, which does not count them as caught up.
+//!
+//! When the start has moved, the follower also fetches, and drops the records. That tells the leader where its log
+//! starts, which DeleteRecords waits for, and where it ends. If it has all that is committed, it is in sync until the
+//! next heartbeat, and the leader commits what both have: retention could not delete that otherwise.
+//!
+//! Runs on the data runtime, with a connection of its own to each leader, and only while a directory lacks space.
+
+use super::Replica;
+use crate::client::Connection;
+use crate::client::fetch::{self, Limits, Session};
+use crate::client::fetched;
+use crate::node::Node;
+use crate::time;
+use bytes::Bytes;
+use ottla_core::partition::{FetchPosition, Fetched, Follow};
+use std::collections::{BTreeMap, HashMap};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// A follower that has more than its leader has committed says so again after this many rounds. Each time may change
+/// the in-sync set twice, which takes space.
+const ROUNDS_BETWEEN_REMINDERS: u32 = 10;
+/// A leader sends one batch all the same.
+const NO_RECORDS: Limits = Limits { wait_ms_max: 0, bytes_min: 0, bytes_max: 0, partition_bytes_max: 0 };
+
+/// Runs until dropped.
+pub async fn run(node: Arc<Node>) {
+    let directories = node.replicas.directories();
+    let mut changes = directories.subscribe();
+    let mut links: HashMap<i32, Link> = HashMap::new();
+    loop {
+        if !directories.any_lacking() {
+            links.clear();
+            // The sender lives as long as the node.
+            let _ = changes.changed().await;
+            continue;
+        }
+        time::sleep(INTERVAL).await;
+        let all = Arc::clone(&node);
+        let Ok(followers) = tokio::task::spawn_blocking(move || followers_by_leader(&all)).await else { return };
+        let mut rounds = JoinSet::new();
+        for (leader, followers) in followers {
+            let (node, link) = (Arc::clone(&node), links.remove(&leader));
+            rounds.spawn(async move { (leader, round(node, leader, link, &followers).await) });
+        }
+        links.clear();
+        while let Some(Ok((leader, result))) = rounds.join_next().await {
+            match result {
+                Ok(link) => drop(links.insert(leader, link)),
+                Err(error) => tracing::debug!(leader, %error, "the leader has not told its log start offsets"),
+            }
+        }
+    }
+}
+
+/// It blocks, for the owner of a partition may be waiting for its disk.
+fn followers_by_leader(node: &Node) -> BTreeMap<i32, Vec<Arc<Replica>>> {
+    let mut followers: BTreeMap<i32, Vec<Arc<Replica>>> = BTreeMap::new();
+    for replica in node.replicas.all() {
+        if node.replicas.directories().lacks_space_for(&replica)
+            && let Some(position) = replica.fetch_position()
+        {
+            followers.entry(position.leader).or_default().push(replica);
+        }
+    }
+    followers
+}
+
+async fn round(node: Arc<Node>, leader: i32, link: Option<Link>, followers: &[Arc<Replica>]) -> io::Result<Link> {
+    let mut link = match link {
+        Some(link) => link,
+        None => Link::open(node, leader).await?,
+    };
+    link.rounds = (link.rounds + 1) % ROUNDS_BETWEEN_REMINDERS;
+    for replica in followers {
+        link.follow_start(replica).await?;
+    }
+    Ok(link)
+}
+
+/// The connection to one leader.
+struct Link {
+    node: Arc<Node>,
+    leader: i32,
+    connection: Connection,
+    rounds: u32,
+}
+
+impl Link {
+    async fn open(node: Arc<Node>, leader: i32) -> io::Result<Link> {
+        let image = node.metadata.image_full();
+        let endpoint = image.broker(leader).and_then(|it| it.listeners.get(&node.config.inter_broker_listener));
+        let endpoint = endpoint.ok_or_else(|| io::Error::other("the leader has not told where it listens"))?;
+        let client_id = format!("broker-{}-log-starts", node.id);
+        let connection = node.security.brokers.open(&endpoint.host, endpoint.port, &client_id, TIMEOUT).await?;
+        Ok(Link { node, leader, connection, rounds: 0 })
+    }
+
+    fn position(&self, replica: &Replica) -> Option<FetchPosition> {
+        replica.fetch_position().filter(|position| position.leader == self.leader)
+    }
+
+    /// What a replica refuses here is tried again in the next round. It reports errors of its disk itself.
+    async fn follow_start(&mut self, replica: &Arc<Replica>) -> io::Result<()> {
+        let Some(asked) = self.position(replica) else { return Ok(()) };
+        let (topic, index, epoch) = (&replica.topic, replica.index, asked.leader_epoch);
+        let range = fetch::log_range(&mut self.connection, self.node.id, topic, index, epoch, TIMEOUT).await?;
+        let Ok((start, end)) = range else { return Ok(()) };
+        if start <= asked.log_start_offset {
+            let holds_only_uncommitted = start == replica.view().log.high_watermark && start < asked.fetch_offset;
+            if holds_only_uncommitted && self.rounds == 0 {
+                self.fetch(replica).await?;
+            }
+            return Ok(());
+        }
+        // The logs have not been compared. So only what is known as committed goes, or else all, if all is too old.
+        let is_outdated = start > asked.fetch_offset;
+        let high_watermark = if is_outdated { start } else { 0 };
+        let told = Fetched { records: Bytes::new(), high_watermark, log_start_offset: start, diverging: None };
+        let _ = replica.on_fetched(&asked, &told);
+        if is_outdated && let Some(asked) = self.position(replica).filter(|now| now.leader_epoch == epoch) {
+            let _ = replica.on_out_of_range(&asked, start, end);
+        }
+        // The first fetch may cut the log, the second may raise its start, and the next tells the leader of that.
+        for _ in 0..3 {
+            if !self.fetch(replica).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fetches once, and takes over all but the records. True if the replica has another position then.
+    async fn fetch(&mut self, replica: &Arc<Replica>) -> io::Result<bool> {
+        // A broker that learns nothing new must not be in sync even for a moment: it could be elected.
+        let is_stale = self.node.replicas.directories().metadata_waits();
+        let Some(asked) = self.position(replica).filter(|_| !is_stale && replica.flushing().is_none()) else {
+            return Ok(false);
+        };
+        let (key, own) = ((replica.topic_id, replica.index), (self.node.id, self.node.controller.broker_epoch()));
+        let mut request = Session::default().request(&BTreeMap::from([(key, asked)]), own, NO_RECORDS);
+        // This epoch asks for no session.
+        request.session_epoch = -1;
+        let response = fetched::fetch(&mut self.connection, &request, TIMEOUT).await?;
+        let Some(answer) = response.partitions.into_iter().find(|it| it.key == key && it.error == 0) else {
+            return Ok(false);
+        };
+        let fetched = Fetched {
+            records: Bytes::new(),
+            high_watermark: answer.high_watermark,
+            log_start_offset: answer.log_start_offset,
+            diverging: answer.diverging,
+        };
+        if let Ok(Follow::Truncate(offset)) = replica.on_fetched(&asked, &fetched) {
+            let (replicas, cut) = (Arc::clone(&self.node.replicas), (Arc::clone(replica), asked, offset));
+            tokio::task::spawn_blocking(move || replicas.truncate(&[cut])).await.map_err(io::Error::other)?;
+        }
+        Ok(self.position(replica) != Some(asked))
+    }
+}

@@ -1,0 +1,142 @@
+//! The free space of one log directory, as its writers see it. [`ottla_core::log_dirs::space`] decides.
+//!
+//! Shared by the partitions that lie in the directory. An append takes its bytes from a credit, and measures the volume
+//! only when that is used up or old. Nothing is measured while nothing is written, unless the directory is short or
+//! full: then `boot/space.rs` does it.
+
+use ottla_base::storage::{Space, Storage};
+use ottla_core::log_dirs::Outcome;
+use ottla_core::log_dirs::space::{self, Admission, MEASUREMENT_MS_MAX};
+use parking_lot::Mutex;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use tokio::sync::watch;
+use tracing::{error, info};
+
+/// See the module.
+#[derive(Debug)]
+pub struct DirSpace {
+    storage: Arc<dyn Storage>,
+    path: PathBuf,
+    /// How many log directories the node has. They may all be on this volume.
+    directories: usize,
+    /// A write has failed for lack of space: all appends are refused.
+    is_full: AtomicBool,
+    is_short: AtomicBool,
+    is_offline: AtomicBool,
+    credit_bytes: AtomicI64,
+    credit_ends_mono_ms: AtomicU64,
+    /// Held during a measurement, so that an older one cannot overtake a later one.
+    measuring: Mutex<()>,
+    /// Told when the directory becomes short, or ceases to be.
+    changes: watch::Sender<u64>,
+}
+
+impl DirSpace {
+    /// The first append measures.
+    pub fn new(storage: Arc<dyn Storage>, path: PathBuf, directories: usize, changes: watch::Sender<u64>) -> DirSpace {
+        DirSpace {
+            storage,
+            path,
+            directories,
+            is_full: AtomicBool::new(false),
+            is_short: AtomicBool::new(false),
+            is_offline: AtomicBool::new(false),
+            credit_bytes: AtomicI64::new(0),
+            credit_ends_mono_ms: AtomicU64::new(0),
+            measuring: Mutex::new(()),
+            changes,
+        }
+    }
+
+    /// Whether all appends are refused.
+    pub fn is_full(&self) -> bool {
+        self.is_full.load(Ordering::Acquire)
+    }
+
+    /// The directory has become full, or has gone offline. Nobody waits for room in an offline one.
+    pub(super) fn on_failure(&self, outcome: Outcome) {
+        self.is_full.store(outcome == Outcome::BecameFull, Ordering::Release);
+        self.is_offline.fetch_or(outcome == Outcome::WentOffline, Ordering::Release);
+    }
+
+    /// The directory is no longer full. It may still be short.
+    pub(super) fn on_room(&self) {
+        self.measure();
+        self.is_full.store(false, Ordering::Release);
+    }
+
+    /// Whether users' records are refused because the volume is down to its margin.
+    pub fn is_short(&self) -> bool {
+        self.is_short.load(Ordering::Acquire) && !self.is_offline.load(Ordering::Acquire)
+    }
+
+    /// Whether the directory is short or full.
+    pub fn is_lacking(&self) -> bool {
+        self.is_short() || self.is_full()
+    }
+
+    /// Counts `bytes` that are about to be appended. False if they would reach into the margin.
+    pub fn charge(&self, bytes: usize, mono_ms: u64) -> bool {
+        if self.is_short() {
+            return false;
+        }
+        let charged = i64::try_from(bytes).unwrap_or(i64::MAX);
+        if self.credit_bytes.fetch_sub(charged, Ordering::Relaxed) >= charged
+            && mono_ms < self.credit_ends_mono_ms.load(Ordering::Relaxed)
+        {
+            return true;
+        }
+        self.credit_ends_mono_ms.store(mono_ms.saturating_add(MEASUREMENT_MS_MAX), Ordering::Relaxed);
+        self.measure_for(bytes as u64).0.fits
+    }
+
+    /// Whether a move may copy `bytes` into the directory. Measures.
+    pub fn admits_copy(&self, bytes: u64) -> bool {
+        !self.is_lacking() && self.measure().is_none_or(|space| space::admits_copy(space, bytes))
+    }
+
+    /// Whether the compaction of a user's topic may go on. Measures.
+    pub fn admits_compaction(&self) -> bool {
+        self.measure().is_none_or(|space| space::admits_compaction(space, self.is_short()))
+    }
+
+    /// Measures the volume, and renews the credit. `None` if its size is not known.
+    pub fn measure(&self) -> Option<Space> {
+        self.measure_for(0).1
+    }
+
+    fn measure_for(&self, bytes: u64) -> (Admission, Option<Space>) {
+        let _alone = self.measuring.lock();
+        // Some file systems in user space answer with zeros.
+        let space = self.storage.space(&self.path).ok().filter(|space| space.total_bytes > 0);
+        let was_short = self.is_short();
+        let admission =
+            space.map_or(Admission::UNMEASURED, |space| Admission::of(space, was_short, bytes, self.directories));
+        self.credit_bytes.store(i64::try_from(admission.credit_bytes).unwrap_or(0), Ordering::Relaxed);
+        if admission.is_short != was_short {
+            self.is_short.store(admission.is_short, Ordering::Release);
+            self.changes.send_modify(|n| *n += 1);
+            self.log_change(space.filter(|_| admission.is_short));
+        }
+        (admission, space)
+    }
+
+    fn log_change(&self, short: Option<Space>) {
+        let path = self.path.display();
+        match short {
+            Some(space) => error!(
+                target: "kafka.server.LogDirFailureChannel",
+                "Log directory {path} is full, apart from {} bytes for metadata and internal topics: other topics are \
+                 read-only until {} bytes are free. Lower retention, or delete topics or records",
+                space.usable_bytes,
+                space::resume_bytes(space)
+            ),
+            None => info!(
+                target: "kafka.server.LogDirFailureChannel",
+                "Log directory {path} has enough free space again: all topics take appends"
+            ),
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Freeing space takes space: a changed retention is a metadata record, and an upload to remote storage is a record of
+//! `__remote_log_metadata`. So users' topics leave a *margin* of each volume free. A log directory whose volume is down
+//! to its margin is *short*: it refuses users' records, and takes everything else.
+//!
+//! The broker measures the volume (`replica/space.rs`); this file says what follows.
+//!
+//! Invariants
+//! - No record of a user's topic is admitted into the margin.
+//! - A short directory stays so until half a margin more is free, so it does not flap.
+
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC, is_internal_topic};
+use ottla_base::storage::Space;
+
+/// The margin of small volumes. Each partition that changes its leader takes a block or two.
+const MARGIN_BYTES_MIN: u64 = 4 << 20;
+/// The margin of large volumes. One that other programs have nearly filled still takes writes.
+const MARGIN_BYTES_MAX: u64 = 512 << 20;
+/// The most that is written between two measurements. Other programs may write to the volume too.
+const CREDIT_BYTES_MAX: u64 = 64 << 20;
+/// How long a measurement holds, for the same reason.
+pub const MEASUREMENT_MS_MAX: u64 = 1_000;
+
+/// Whether the replicas of a topic are written in a short directory too.
+pub fn may_use_margin(topic: &str) -> bool {
+    is_internal_topic(topic) || topic == REMOTE_LOG_METADATA_TOPIC || topic == SCHEMAS_TOPIC
+}
+
+/// The bytes that users' topics leave free: 1 % of the volume, within bounds, and at most an eighth of a tiny one.
+pub fn margin_bytes(space: Space) -> u64 {
+    (space.total_bytes / 100).clamp(MARGIN_BYTES_MIN, MARGIN_BYTES_MAX).min(space.total_bytes / 8)
+}
+
+/// The free bytes from which a short directory takes users' records again.
+pub fn resume_bytes(space: Space) -> u64 {
+    margin_bytes(space) * 3 / 2
+}
+
+/// What follows from one measurement of a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Admission {
+    /// Whether the directory is short from now on.
+    pub is_short: bool,
+    /// Whether the write that was asked for is admitted. One that is too large is refused without making the directory
+    /// short, if smaller ones still have room.
+    pub fits: bool,
+    /// How much more may be written before the volume is measured again.
+    pub credit_bytes: u64,
+}
+
+impl Admission {
+    /// For a volume that cannot be measured. Only a failed write shows that it is full.
+    pub const UNMEASURED: Admission = Admission { is_short: false, fits: true, credit_bytes: CREDIT_BYTES_MAX };
+
+    /// Decides on a write of `bytes`. Up to `directories` log directories share the volume.
+    pub fn of(space: Space, was_short: bool, bytes: u64, directories: usize) -> Admission {
+        let left = space.usable_bytes.checked_sub(margin_bytes(space).saturating_add(bytes));
+        let is_short = space.usable_bytes < resume_bytes(space) && (was_short || left.is_none());
+        let left = left.filter(|_| !is_short);
+        // Half is kept back, for files take more than their records: whole blocks, and indexes.
+        let share = left.unwrap_or(0) / 2 / directories.max(1) as u64;
+        Admission { is_short, fits: left.is_some(), credit_bytes: share.min(CREDIT_BYTES_MAX) }
+    }
+}
+
+/// Whether a move or a compaction may write `bytes` more. A copy can wait, so it stops before producers are refused.
+pub fn admits_copy(space: Space, bytes: u64) -> bool {
+    space.usable_bytes.saturating_sub(bytes) >= margin_bytes(space) * 5 / 4
+}
+
+/// Whether the compaction of a user's topic may go on. In a short directory it may borrow half of the margin, since
+/// nothing else frees a disk that compacted topics have filled.
+pub fn admits_compaction(space: Space, is_short: bool) -> bool {
+    if is_short { space.usable_bytes >= margin_bytes(space) / 2 } else { admits_copy(space, 0) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+    const GIB: u64 = 1 << 30;
+
+    fn space(total_bytes: u64, usable_bytes: u64) -> Space {
+        Space { total_bytes, usable_bytes }
+    }
+
+    #[test]
+    fn the_margin_suits_tiny_and_huge_volumes() {
+        let totals = [16 * MIB, 48 * MIB, 1_000 * MIB, 100 * GIB, 10_000 * GIB, u64::MAX];
+        let margins = [2, 4, 10, 512, 512, 512].map(|mib| mib * MIB);
+        assert_eq!(totals.map(|total| margin_bytes(space(total, 0))), margins);
+        for total in [14 * GIB, 100 * GIB, 10_000 * GIB] {
+            assert!(Admission::of(space(total, total * 3 / 100), true, MIB, 1).fits, "97 % of {total} are used");
+        }
+    }
+
+    #[test]
+    fn writes_on_credit_stop_at_the_margin_after_few_measurements() {
+        let (total, write) = (10 * GIB, 100_000);
+        let (mut usable, mut credits, mut measurements) = (total, [0; 3], 0);
+        for directory in (0..3).cycle() {
+            if credits[directory] < write {
+                let admission = Admission::of(space(total, usable), false, write, 3);
+                measurements += 1;
+                if !admission.fits {
+                    assert!(admission.is_short);
+                    break;
+                }
+                credits[directory] = admission.credit_bytes + write;
+            }
+            credits[directory] -= write;
+            usable -= write;
+        }
+        let margin = margin_bytes(space(total, 0));
+        assert!((margin..margin + write).contains(&usable), "{usable} are left");
+        assert!(measurements < 300, "{measurements} measurements");
+    }
+
+    #[test]
+    fn a_short_directory_waits_for_half_a_margin_more() {
+        let is_short = |usable, was_short| Admission::of(space(64 * MIB, usable), was_short, 0, 1).is_short;
+        assert_eq!([4 * MIB - 1, 4 * MIB].map(|usable| is_short(usable, false)), [true, false]);
+        assert_eq!([6 * MIB - 1, 6 * MIB].map(|usable| is_short(usable, true)), [true, false]);
+        assert!(!Admission::of(space(64 * MIB, 5 * MIB), true, 1, 1).fits);
+    }
+
+    #[test]
+    fn one_huge_write_is_refused_alone() {
+        let admission = Admission::of(space(64 * MIB, 10 * MIB), false, 7 * MIB, 1);
+        assert_eq!(admission, Admission { is_short: false, fits: false, credit_bytes: 0 });
+    }
+
+    #[test]
+    fn copies_leave_room_for_producers_and_compaction_borrows_half_of_the_margin() {
+        assert_eq!([6 * MIB - 1, 6 * MIB].map(|usable| admits_copy(space(64 * MIB, usable), MIB)), [false, true]);
+        let admits = |usable, is_short| admits_compaction(space(64 * MIB, usable), is_short);
+        assert_eq!([5 * MIB - 1, 5 * MIB].map(|usable| admits(usable, false)), [false, true]);
+        assert_eq!([2 * MIB - 1, 2 * MIB].map(|usable| admits(usable, true)), [false, true]);
+    }
+}
