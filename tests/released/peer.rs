@@ -93,6 +93,7 @@ fn requests_of_nodes() -> Vec<(&'static str, Request)> {
         full_log_dirs: vec![TOPIC_ID],
         short_log_dirs: Vec::new(),
         cordoned_log_dirs: Some(vec![DIRECTORY, TOPIC_ID]),
+        log_reports: None,
     };
     let partitions = vec![AlterPartitionData {
         topic_id: TOPIC_ID,
@@ -221,6 +222,7 @@ fn responses() -> Vec<(&'static str, Response)> {
         is_fenced: false,
         in_controlled_shutdown: true,
         should_shut_down: false,
+        compares_logs: false,
     };
     let created = CreatableTopicResult {
         name: text("topic"),
@@ -335,6 +337,7 @@ fn own_fields() -> [(&'static str, OwnFields); 2] {
         made_anew: Some(BTreeSet::from([(TOPIC_ID, 1)])),
         offset: Some(9),
         message: Some(text("why")),
+        ..OwnFields::default()
     };
     [("tag/all", all), ("tag/default", OwnFields::default())]
 }

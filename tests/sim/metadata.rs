@@ -260,6 +260,7 @@ impl World {
             full_log_dirs: Vec::new(),
             short_log_dirs: Vec::new(),
             cordoned_log_dirs: Some(Vec::new()),
+            log_reports: None,
         });
         self.ask_controller(core, &beat).map(drop)
     }

@@ -16,6 +16,7 @@ mod tests;
 use crate::controller::requests::{BrokerHeartbeat, BrokerHeartbeatReply, Response};
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::MetadataImage;
+use crate::partition::report::{LogReport, LogReports};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 
@@ -163,6 +164,7 @@ pub struct BrokerLifecycle {
     /// The controller does not know of all logs that were made anew.
     has_unreported_losses: bool,
     directories: Directories,
+    log_reports: LogReports,
     /// When a broker that is to stop does so at the latest.
     leave_until_ms: u64,
     /// The same if nobody answers.
@@ -194,6 +196,7 @@ impl BrokerLifecycle {
             applied: -1,
             has_unreported_losses: false,
             directories: Directories::default(),
+            log_reports: LogReports::new(),
             leave_until_ms: 0,
             silent_until_ms: 0,
             silence_ms_max: SILENCE_MS_MAX,
@@ -250,6 +253,19 @@ impl BrokerLifecycle {
     pub fn directories_are(&mut self, directories: Directories) {
         self.has_news |= self.directories != directories;
         self.directories = directories;
+    }
+
+    /// What a replica has to report has changed.
+    pub fn log_is(&mut self, partition: (Uuid, i32), report: Option<LogReport>) {
+        match report {
+            // A broker that starts sends all of them when it asks to be unfenced.
+            Some(report) => {
+                self.has_news |= self.phase != Phase::Starting && self.log_reports.get(&partition) != Some(&report);
+                self.log_reports.insert(partition, report);
+            }
+            // The controller acts on a report of damage as long as it has it.
+            None => self.has_news |= self.log_reports.remove(&partition).is_some_and(|report| report.lost > 0),
+        }
     }
 
     /// The controllers take seconds to elect a leader, as Kafka's do. A stop waits for an answer as long as a session lasts.
@@ -316,6 +332,7 @@ impl BrokerLifecycle {
             full_log_dirs: self.directories.full.clone(),
             short_log_dirs: self.directories.short.clone(),
             cordoned_log_dirs: Some(self.directories.cordoned.clone()),
+            log_reports: Some(self.log_reports.clone()),
         }
     }
 

@@ -486,7 +486,7 @@ impl World {
 
     pub fn apply_retention(&mut self, id: i32, key: Key) -> Run {
         let deleted = self.with(id, key, |partition, now| {
-            partition.log_mut().delete_old_segments(now)?;
+            partition.delete_old_segments(now)?;
             Ok((Vec::new(), ()))
         });
         self.unless_refused(id, key, deleted).map(|_| ())

@@ -8,7 +8,7 @@ use super::network::{Ask, Key, Wish};
 use super::replication::Replica;
 use super::transactions::STATE;
 use super::world::{Task, World};
-use super::{Load, Run, Stop, damage};
+use super::{Load, Run, Stop, TOPICS, damage};
 use crate::sim::node::{Place, settle_gone};
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
 use ottla_base::storage::Storage;
@@ -143,7 +143,10 @@ impl World {
             };
             let key = (change.topic_id, change.index);
             self.note(id, || format!("leads {} in epoch {} with {:?}", change.topic, leadership.epoch, leadership.isr));
-            self.with(id, key, |partition, now| Ok((partition.lead(&leadership, now)?, ())))?;
+            self.with(id, key, |partition, now| {
+                partition.on_registration(&change.partition);
+                Ok((partition.lead(&leadership, now)?, ()))
+            })?;
             self.check_leader(id, key)?;
             if local.elected_leaders.contains(&key) {
                 match &*change.topic {
@@ -162,10 +165,14 @@ impl World {
             let key = (change.topic_id, change.index);
             self.unload_coordinator(id, key)?;
             self.note(id, || format!("follows {leader} in epoch {epoch} of {}", change.topic));
-            self.with(id, key, |partition, _| Ok((partition.follow(leader, epoch), ())))?;
+            self.with(id, key, |partition, _| {
+                partition.on_registration(&change.partition);
+                Ok((partition.follow(leader, epoch), ()))
+            })?;
             self.follows_from_now_on(id, key, leader)?;
         }
-        Ok(())
+        let disk = self.machine(id).disk.clone();
+        self.process(id)?.made_anew.write_cut_short(&disk).or_else(|error| self.refused(id, 0, error))
     }
 
     /// Opens or makes the log of a partition that belongs here. False when it is refused for now.
@@ -210,7 +217,7 @@ impl World {
             keeps_names: false,
         };
         let opened = place.open(&mut process.logs, &disk, params, now, &mut rng);
-        let (was_found, known) = (!known.is_new, place.known);
+        let (was_found, mut known) = (!known.is_new, place.known);
         if was_found && known.is_new {
             // It was set aside, and to whoever counts logs it is lost.
             let machine = self.machine(id);
@@ -230,6 +237,10 @@ impl World {
         log.set_config(config);
         let process = self.process(id)?;
         process.failed.remove(&key);
+        if change.partition.replicas.len() > 1 && known.is_cut_short(&log) {
+            known.was_missing = true;
+            process.made_anew.found_cut_short(name.clone());
+        }
         if known.was_missing {
             process.made_anew.must_report(key);
             self.machine(id).anew.insert(key);
@@ -237,7 +248,8 @@ impl World {
         let process = self.process(id)?;
         let min_isr = min_isr(image, &name.0);
         let peers = process.peers.clone();
-        let partition = Partition::new(change.topic_id, id, log, min_isr, peers);
+        let mut partition = Partition::new(change.topic_id, id, log, min_isr, peers);
+        partition.allow_unclean_election(TOPICS.iter().any(|topic| topic.name == name.0 && topic.may_be_unclean));
         process.replicas.insert(key, Replica::new(name, known.directory, partition));
         let at = change.partition.replicas.iter().position(|replica| *replica == id);
         let is_told = at.and_then(|at| change.partition.directories.get(at)) == Some(&directory);
@@ -266,6 +278,7 @@ impl World {
         self.unload_coordinator(id, key)?;
         let disk = self.machine(id).disk.clone();
         self.process(id)?.places.remove(&key);
+        self.process(id)?.life.log_is(key, None);
         if let Some(FailedLog { known, .. }) = self.process(id)?.failed.remove(&key) {
             self.put_away(id, &name, known.directory, kind)?;
         }

@@ -15,6 +15,7 @@ use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::cleaner::Cleaning;
 use ottla_core::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, TxnCheck};
+use ottla_core::partition::report::LogReport;
 use ottla_core::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
     Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
@@ -64,11 +65,22 @@ pub struct Replica {
     pub cleaning: Option<Cleaning>,
     /// Where the last one of this process ended.
     pub cleaned_to: Option<i64>,
+    /// What the controller was last told of its log.
+    reported: Option<LogReport>,
 }
 
 impl Replica {
     pub fn new(name: (String, i32), directory: usize, partition: Partition<Token, Wait>) -> Replica {
-        Replica { name, directory, partition, compared: 0, seen: (-1, 0), cleaning: None, cleaned_to: None }
+        Replica {
+            name,
+            directory,
+            partition,
+            compared: 0,
+            seen: (-1, 0),
+            cleaning: None,
+            cleaned_to: None,
+            reported: None,
+        }
     }
 }
 
@@ -129,6 +141,11 @@ impl World {
                 LogEffect::DeleteFiles { paths, due_mono_ms } => process.deletions.push((due_mono_ms, paths)),
             }
         }
+        let report = replica.partition.report();
+        let has_news = std::mem::replace(&mut replica.reported, report.clone()) != report;
+        if has_news {
+            process.life.log_is(key, report);
+        }
         if let Some(proposal) = replica.partition.take_isr_proposal() {
             if bug == Some(Bug::CommittedIsrOnly) {
                 let _ = replica.partition.on_isr_answered(&proposal, Err(KafkaError::OperationNotAttempted), now);
@@ -140,6 +157,9 @@ impl World {
         }
         if disk.is_stopped() {
             return Err(Stop::disk("the machine has stopped"));
+        }
+        if has_news {
+            self.due(id, 0, 1, Task::Live);
         }
         self.check_replica(id, key)?;
         if self.has_transactions {
@@ -326,6 +346,17 @@ impl World {
                 self.process(id)?.fetchers.entry(leader).or_default().call = waits.then_some(token);
                 return Ok(());
             }
+            Err(KafkaError::CorruptMessage) => {
+                // The answer says where the leader's log goes on.
+                let lost = self
+                    .machine(leader)
+                    .replica(key)
+                    .and_then(|it| it.partition.log().lost().first_from(asked.fetch_offset));
+                let end = lost.filter(|lost| lost.contains(&asked.fetch_offset)).map(|lost| lost.end);
+                let follow =
+                    self.following(id, leader, key, |partition, now| partition.on_leader_damaged(&asked, end, now))?;
+                return follow.map_or(Ok(()), |follow| self.follow(id, key, &asked, follow));
+            }
             Err(error) => {
                 self.note(id, || format!("is refused by {leader}: {}", error.name()));
                 self.saw("follower refused");
@@ -350,7 +381,9 @@ impl World {
         }
         let follow = self.following(id, leader, key, |partition, now| partition.on_fetched(&asked, &fetched, now))?;
         let Some(follow) = follow else { return Ok(()) };
-        self.process(id)?.fetchers.entry(leader).or_default().refused.remove(&key);
+        if follow != Follow::Wait {
+            self.process(id)?.fetchers.entry(leader).or_default().refused.remove(&key);
+        }
         self.follow(id, key, &asked, follow)
     }
 
@@ -377,7 +410,12 @@ impl World {
     }
 
     fn follow(&mut self, id: i32, key: Key, asked: &FetchPosition, follow: Follow) -> Run {
-        let Follow::Truncate(offset) = follow else { return Ok(()) };
+        let offset = match follow {
+            Follow::On => return Ok(()),
+            Follow::Wait => return self.leave_out(id, asked.leader, key),
+            Follow::Repair => return self.repair(id, key, asked),
+            Follow::Truncate(offset) => offset,
+        };
         self.note(id, || format!("truncates to {offset}"));
         self.saw("follower truncated");
         let known = self.machine(id).replica(key).map(|replica| (replica.name.clone(), replica.directory));
@@ -413,6 +451,23 @@ impl World {
         let unsynced = if synced.is_some() { BTreeSet::new() } else { BTreeSet::from([name]) };
         let errors = self.process(id)?.logs.end_truncation(&disk, truncation, &unsynced);
         self.all_refused(id, errors)
+    }
+
+    /// A follower puts in place what it has fetched for its lost offsets (`ReplicaManager::repair`).
+    fn repair(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
+        self.tempt(id, 10);
+        let repaired = self.with(id, key, |partition, now| {
+            partition.resume_fetching();
+            let Some(mut replacement) = partition.begin_replacement(now)? else { return Ok((Vec::new(), false)) };
+            replacement.write()?;
+            Ok((Vec::new(), partition.finish_replacement(asked, replacement, now)?))
+        });
+        if self.unless_refused(id, key, repaired)? != Some(true) {
+            return self.leave_out(id, asked.leader, key);
+        }
+        self.note(id, || "has repaired a log".into());
+        self.process(id)?.replicas.entry(key).and_modify(|replica| replica.cleaned_to = None);
+        Ok(())
     }
 
     /// The leader refused; the reason is mostly that one of the two does not know yet what the other knows.
@@ -556,9 +611,14 @@ impl World {
                 Ok(plan) => records = plan.read_all()?,
                 Err(ReadError::OutOfRange { .. }) => return Ok(Err(KafkaError::OffsetOutOfRange)),
                 Err(error) => {
+                    let is_corrupt = matches!(error, ReadError::Corrupt { .. });
                     let read = self.unless_damaged(id, key, Err::<(), _>(error));
                     self.unless_refused(id, key, read)?;
-                    return Ok(Err(KafkaError::KafkaStorageError));
+                    return Ok(Err(if is_corrupt {
+                        KafkaError::CorruptMessage
+                    } else {
+                        KafkaError::KafkaStorageError
+                    }));
                 }
             }
             let fetch = FollowerFetch {

@@ -12,7 +12,7 @@ use crate::node::config::NodeConfig;
 use crate::server::listeners::Bound;
 use crate::time;
 use ottla_core::broker_lifecycle::{Directories, End, Limits, Phase, Question, Step};
-use ottla_core::controller::requests::Request;
+use ottla_core::controller::requests::{Request, Response};
 use ottla_core::controller::wire::Decided;
 use ottla_core::errors::{ApiError, KafkaError};
 use std::convert::Infallible;
@@ -105,6 +105,7 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
     }
     node.lifecycle.with(|lifecycle| lifecycle.start(node.clock.now()));
     tokio::spawn(run(Arc::clone(node), registration.clone()));
+    tokio::spawn(super::log_reports::run(Arc::clone(node)));
     tokio::spawn(assignments::run(Arc::clone(node)));
     tokio::spawn(assignments::step_aside_when_full(Arc::clone(node)));
     node.lifecycle.reaches(Phase::Running).await;
@@ -211,6 +212,9 @@ async fn run(node: Arc<Node>, registration: Registration) {
 
 fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided, last_error: &mut Option<ApiError>) {
     let error = result.as_ref().err().cloned();
+    if let Ok(Response::BrokerHeartbeat(reply)) = &result {
+        node.replicas.peers().set_controller_compares_logs(reply.compares_logs);
+    }
     // A registration is tried ten times a second, under Kafka's controllers for a whole session.
     let is_repeated = std::mem::replace(last_error, error.clone()) == error;
     let (phase, epoch) = node.lifecycle.with(|lifecycle| {

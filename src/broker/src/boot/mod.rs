@@ -16,6 +16,7 @@ pub mod ephemeral;
 mod error;
 pub mod housekeeping;
 mod lifecycle;
+mod log_reports;
 mod memory;
 mod metadata_source;
 mod options;

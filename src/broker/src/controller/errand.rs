@@ -135,7 +135,7 @@ async fn decide(link: &mut Link, request: &Request, sender: Option<&Sender>, dea
         None => link.call(&body, &own, deadline).await.map(|(response, told)| (Ok(response), told))?,
     };
     let decided = match response {
-        Ok(response) => translation::decode(request, &body, response)?,
+        Ok(response) => translation::decode(request, &body, response, &told)?,
         Err(error) => Err(ApiError::bare(error)),
     };
     Ok(Outcome::Decided(decided.map_err(|error| ApiError { message: told.message, ..error }), told.offset))

@@ -364,6 +364,7 @@ mod tests {
             full_log_dirs: Vec::new(),
             short_log_dirs: Vec::new(),
             cordoned_log_dirs: None,
+            log_reports: None,
         });
         let asked = async {
             // Both take the question and never answer.

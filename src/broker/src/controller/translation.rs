@@ -41,6 +41,7 @@ pub(super) fn encode(
         Request::BrokerHeartbeat(asked) => {
             own.full_log_dirs.clone_from(&asked.full_log_dirs);
             own.short_log_dirs.clone_from(&asked.short_log_dirs);
+            own.log_reports.clone_from(&asked.log_reports);
             let lacks_2 = |api: &ApiVersion| api.api_key == m::BrokerHeartbeatRequest::API_KEY && api.max_version < 2;
             match of_kafka.iter().any(lacks_2) {
                 true => body(&m::BrokerHeartbeatRequest { cordoned_log_dirs: None, ..heartbeat(asked) }, 1),
@@ -81,7 +82,12 @@ pub(super) fn error_of(code: i16) -> KafkaError {
 }
 
 /// The decision in the response to `request`, which was sent as `asked`.
-pub(super) fn decode(request: &Request, asked: &Body, response: Bytes) -> io::Result<Result<Response, ApiError>> {
+pub(super) fn decode(
+    request: &Request,
+    asked: &Body,
+    response: Bytes,
+    told: &OwnFields,
+) -> io::Result<Result<Response, ApiError>> {
     let (code, decision) = match request {
         Request::RegisterBroker(_) => {
             let it: m::BrokerRegistrationResponse = read(asked, response)?;
@@ -91,7 +97,14 @@ pub(super) fn decode(request: &Request, asked: &Body, response: Bytes) -> io::Re
             let m::BrokerHeartbeatResponse { error_code, is_caught_up, is_fenced, should_shut_down, .. } =
                 read(asked, response)?;
             let in_controlled_shutdown = heartbeat.want_shut_down && !should_shut_down;
-            let reply = BrokerHeartbeatReply { is_caught_up, is_fenced, in_controlled_shutdown, should_shut_down };
+            let compares_logs = told.compares_logs;
+            let reply = BrokerHeartbeatReply {
+                is_caught_up,
+                is_fenced,
+                in_controlled_shutdown,
+                should_shut_down,
+                compares_logs,
+            };
             (error_code, Response::BrokerHeartbeat(reply))
         }
         Request::AlterPartition(_) => {

@@ -4,7 +4,7 @@
 //! time that one task sleeps on.
 
 use super::changes::{Changes, EarliestDeadline};
-use super::isr::IsrProposals;
+use super::latest::Latest;
 use super::manager::ReplicaManager;
 use super::producer_bound::ProducerBound;
 use crate::telemetry::metrics::Metrics;
@@ -13,6 +13,8 @@ use ottla_base::clock::Clock;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::{Failure, Storage};
 use ottla_core::log::{Damage, FlushRequest, LogEffect, StorageError};
+use ottla_core::partition::IsrProposal;
+use ottla_core::partition::report::LogReport;
 use parking_lot::Mutex;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -49,7 +51,11 @@ pub struct EffectRunner {
     /// When `flush.ms` of some log is over.
     pub flush_deadline: EarliestDeadline,
     /// What leaders propose to the controller.
-    pub isr_proposals: IsrProposals,
+    pub isr_proposals: Latest<IsrProposal>,
+    /// What replicas have to tell the controller of their logs.
+    pub log_reports: Latest<Option<LogReport>>,
+    /// Followers whose fetch position has changed without an answer of their leader.
+    pub moved_followers: Latest<()>,
     pub producer_bound: Arc<ProducerBound>,
     pub metrics: Arc<Metrics>,
     /// Partitions of coordinators whose high watermark followers have moved.
@@ -96,7 +102,9 @@ impl EffectRunner {
             changed: Notify::new(),
             changes: Arc::new(Changes::new()),
             flush_deadline: EarliestDeadline::new(),
-            isr_proposals: IsrProposals::default(),
+            isr_proposals: Latest::default(),
+            log_reports: Latest::default(),
+            moved_followers: Latest::default(),
             producer_bound: Arc::default(),
             metrics,
             replicated: Mutex::default(),

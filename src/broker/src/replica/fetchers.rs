@@ -44,6 +44,9 @@ const PATIENCE: Duration = Duration::from_millis(100);
 /// A replica that is refused for so long is named in the log, and a fetcher names one no more often.
 const REFUSAL_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Until a repair that the disk has refused begins again, with all its fetches.
+const REPAIR_BACKOFF: Duration = Duration::from_secs(30);
+
 /// Has followers begin behind what their leaders have in remote storage.
 pub trait RemoteStart: std::fmt::Debug + Send + Sync {
     /// Whether a follower with an empty log leaves out all that is there (KIP-1023).
@@ -122,7 +125,7 @@ impl Fetchers {
     ) -> Arc<Fetchers> {
         let int = |key: ottla_base::config::Key<i32>| config.values.of(key);
         let millis = |key| Duration::from_millis(u64::try_from(int(key)).unwrap_or(0));
-        Arc::new(Fetchers {
+        let fetchers = Arc::new(Fetchers {
             node_id: config.node_id,
             listener: config.inter_broker_listener.clone(),
             limits: Limits {
@@ -140,7 +143,34 @@ impl Fetchers {
             dialer,
             remote,
             state: Mutex::new(State { per_leader: per_leader(config), ..State::default() }),
-        })
+        });
+        fetchers.runtime.spawn(Arc::clone(&fetchers).follow_moves());
+        fetchers
+    }
+
+    /// Has the fetchers look at followers whose position has changed without an answer: a repair has begun or ended.
+    async fn follow_moves(self: Arc<Self>) {
+        loop {
+            let moved = self.replicas.effects().moved_followers.take().await;
+            let state = self.state.lock();
+            for key in moved.into_keys() {
+                let wanted = state.places.get(&key).and_then(|place| state.fetchers.get(&place.fetcher));
+                if let Some((wanted, replica)) = wanted.zip(self.replicas.get(key.0, key.1)) {
+                    wanted.change(key, Some(replica));
+                }
+            }
+        }
+    }
+
+    /// Puts in place what `replica` has fetched for its lost offsets. The fetcher goes on with the other replicas meanwhile.
+    async fn repair(self: Arc<Self>, replica: Arc<Replica>, asked: FetchPosition) {
+        let (replicas, repaired) = (Arc::clone(&self.replicas), Arc::clone(&replica));
+        if !tokio::task::spawn_blocking(move || replicas.repair(&repaired, &asked)).await.unwrap_or(false) {
+            time::sleep(REPAIR_BACKOFF).await;
+        }
+        let (replicas, key) = (Arc::clone(&self.replicas), (replica.topic_id, replica.index));
+        replica.with_partition(|partition, _| partition.resume_fetching());
+        replicas.effects().moved_followers.add(key, ());
     }
 
     /// Takes over who follows whom from here on. Called by the metadata publisher, when the replicas have their roles.
@@ -304,6 +334,10 @@ impl Fetcher {
             self.refused.remove(&key);
             match replica {
                 Some(replica) => {
+                    if !replica.view().log.lost.is_empty() {
+                        // A repair waits for the leader's word on the log's end, and a session leaves out what has not changed.
+                        self.session.restart();
+                    }
                     self.replicas.insert(key, replica);
                     self.behind.insert(key);
                     self.look(key);
@@ -483,6 +517,9 @@ impl Fetcher {
                         }
                     }
                 }
+                Some(KafkaError::CorruptMessage) => {
+                    replica.on_leader_damaged(&asked, Some(partition.log_start_offset).filter(|end| *end >= 0))
+                }
                 error => {
                     self.delay(key, error.unwrap_or(KafkaError::UnknownServerError));
                     continue;
@@ -504,6 +541,13 @@ impl Fetcher {
                     } else {
                         self.behind.insert(key);
                     }
+                }
+                Ok(Follow::Wait) => {
+                    self.delay(key, error.filter(|it| *it != KafkaError::None).unwrap_or(KafkaError::OffsetOutOfRange));
+                }
+                Ok(Follow::Repair) => {
+                    self.look(key);
+                    self.shared.runtime.spawn(Arc::clone(&self.shared).repair(replica, asked));
                 }
                 Ok(Follow::Truncate(offset)) => cuts.push((key, (replica, asked, offset))),
                 Err(error) => {

@@ -9,46 +9,13 @@ use crate::time;
 use ottla_core::controller::requests::{AlterPartition, AlterPartitionData, AlteredPartition, Request, Response};
 use ottla_core::errors::KafkaError;
 use ottla_core::partition::{IsrProposal, ProposalFate};
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
 
 const TIMEOUT_MS: i32 = 10_000;
 /// Until the same is asked again (`AlterPartitionManager`'s retry).
 const RETRY: Duration = Duration::from_millis(50);
-
-/// What leaders propose and nobody has sent yet.
-#[derive(Debug, Default)]
-pub struct IsrProposals {
-    waiting: Mutex<BTreeMap<Key, IsrProposal>>,
-    added: Notify,
-}
-
-impl IsrProposals {
-    /// A leader proposes; its last proposal counts.
-    pub fn add(&self, key: Key, proposal: IsrProposal) {
-        self.waiting.lock().insert(key, proposal);
-        self.added.notify_one();
-    }
-
-    /// A proposal that has come to nothing, unless there is a later one.
-    fn add_again(&self, key: Key, proposal: IsrProposal) {
-        self.waiting.lock().entry(key).or_insert(proposal);
-        self.added.notify_one();
-    }
-
-    async fn take(&self) -> BTreeMap<Key, IsrProposal> {
-        loop {
-            let waiting = std::mem::take(&mut *self.waiting.lock());
-            if !waiting.is_empty() {
-                return waiting;
-            }
-            self.added.notified().await;
-        }
-    }
-}
 
 /// Asks the controller for what leaders propose, until dropped.
 pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<ControllerHandle>) {

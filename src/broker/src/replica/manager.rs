@@ -2,7 +2,7 @@
 //!
 //! The jobs are in `manager/`: [`roles`] (leader or follower), [`opening`] and [`refusals`] (logs), [`placement`]
 //! (which directory), [`deletion`] (deleted topics, strays), [`failures`] (failed and full disks), [`settings`],
-//! [`retention`] (with flushes), [`checkpointing`].
+//! [`retention`] (with flushes), [`repair`] (of lost offsets), [`checkpointing`].
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.
@@ -37,6 +37,7 @@ use ottla_core::log_dirs::checkpoints::{self, CleanShutdown};
 use ottla_core::log_dirs::names::log_dir_name;
 use ottla_core::log_manager::{FailedLog, KnownLog, LogManager, RecreatedLogs};
 use ottla_core::partition::Peers;
+use ottla_core::partition::report::LogReport;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
@@ -50,6 +51,7 @@ mod failures;
 mod opening;
 mod placement;
 mod refusals;
+mod repair;
 mod retention;
 mod roles;
 mod settings;
@@ -253,6 +255,11 @@ impl ReplicaManager {
     /// Partitions of coordinators whose high watermark followers have moved since the last call; waits until there is one.
     pub async fn replicated_coordinators(&self) -> BTreeSet<(Uuid, i32)> {
         self.effects.take_replicated().await
+    }
+
+    /// The log reports that have changed since the last call; waits until there is one.
+    pub async fn take_log_reports(&self) -> BTreeMap<Key, Option<LogReport>> {
+        self.effects.log_reports.take().await
     }
 
     /// What the node counts.

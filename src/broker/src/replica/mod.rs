@@ -19,6 +19,7 @@ pub mod effects;
 pub mod fetchers;
 pub mod inbox;
 pub mod isr;
+mod latest;
 pub mod local;
 pub mod log_starts;
 pub mod manager;

@@ -23,6 +23,8 @@ use ottla_core::log::{
     StorageError, TxnCheck,
 };
 use ottla_core::log_dirs::space::may_use_margin;
+use ottla_core::metadata::partition::PartitionRegistration;
+use ottla_core::partition::report::LogReport;
 use ottla_core::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
     Leadership, Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
@@ -85,6 +87,8 @@ pub struct State {
     /// What `flush.messages` does not let us acknowledge before it is on the medium: (one past its last offset, …).
     unflushed: Vec<(i64, ProduceToken, AppendInfo)>,
     producers: CountedProducers,
+    /// What the controller was last told of the log.
+    reported: Option<LogReport>,
 }
 
 impl State {
@@ -108,6 +112,10 @@ impl State {
         }
         if let Some(proposal) = self.partition.take_isr_proposal() {
             self.effects.isr_proposals.add(self.key, proposal);
+        }
+        let report = self.partition.report();
+        if report != self.reported {
+            self.report_log(report);
         }
         if self.partition.log().config().flush_ms != i64::MAX
             && let Some(deadline) = self.partition.log().flush_deadline_mono_ms()
@@ -136,6 +144,16 @@ impl State {
     /// This refusal is not reported, because no write has failed.
     fn no_room(&self) -> StorageError {
         StorageError::DiskFull { path: self.partition.log().dir() }
+    }
+
+    fn report_log(&mut self, report: Option<LogReport>) {
+        let (before, now) = (self.reported.take().unwrap_or_default(), report.clone().unwrap_or_default());
+        if now.is_repairing && !before.is_repairing {
+            self.effects.moved_followers.add(self.key, ());
+        }
+        self.effects.metrics.truncations_refused.mark((now.refuses_truncation && !before.refuses_truncation).into());
+        self.effects.log_reports.add(self.key, report.clone());
+        self.reported = report;
     }
 
     /// Tells of disks that said no.
@@ -362,6 +380,7 @@ impl Replica {
         clock: Arc<dyn Clock>,
         effects: Arc<EffectRunner>,
     ) -> Replica {
+        partition.allow_unclean_election(settings.unclean_leader_election_enable);
         let first = partition.view();
         let topic_id = first.topic_id;
         let published = Arc::new(Published { view: ArcSwap::from_pointee(first), watchers: Watchers::default() });
@@ -379,6 +398,7 @@ impl Replica {
             told_coordinator: (is_internal_topic(&topic) || &*topic == ottla_registry::TOPIC).then_some(-1),
             told_offline: false,
             unflushed: Vec::new(),
+            reported: None,
         };
         Replica {
             topic,
@@ -601,6 +621,11 @@ impl Replica {
         self.following(|partition, now| partition.on_out_of_range(asked, start, end, now))
     }
 
+    /// See [`Partition::on_leader_damaged`].
+    pub fn on_leader_damaged(&self, asked: &FetchPosition, lost_end: Option<i64>) -> Result<Follow, FollowError> {
+        self.following(|partition, now| partition.on_leader_damaged(asked, lost_end, now))
+    }
+
     /// See [`Partition::start_behind_remote`].
     pub fn start_behind_remote(
         &self,
@@ -628,6 +653,11 @@ impl Replica {
             let result = f(&mut state.partition, now);
             state.after_following(result)
         })
+    }
+
+    /// See [`Partition::on_registration`].
+    pub fn on_registration(&self, registration: &PartitionRegistration) {
+        self.actor.with(|state| state.partition.on_registration(registration));
     }
 
     /// Leads from now on, or goes on leading with a changed ISR.
@@ -668,8 +698,10 @@ impl Replica {
     pub fn configure(&self, settings: TopicSettings) {
         let config = super::log_config(&settings);
         let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
+        let allows_unclean_election = settings.unclean_leader_election_enable;
         self.settings.store(Arc::new(settings));
         self.actor.with(|state| {
+            state.partition.allow_unclean_election(allows_unclean_election);
             state.partition.log_mut().set_config(config);
             let now = state.clock.now();
             let done = state.partition.set_min_insync_replicas(min_isr, now);

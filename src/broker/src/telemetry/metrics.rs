@@ -160,6 +160,12 @@ pub struct Metrics {
     pub isr_expands: Meter,
     pub failed_isr_updates: Meter,
     pub unclean_elections: Meter,
+    /// Runs of segments that were written anew with a leader's records, and the bytes that came from the leader.
+    pub repairs: Meter,
+    pub repaired_bytes: Meter,
+    /// A leader lacked committed records: the follower asked for another leader, or kept them aside.
+    pub truncations_refused: Meter,
+    pub truncations_set_aside: Meter,
     /// Share sessions that ended with their connection.
     pub share_session_evictions: Meter,
     /// Records that members of share groups have accepted, released, rejected and renewed.

@@ -110,6 +110,7 @@ const FENCED: BrokerHeartbeatReply = BrokerHeartbeatReply {
     is_fenced: true,
     in_controlled_shutdown: false,
     should_shut_down: false,
+    compares_logs: true,
 };
 const IN_SERVICE: BrokerHeartbeatReply = BrokerHeartbeatReply { is_fenced: false, ..FENCED };
 const LEAVING: BrokerHeartbeatReply = BrokerHeartbeatReply { in_controlled_shutdown: true, ..IN_SERVICE };

@@ -4,6 +4,7 @@
 use crate::controller::decide::{Context, Decision};
 use crate::controller::elections::{PartitionsOf, change, leader_and_isr_updates};
 use crate::controller::heartbeats::{BrokerControlState, HeartbeatManager};
+use crate::controller::log_reports::act_on_reports;
 use crate::controller::requests::*;
 use crate::errors::{ApiError, KafkaError};
 use crate::log_dirs::space::may_use_margin;
@@ -271,7 +272,12 @@ pub(crate) fn broker_heartbeat(
     if ctx.version.is_cordoned_log_dirs_supported() {
         directories_cordoned(ctx, request, &mut records);
     }
+    if records.is_empty() {
+        // Each record is made from the image, so a partition must not change twice. The next heartbeat has the reports again.
+        records = act_on_reports(ctx, id);
+    }
     let reply = BrokerHeartbeatReply {
+        compares_logs: request.log_reports.is_some(),
         is_caught_up: request.current_metadata_offset >= registration_offset,
         is_fenced: next.is_fenced(),
         in_controlled_shutdown: next == BrokerControlState::ControlledShutdown,

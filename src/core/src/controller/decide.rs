@@ -7,6 +7,7 @@ use crate::controller::configs::{self, ConfigSchema};
 use crate::controller::elections;
 use crate::controller::features;
 use crate::controller::heartbeats::HeartbeatManager;
+use crate::controller::log_reports::{self, ReportedLogs};
 use crate::controller::placement::UsableBroker;
 use crate::controller::reassignment;
 use crate::controller::requests::{Request, Response};
@@ -85,6 +86,7 @@ pub(crate) struct Context<'a> {
     pub voters: &'a VoterSet,
     /// Offset that the first record of this decision will have.
     pub next_offset: i64,
+    pub logs: &'a ReportedLogs,
 }
 
 impl Context<'_> {
@@ -138,6 +140,7 @@ pub struct Basis<'a> {
 pub struct Controller {
     config: ControllerConfig,
     heartbeats: HeartbeatManager,
+    logs: ReportedLogs,
     elections: [PeriodicElections; 2],
     tokens: Tokens,
 }
@@ -180,7 +183,7 @@ impl Controller {
     pub fn new(config: ControllerConfig) -> Controller {
         let heartbeats = HeartbeatManager::new(config.broker_session_timeout_ms);
         let elections = PeriodicElections::of(&config);
-        Controller { config, heartbeats, elections, tokens: Tokens::default() }
+        Controller { config, heartbeats, logs: ReportedLogs::default(), elections, tokens: Tokens::default() }
     }
 
     /// What it was configured with.
@@ -191,6 +194,7 @@ impl Controller {
     /// Becomes active with the state of `image`: every unfenced broker gets a new session.
     pub fn activate(&mut self, image: &MetadataImage, now: Now) {
         self.heartbeats = HeartbeatManager::new(self.config.broker_session_timeout_ms);
+        self.logs = ReportedLogs::default();
         self.elections.iter_mut().for_each(|elections| elections.schedule(now));
         self.tokens = Tokens::of(&self.config, image);
         for broker in image.brokers() {
@@ -209,6 +213,9 @@ impl Controller {
         now: Now,
         rng: &mut Rng,
     ) -> Result<Decision, ApiError> {
+        if let Request::BrokerHeartbeat(heartbeat) = request {
+            self.logs.take(basis.image, heartbeat);
+        }
         let ctx = Context {
             image: basis.image,
             config: &self.config,
@@ -216,13 +223,19 @@ impl Controller {
             kraft_version: basis.kraft_version,
             voters: basis.voters,
             next_offset: basis.next_offset,
+            logs: &self.logs,
         };
         let user = |decision: Decision| {
             if decision.records.len() > RECORDS_PER_USER_OP_MAX { Err(topics::too_large()) } else { Ok(decision) }
         };
         match request {
             Request::RegisterBroker(r) => cluster::register_broker(&ctx, &mut self.heartbeats, r, now),
-            Request::BrokerHeartbeat(r) => cluster::broker_heartbeat(&ctx, &mut self.heartbeats, r, now),
+            Request::BrokerHeartbeat(r) => {
+                let decision = cluster::broker_heartbeat(&ctx, &mut self.heartbeats, r, now)?;
+                let waits = log_reports::waits(&ctx, r.broker_id);
+                self.logs.log_waits(r.broker_id, waits, now);
+                Ok(decision)
+            }
             Request::FenceRefusingBroker { broker_id, broker_epoch } => {
                 cluster::fence_refusing_broker(&ctx, &mut self.heartbeats, *broker_id, *broker_epoch)
             }
@@ -262,6 +275,7 @@ impl Controller {
             kraft_version: basis.kraft_version,
             voters: basis.voters,
             next_offset: basis.next_offset,
+            logs: &self.logs,
         };
         if let Some(decision) = cluster::fence_stale_broker(&ctx, &mut self.heartbeats, now) {
             return Some(decision);

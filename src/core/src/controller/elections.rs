@@ -86,6 +86,7 @@ pub(crate) fn change(
                 .is_some_and(|directory| ctx.image.broker(broker).is_some_and(|b| b.has_online_dir(directory)))
     };
     let default_dir = |broker| default_dir(ctx.image, broker);
+    let logs = |broker| ctx.logs.knowledge(ctx.image, broker, (topic.id, index), partition.leader_epoch);
     let mut builder = PartitionChange::new(
         partition,
         topic.id,
@@ -96,6 +97,7 @@ pub(crate) fn change(
         effective_min_isr(ctx, topic),
         ctx.image.is_elr_enabled(),
     );
+    builder.logs = &logs;
     wish(&mut builder);
     builder.build()
 }
@@ -121,15 +123,19 @@ pub(crate) const ELECTIONS_MAX: usize = 1_000;
 
 /// Gives partitions back to their preferred leaders where those may lead (`maybeBalancePartitionLeaders`).
 pub(crate) fn balance_leaders(ctx: &Context<'_>) -> Vec<VersionedRecord> {
-    elect_where(ctx, Election::Preferred, |_, partition| {
+    elect_where(ctx, Election::Preferred, |topic, index, partition| {
         let preferred = partition.preferred_replica();
-        partition.leader != preferred && partition.isr.contains(&preferred) && ctx.is_active(preferred)
+        let lost = |replica| ctx.logs.lost(ctx.image, replica, (topic.id, index));
+        partition.leader != preferred
+            && partition.isr.contains(&preferred)
+            && ctx.is_active(preferred)
+            && lost(preferred) <= lost(partition.leader)
     })
 }
 
 /// Elects leaders outside the ISR where nobody leads and the topic allows it (`maybeElectUncleanLeaders`).
 pub(crate) fn elect_unclean_leaders(ctx: &Context<'_>) -> Vec<VersionedRecord> {
-    elect_where(ctx, Election::Unclean, |topic, partition| {
+    elect_where(ctx, Election::Unclean, |topic, _, partition| {
         partition.leader == NO_LEADER && unclean_election_enabled(ctx, &topic.name)
     })
 }
@@ -137,12 +143,12 @@ pub(crate) fn elect_unclean_leaders(ctx: &Context<'_>) -> Vec<VersionedRecord> {
 fn elect_where(
     ctx: &Context<'_>,
     election: Election,
-    is_wanted: impl Fn(&TopicImage, &PartitionRegistration) -> bool,
+    is_wanted: impl Fn(&TopicImage, i32, &PartitionRegistration) -> bool,
 ) -> Vec<VersionedRecord> {
     let partitions =
         ctx.image.topics().flat_map(|topic| topic.partitions.iter().map(move |(index, p)| (topic, *index, p)));
     partitions
-        .filter(|(topic, _, partition)| is_wanted(topic, partition))
+        .filter(|(topic, index, partition)| is_wanted(topic, *index, partition))
         .filter_map(|(topic, index, partition)| {
             change(ctx, topic, index, partition, &|b| ctx.is_active(b), |builder| builder.election = election)
         })
@@ -308,7 +314,10 @@ fn validate_alter_partition(
     }
     for (id, epoch) in &data.new_isr {
         let eligible = ctx.image.broker(*id).is_some_and(|b| b.is_active() && (*epoch == -1 || *epoch == b.epoch));
-        if !eligible {
+        let key = (data.topic_id, data.partition);
+        let joins_too_early =
+            !partition.isr.contains(id) && ctx.logs.is_repairing(ctx.image, *id, key, data.leader_epoch);
+        if !eligible || joins_too_early {
             return Err(KafkaError::IneligibleReplica);
         }
     }
@@ -382,8 +391,8 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
     }
     if let Some(first) = lost.first() {
         tracing::warn!(
-            "Broker {broker} has lost {} logs, {first} is one of them. It may lead these partitions when it has copied them; until \
-             then others have to. If none of those comes back, kafka-leader-election --election-type unclean makes it lead what it has.",
+            "Broker {broker} has lost {} logs or their ends, {first} is one of them. It may lead these partitions when it has \
+             copied them, or if no other replica has more.",
             lost.len()
         );
     }

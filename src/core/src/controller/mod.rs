@@ -2,7 +2,8 @@
 //!
 //! In reading order: [`requests`] (what is asked and answered), [`decide`] (the [`Controller`] and its dispatch),
 //! [`topics`], [`configs`], [`features`], [`scram`], `acls`, [`tokens`], [`cluster`] (registration, heartbeats), [`heartbeats`] (sessions), [`elections`]
-//! (who leads when something changes), [`partition_change`] (one partition's change record), [`reassignment`], [`placement`], [`activation`]
+//! (who leads when something changes), [`partition_change`] (one partition's change record), `log_reports` and [`best_log`] (damaged
+//! and lost logs), [`reassignment`], [`placement`], [`activation`]
 //! (what a new leader writes first), [`voters`] (who may join and leave the quorum),
 //! [`mod@core`] (all of it for one node, with its quorum), [`snapshot_job`] (what it leaves to another thread),
 //! [`wire`] (the bytes of questions and answers between nodes).
@@ -11,12 +12,13 @@
 //!
 //! Invariants
 //! - A decision reads an image and returns records; it changes no metadata. State changes by replaying the records.
-//! - The only state of its own is soft: broker sessions and an index of tokens, rebuilt from the image when a controller becomes active.
+//! - The only state of its own is soft: broker sessions, their log reports and an index of tokens, rebuilt from the image when a controller becomes active.
 //! - Codes and texts are Kafka's (`ReplicationControlManager`, `ClusterControlManager`, `ConfigurationControlManager`,
 //!   `ControllerApis` of 4.3.1). Authorisation and quotas happen before a request gets here.
 
 mod acls;
 pub mod activation;
+pub mod best_log;
 pub mod client_quotas;
 pub mod cluster;
 pub mod configs;
@@ -25,6 +27,7 @@ pub mod decide;
 pub mod elections;
 pub mod features;
 pub mod heartbeats;
+mod log_reports;
 pub mod partition_change;
 pub mod placement;
 pub mod reassignment;

@@ -1,5 +1,6 @@
 //! One partition's change record: who leads, which replicas stay in the ISR and in the ELR (`PartitionChangeBuilder`).
 
+use crate::controller::best_log::{Candidates, Knowledge};
 use crate::metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use crate::metadata::{MetadataVersion, VersionedRecord};
 use ottla_base::ids::Uuid;
@@ -43,6 +44,10 @@ pub struct PartitionChange<'a> {
     pub directories: BTreeMap<i32, Uuid>,
     /// Replicas that lost what they had not flushed: neither ISR nor ELR.
     pub unclean_shutdown_replicas: Vec<i32>,
+    /// What each replica has reported of its log.
+    pub logs: &'a dyn Fn(i32) -> Knowledge<'a>,
+    /// The ISR names a replica only because it cannot be empty without an ELR.
+    is_isr_in_doubt: bool,
     target_elr: Vec<i32>,
     target_last_known: Vec<i32>,
 }
@@ -88,14 +93,16 @@ impl<'a> PartitionChange<'a> {
             target_leader_recovery_state: partition.leader_recovery_state,
             directories: BTreeMap::new(),
             unclean_shutdown_replicas: Vec::new(),
+            logs: &|_| Knowledge::Silent,
+            is_isr_in_doubt: !partition.has_leader()
+                && partition.leader_recovery_state == LeaderRecoveryState::Recovering,
             target_elr: partition.elr.clone(),
             target_last_known: partition.last_known_elr.clone(),
         }
     }
 
-    /// The log of `replica` is gone, and with it all that the replica was known for. Where nobody is left who may lead, those of `others`
-    /// may: their logs are the best that there is, and waiting for `replica` would save nothing. Where somebody is left, others do not have all
-    /// that he has, even if he is killed before he leads.
+    /// The log of `replica` is gone, and with it all that the replica was known for. Where nobody is left who may lead, the logs are
+    /// compared. `others` are then put on record in its place, for brokers and controllers that compare none.
     pub fn lose_log(&mut self, replica: i32, others: &[i32]) {
         let known = [&self.target_isr, &self.target_elr, &self.target_last_known];
         if !known.iter().any(|list| list.contains(&replica)) {
@@ -114,10 +121,27 @@ impl<'a> PartitionChange<'a> {
             let heir = others.iter().find(|r| (self.is_acceptable_leader)(**r)).or(others.first());
             self.target_isr = or_itself(heir.copied().into_iter().collect());
             self.target_leader_recovery_state = LeaderRecoveryState::Recovering;
+            self.is_isr_in_doubt = true;
         } else if self.target_last_known.is_empty() {
             let heirs = if self.target_elr.is_empty() { others } else { &self.target_elr };
             self.target_last_known = or_itself(heirs.to_vec());
         }
+    }
+
+    /// The leader lacks committed records, so being in the ISR or the ELR proves nothing: the logs are compared.
+    pub fn doubt_all_logs(&mut self) {
+        self.unclean_shutdown_replicas.clone_from(&self.partition.replicas);
+        self.target_isr.retain(|replica| !self.elr_enabled && *replica == self.partition.leader);
+        if !self.elr_enabled {
+            self.target_leader_recovery_state = LeaderRecoveryState::Recovering;
+            self.is_isr_in_doubt = true;
+        }
+    }
+
+    /// The replicas whose reports a partition without a leader waits for.
+    pub fn awaited(&self) -> Vec<i32> {
+        let waits = self.are_logs_compared() && self.candidates().best().is_none();
+        if waits { self.candidates().awaited().collect() } else { Vec::new() }
     }
 
     /// The record, or `None` when nothing changes or no epoch is left for a change.
@@ -209,6 +233,7 @@ impl<'a> PartitionChange<'a> {
 
     fn is_valid_new_leader(&self, replica: i32) -> bool {
         (self.target_isr.contains(&replica) || (self.target_isr.is_empty() && self.target_elr.contains(&replica)))
+            && !self.are_logs_compared()
             && (self.is_acceptable_leader)(replica)
     }
 
@@ -226,27 +251,24 @@ impl<'a> PartitionChange<'a> {
         if let Some(online) = self.target_replicas.iter().find(|r| self.is_valid_new_leader(**r)) {
             return clean(*online);
         }
-        if let Some(last_known) = self.electable_last_known_leader() {
-            return ElectionResult { node: last_known, unclean: true };
-        }
-        if self.election == Election::Unclean
-            && let Some(any) = self.target_replicas.iter().find(|r| (self.is_acceptable_leader)(**r))
-        {
-            return ElectionResult { node: *any, unclean: true };
-        }
-        clean(NO_LEADER)
+        let best = self.are_logs_compared().then(|| self.candidates().best()).flatten();
+        let any = || self.target_replicas.iter().copied().find(|r| (self.is_acceptable_leader)(*r));
+        let forced = || (self.election == Election::Unclean).then(|| self.candidates().best_at_hand().or_else(any))?;
+        best.or_else(forced).map_or(clean(NO_LEADER), |node| ElectionResult { node, unclean: true })
     }
 
-    fn electable_last_known_leader(&self) -> Option<i32> {
-        if !self.elr_enabled || !self.target_elr.is_empty() || !self.target_isr.is_empty() {
-            return None;
+    /// Whether no replica is known to be complete.
+    fn are_logs_compared(&self) -> bool {
+        if self.target_isr.is_empty() { self.elr_enabled && self.target_elr.is_empty() } else { self.is_isr_in_doubt }
+    }
+
+    fn candidates(&self) -> Candidates<'_> {
+        Candidates {
+            replicas: self.target_replicas.iter().map(|replica| (*replica, (self.logs)(*replica))).collect(),
+            last_known: if self.target_isr.is_empty() { &self.target_last_known } else { &self.target_isr },
+            leader_epoch: self.partition.leader_epoch,
+            is_acceptable: self.is_acceptable_leader,
         }
-        let known = match (self.target_last_known.as_slice(), self.target_replicas.as_slice()) {
-            // Kafka may have forgotten it, but there is no other.
-            ([], [only]) => std::slice::from_ref(only),
-            (known, _) => known,
-        };
-        known.iter().copied().find(|last| (self.is_acceptable_leader)(*last))
     }
 
     fn try_election(&mut self, record: &mut PartitionChangeRecord) {
@@ -261,6 +283,10 @@ impl<'a> PartitionChange<'a> {
                 // It commits alone from now on. (The floor was higher when these became eligible.)
                 self.target_elr.clear();
             }
+        }
+        if result.node == NO_LEADER && !self.elr_enabled && !self.is_isr_in_doubt {
+            // The leader stays in the ISR with all that is committed. Still recovering, it would count as in doubt.
+            self.target_leader_recovery_state = LeaderRecoveryState::Recovered;
         }
         record.leader = result.node;
         if result.unclean {

@@ -313,6 +313,9 @@ pub struct BrokerHeartbeat {
     pub short_log_dirs: Vec<Uuid>,
     /// Directories that take no new partitions; `None` when not known yet.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
+    /// `None` from brokers of Apache Kafka and of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_reports: Option<crate::partition::report::LogReports>,
 }
 
 /// Answer to a heartbeat.
@@ -324,6 +327,9 @@ pub struct BrokerHeartbeatReply {
     pub in_controlled_shutdown: bool,
     /// It may stop now.
     pub should_shut_down: bool,
+    /// The controller acts on the broker's log reports.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compares_logs: bool,
 }
 
 /// `CreateTopicsRequest`.

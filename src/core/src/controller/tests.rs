@@ -1,4 +1,5 @@
 mod features;
+mod log_reports;
 mod lost_logs;
 mod restarts;
 
@@ -80,6 +81,7 @@ fn heartbeat(id: i32, epoch: i64, offset: i64) -> BrokerHeartbeat {
         full_log_dirs: Vec::new(),
         short_log_dirs: Vec::new(),
         cordoned_log_dirs: Some(Vec::new()),
+        log_reports: None,
     }
 }
 

@@ -75,6 +75,12 @@ pub struct OwnFields {
     /// In BrokerHeartbeat: directories that take no records of users' topics until there is room.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub short_log_dirs: Vec<Uuid>,
+    /// In BrokerHeartbeat: what replicas say of their logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_reports: Option<crate::partition::report::LogReports>,
+    /// In its response: the controller acts on them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub compares_logs: bool,
     /// In AssignReplicasToDirs: the partitions whose logs were lost.
     pub made_anew: Option<BTreeSet<(Uuid, i32)>>,
     /// In a response: the offset of the last record that it depends on.

@@ -71,8 +71,8 @@ pub struct AppendInfo {
 }
 
 #[derive(Debug)]
-struct StagedBatch {
-    header: BatchHeader,
+pub(super) struct StagedBatch {
+    pub header: BatchHeader,
     /// Either the payload after the header, or, with `whole`, the batch.
     bytes: Bytes,
     whole: bool,
@@ -188,7 +188,7 @@ impl Log {
     }
 
     /// Splits and checks what came from a leader. What lies before damage is taken, so that the next answer begins with it.
-    fn whole_batches(&self, bytes: &Bytes, leader_epoch: i32) -> Result<Vec<StagedBatch>, AppendError> {
+    pub(super) fn whole_batches(&self, bytes: &Bytes, leader_epoch: i32) -> Result<Vec<StagedBatch>, AppendError> {
         let mut batches = Vec::new();
         let mut at = 0;
         let mut last_offset = -1;

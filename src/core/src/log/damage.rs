@@ -154,7 +154,7 @@ pub(super) fn copy_aside(
         files.storage.sync_dir(&files.dir())
     };
     copy().map_err(|e| files.error(unfinished, e))?;
-    tracing::error!("What lies behind the damage is kept in {}", files.path(&name).display());
+    tracing::error!("What is cut off the log is kept in {}", files.path(&name).display());
     Ok(())
 }
 

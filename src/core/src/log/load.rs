@@ -9,7 +9,8 @@ use super::damage::copy_aside;
 use super::error::{LogError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, PARTITION_METADATA,
-    SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists,
+    SNAPSHOT_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, offset_of_name, remove_if_exists,
+    rename_if_exists,
 };
 use super::producers::{ProducerStateManager, snapshot_offsets};
 use super::replay::{epochs_of_batches, restore_producer_state};
@@ -381,20 +382,29 @@ impl Loader<'_> {
                 changed = true;
             } else if name.ends_with(CLEANED_SUFFIX) {
                 cleaned = cleaned.min(offset_of_name(name).unwrap_or(i64::MAX));
-                self.remove(name)?;
                 changed = true;
             }
         }
         // Swap files at or above a .cleaned file belong to an operation that had not finished.
         let (mut valid, mut range) = (Vec::new(), (i64::MAX, i64::MIN));
+        let sync = || self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.io("", e));
+        let mut has_dropped_swap = false;
         for entry in entries.iter().filter(|e| e.name.ends_with(SWAP_SUFFIX)) {
             changed = true;
             let name = entry.name.as_str();
             match offset_of_name(name) {
                 Some(offset) if offset < cleaned => valid.push((name, offset)),
-                _ => self.remove(name)?,
+                _ => {
+                    self.remove(name)?;
+                    has_dropped_swap = true;
+                }
             }
         }
+        if has_dropped_swap {
+            // Without the .cleaned file, one that a power cut brings back would count as finished.
+            sync()?;
+        }
+        entries.iter().filter(|e| e.name.ends_with(CLEANED_SUFFIX)).try_for_each(|e| self.remove(&e.name))?;
         for (name, offset) in valid.iter().filter(|(name, _)| name.ends_with(".log.swap")) {
             let path = self.files.path(name);
             let file = self.files.storage.open(&path, OpenMode::Read).map_err(|e| self.io(name, e))?;
@@ -406,12 +416,19 @@ impl Loader<'_> {
         for entry in entries {
             let name = entry.name.as_str();
             let Some(offset) = offset_of_name(name) else { continue };
-            if !name.ends_with(SWAP_SUFFIX) && offset >= range.0 && offset < range.1 {
+            // The producers at the first offset are the same as before, and no local batch may show them.
+            let stays = name.ends_with(SWAP_SUFFIX) || offset == range.0 && name.ends_with(SNAPSHOT_SUFFIX);
+            if !stays && offset >= range.0 && offset < range.1 {
                 tracing::info!("Deleting segment files {name} that is compacted but has not been deleted yet.");
                 self.remove(name)?;
             }
         }
+        // A start that follows a power cut removes what lies between the swap files that are left, so the lowest goes first.
+        valid.sort_unstable();
         for (name, _) in valid {
+            if name.ends_with(".log.swap") {
+                sync()?;
+            }
             let to = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
             rename_if_exists(self.files.storage.as_ref(), &self.files.path(name), &self.files.path(to))
                 .map_err(|e| self.io(name, e))?;

@@ -89,6 +89,11 @@ impl Log {
         }
     }
 
+    /// Other segments are about to take the place of those at `offsets`.
+    pub(super) fn before_repair(&mut self, _offsets: Range<i64>) -> Result<(), super::StorageError> {
+        Ok(())
+    }
+
     fn change_lost(&mut self, change: impl FnOnce(&mut LostOffsets)) -> bool {
         let mut lost = LostOffsets::clone(&self.lost);
         change(&mut lost);

@@ -7,7 +7,7 @@
 //!   `retention`, `close`.
 //! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
 //! - Damage: `reader` and `walk` (stepping over it), `damage` (where a log goes on behind it), `damaged_markers` and
-//!   `abort_check` (transactions whose marker or index entry is damaged).
+//!   `abort_check` (transactions whose marker or index entry is damaged), [`repair`] (with another replica's batches).
 //! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote storage).
 //!
 //! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the
@@ -45,6 +45,7 @@ pub mod moving;
 pub mod producers;
 mod reader;
 mod recovery;
+pub mod repair;
 mod replay;
 mod retention;
 mod roll;

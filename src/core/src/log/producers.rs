@@ -270,6 +270,10 @@ impl ProducerStateManager {
         ProducerStateManager { snapshots, expiration_ms, ..ProducerStateManager::default() }
     }
 
+    pub fn expiration_ms(&self) -> i64 {
+        self.expiration_ms
+    }
+
     pub fn set_expiration_ms(&mut self, expiration_ms: i64) {
         self.expiration_ms = expiration_ms;
     }

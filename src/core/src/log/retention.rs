@@ -43,7 +43,17 @@ impl Log {
     /// `local.retention.*`. Segments that reach above the high watermark stay. Returns how many were
     /// deleted. A log without an append since the last call also releases its files and memory.
     pub fn delete_old_segments(&mut self, now: Now) -> Result<usize, LogError> {
-        let deleted = self.delete_by_retention(now);
+        self.delete_up_to(i64::MAX, now)
+    }
+
+    /// The same for a follower, whose log start offset only its leader moves: a wrong clock here must not delete what
+    /// the leader keeps. Local segments that are in remote storage go as at a leader.
+    pub fn delete_old_segments_as_follower(&mut self, now: Now) -> Result<usize, LogError> {
+        self.delete_up_to(self.log_start_offset, now)
+    }
+
+    fn delete_up_to(&mut self, start_max: i64, now: Now) -> Result<usize, LogError> {
+        let deleted = self.delete_by_retention(start_max, now);
         if self.log_end_offset == self.end_at_last_retention {
             self.release_idle();
         }
@@ -78,7 +88,7 @@ impl Log {
         if is_expired { self.increment_log_start_offset(self.high_watermark) } else { Ok(false) }
     }
 
-    fn delete_by_retention(&mut self, now: Now) -> Result<usize, LogError> {
+    fn delete_by_retention(&mut self, start_max: i64, now: Now) -> Result<usize, LogError> {
         self.check_online()?;
         if self.cleaning.strong_count() > 0 {
             // As in Kafka: segments that are being cleaned are not deleted meanwhile.
@@ -86,8 +96,13 @@ impl Log {
         }
         let start = self.log_start_offset;
         let mut deleted = self.delete_while(now, |_, next| Ok(next.is_some_and(|base| base <= start)))?;
+        if let Some(last) = self.lost().ranges().last().cloned().filter(|_| self.config.copying().is_some()) {
+            // Readers find in remote storage what is lost here.
+            deleted += self.delete_while(now, |segment, _| Ok(segment.base_offset < last.end))?;
+        }
         let (retention_bytes, retention_ms) = match self.config.copying() {
             Some(tiering) => (tiering.local_retention_bytes, tiering.local_retention_ms),
+            None if self.config.delete && start_max < self.log_end_offset => return Ok(deleted),
             None if self.config.delete => (self.config.retention_bytes, self.config.retention_ms),
             None => return Ok(deleted),
         };

@@ -2,6 +2,7 @@
 //!
 //! A truncation that fails halfway takes the log offline: only opening it again can tell what its files hold.
 
+use super::damage::{copy_aside, rename_aside};
 use super::error::{LogError, ReadError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists,
@@ -36,6 +37,31 @@ impl Log {
         let result = self.truncate_within(offset, now);
         self.finish_truncation(&result);
         result.map(|()| true)
+    }
+
+    /// As [`Log::truncate_to`], for committed records: what is cut off stays in `aside-*` files.
+    pub fn truncate_keeping_aside(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
+        self.check_online()?;
+        self.abort_cleaning();
+        let kept = self.segments.partition_point(|s| s.base_offset <= offset);
+        if let Some(segment) = kept.checked_sub(1).and_then(|index| self.segments.get(index)) {
+            let size = segment.size();
+            if let Some(position) = segment.position_of(offset, size).map_err(log_error_of_read)? {
+                let file = segment.log_file().map_err(|e| segment.error(e))?;
+                copy_aside(&self.files, file.as_ref(), position, size, offset)?;
+            }
+        }
+        // The newest goes first, so that a crash leaves a shorter log and no gap.
+        let mut later = self.segments[kept..].iter().rev().filter(|segment| segment.size() > 0);
+        let renamed = later.try_for_each(|segment| {
+            // The truncation still reads it.
+            segment.log_file().map_err(|e| segment.error(e))?;
+            rename_aside(&self.files, segment.base_offset)?;
+            self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.files.error("", e))
+        });
+        let renamed = renamed.map_err(LogError::from);
+        self.finish_truncation(&renamed);
+        renamed.and_then(|()| self.truncate_to(offset, now))
     }
 
     /// Takes the log offline if a truncation has failed halfway, or has broken an invariant.

@@ -55,6 +55,15 @@ impl KnownLog {
         self.clean || self.is_new
     }
 
+    /// Whether `log`, just opened, ends before what its checkpoints say is committed or synced.
+    pub fn is_cut_short(&self, log: &Log) -> bool {
+        let (end, known_end) = (log.log_end_offset(), self.high_watermark.max(self.recovery_point));
+        if end < known_end {
+            tracing::warn!("{} has lost offsets {end} to {} at its end", log.dir().display(), known_end - 1);
+        }
+        end < known_end
+    }
+
     /// Opens it in the partition's directory `dir`, or makes it, for this topic. `params` say what is not known here.
     pub fn open(
         &self,

@@ -1,5 +1,5 @@
-//! Remembers logs that were recreated empty in place of lost ones, until the controller has been told. The list is on
-//! disk, so a later process can still report them. Under Kafka's controllers a log stays on it for as long as it must not lead.
+//! Remembers logs that were recreated empty in place of lost ones, or have lost their ends, until the controller has been told.
+//! The list is on disk, so a later process can still report them. Under Kafka's controllers a log stays on it for as long as it must not lead.
 
 use super::{FailedLog, KnownLog};
 use crate::log::StorageError;
@@ -19,6 +19,8 @@ const FILE_NAME: &str = "ottla-made-anew";
 pub struct RecreatedLogs {
     dir: PathBuf,
     names: BTreeSet<(String, i32)>,
+    /// To be added to `names`.
+    cut_short: Vec<(String, i32)>,
     unreported: BTreeSet<(Uuid, i32)>,
     unopened: BTreeSet<(Uuid, i32)>,
     /// Those of `unreported` that a controller of Apache Kafka does not elect for now, with the names of their topics.
@@ -48,6 +50,7 @@ impl RecreatedLogs {
         Ok(RecreatedLogs {
             dir,
             names: names.into_keys().collect(),
+            cut_short: Vec::new(),
             unreported: BTreeSet::new(),
             unopened: BTreeSet::new(),
             passed_over: BTreeMap::new(),
@@ -73,6 +76,17 @@ impl RecreatedLogs {
         written.map_err(|error| StorageError::new(self.dir.join(FILE_NAME), error))?;
         self.names.extend(new);
         Ok(())
+    }
+
+    /// Notes a log that has lost its end. Its checkpoints show that until they are written anew.
+    pub fn found_cut_short(&mut self, partition: (String, i32)) {
+        self.cut_short.push(partition);
+    }
+
+    /// Adds those logs to the list on disk, all at once: after a power cut there may be thousands.
+    pub fn write_cut_short(&mut self, storage: &dyn Storage) -> Result<(), StorageError> {
+        let partitions = std::mem::take(&mut self.cut_short);
+        self.add(storage, partitions)
     }
 
     /// Notes that a recreated log is in service: the controller must know of it before it lets this node lead.

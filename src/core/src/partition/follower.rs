@@ -8,6 +8,8 @@
 //!   parted logs moves nothing (KAFKA-14704).
 //! - A compacted log that ends below the leader's high watermark keeps what lies above its own only if the leader's next
 //!   batch is of the same epoch.
+//! - Committed records are not deleted on a leader's word. The follower refuses while the controller may still elect a better
+//!   log, and otherwise keeps them aside.
 //! - An answer counts only for the role, epoch and position that it was asked for.
 
 use super::{FetchWait, Partition, ReadBound, Role};
@@ -53,6 +55,10 @@ pub enum Follow {
     /// It has to cut its log to this offset first ([`Partition::truncate`]), after the checkpoint of its recovery point was
     /// lowered to it: what replaces the cut part is not on the medium.
     Truncate(i64),
+    /// Nothing has come of the answer, and the same fetch would get the same: it is left out for a while.
+    Wait,
+    /// It has fetched lost offsets, and has to put them in place ([`Partition::begin_replacement`]).
+    Repair,
 }
 
 /// Why a follower cannot go on.
@@ -80,16 +86,21 @@ impl FollowError {
 impl<P, F: FetchWait> Partition<P, F> {
     /// Where this replica goes on reading from its leader; `None` unless it follows one.
     pub fn fetch_position(&self) -> Option<FetchPosition> {
-        match self.role {
-            Role::Follower { epoch, leader } if leader >= 0 && !self.log.is_offline() => Some(FetchPosition {
-                leader,
-                leader_epoch: epoch,
-                fetch_offset: self.log.log_end_offset(),
-                last_fetched_epoch: self.log.latest_epoch(),
-                log_start_offset: self.log.log_start_offset(),
-            }),
-            _ => None,
+        let Role::Follower { epoch, leader } = self.role else { return None };
+        if leader < 0 || self.log.is_offline() || self.repair.is_replacing {
+            return None;
         }
+        let (repair_offset, end) = (self.repair_offset(), self.log.log_end_offset());
+        // The epoch of a lost offset may not be known here.
+        let is_settled =
+            repair_offset.is_some() || self.repair.is_end_confirmed && self.log.lost().overlaps(end - 1..end);
+        Some(FetchPosition {
+            leader,
+            leader_epoch: epoch,
+            fetch_offset: repair_offset.unwrap_or(end),
+            last_fetched_epoch: self.log.latest_epoch().filter(|_| !is_settled),
+            log_start_offset: self.log.log_start_offset(),
+        })
     }
 
     /// Takes over what the leader answered to a fetch from `asked`.
@@ -97,12 +108,17 @@ impl<P, F: FetchWait> Partition<P, F> {
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
+        if self.repair_offset().is_some() {
+            return self.on_repair_fetched(asked, fetched);
+        }
         if let Some(theirs) = fetched.diverging {
-            return Ok(self.cut_at(self.truncation_offset(theirs), fetched.log_start_offset));
+            let offset = self.truncation_offset(theirs);
+            return Ok(self.cut_at(offset, fetched.log_start_offset, fetched.high_watermark));
         }
         if let Some(follow) = self.doubt(asked, fetched) {
             return Ok(follow);
         }
+        (self.repair.is_end_confirmed, self.refuses_truncation) = (true, false);
         let before = self.log.log_end_offset();
         if !fetched.records.is_empty() {
             self.append_fetched(fetched, asked.leader_epoch, now)?;
@@ -172,7 +188,25 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// What to cut so that this log ends at `offset`. If it would end before it starts, it begins where the leader's does: from
     /// `offset` on (`UnifiedLog.truncateTo`) it would lack what the leader has before, and could lead without that. One that ends where it
     /// starts has seen everything before deleted: it stays there, for it may be in sync, and would lead with offsets that were given away.
-    fn cut_at(&self, offset: i64, leader_start: i64) -> Follow {
+    fn cut_at(&mut self, offset: i64, leader_start: i64, leader_high_watermark: i64) -> Follow {
+        let committed = self.log.high_watermark();
+        // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to give way.
+        let may_be_replaced = self.peers.controller_compares_logs()
+            && !self.standing.is_leader_unclean
+            && !self.allows_unclean_election
+            && leader_high_watermark <= offset;
+        let refuses = offset < committed && may_be_replaced;
+        if !std::mem::replace(&mut self.refuses_truncation, refuses) && refuses {
+            tracing::error!(
+                "Not truncating {} to offset {offset}: its leader lacks the committed records up to {committed}. The controller \
+                 is asked for another leader.",
+                self.log.dir().display()
+            );
+        }
+        if refuses {
+            return Follow::Wait;
+        }
+        self.repair.is_end_confirmed = false;
         let is_outside = offset < self.log.local_start_offset() && leader_start >= 0;
         Follow::Truncate(if is_outside { offset.min(leader_start) } else { offset })
     }
@@ -188,9 +222,14 @@ impl<P, F: FetchWait> Partition<P, F> {
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
+        if self.repair_offset().is_some() {
+            // The leader has deleted the lost offsets, so this replica need not have them either.
+            let has_moved = self.log.increment_log_start_offset(start.min(self.log.high_watermark()))?;
+            return Ok(if has_moved { Follow::On } else { self.pass(0..start.max(asked.fetch_offset + 1)) });
+        }
         if end < asked.fetch_offset {
             // Only an unclean leader can have less than its follower.
-            return Ok(self.cut_at(end, start));
+            return Ok(self.cut_at(end, start, end));
         }
         if start > asked.fetch_offset {
             self.log.truncate_fully_and_start_at(start, None, now)?;
@@ -207,10 +246,17 @@ impl<P, F: FetchWait> Partition<P, F> {
         (epochs, producers): (EpochCache, &[u8]),
         now: Now,
     ) -> Result<(), FollowError> {
-        if self.fetch_position() == Some(*asked) && self.log.config().tiering.is_some() {
-            self.log.start_behind_remote(remote, epochs, producers, now)?;
-            self.check_follower();
+        if self.fetch_position() != Some(*asked) || self.log.config().tiering.is_none() {
+            return Ok(());
         }
+        if self.repair_offset().is_some() {
+            // Retention drops the damaged segments once they are known to be in remote storage. The rest of the log stays.
+            self.repair.patch = None;
+            self.pass(0..remote.end.max(asked.fetch_offset + 1));
+            return Ok(());
+        }
+        self.log.start_behind_remote(remote, epochs, producers, now)?;
+        self.check_follower();
         Ok(())
     }
 
@@ -221,12 +267,14 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         if offset < self.log.high_watermark() {
             tracing::warn!(
-                "Truncating {} to offset {offset} below high watermark {}",
+                "Truncating {} to offset {offset} below high watermark {}. The records are kept aside.",
                 self.log.dir().display(),
                 self.log.high_watermark()
             );
+            self.log.truncate_keeping_aside(offset, now)?;
+        } else {
+            self.log.truncate_to(offset, now)?;
         }
-        self.log.truncate_to(offset, now)?;
         self.check_follower();
         Ok(())
     }

@@ -12,7 +12,7 @@
 //!   append, before the high watermark moves.
 //!
 //! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`] (what
-//! a follower makes of its leader's answers), [`peers`], `invariants`.
+//! a follower makes of its leader's answers), `repair` (of lost offsets), [`report`] (for the controller), [`peers`], `invariants`.
 //!
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
 
@@ -33,8 +33,10 @@ pub mod follower;
 mod invariants;
 pub mod leader;
 pub mod peers;
+mod repair;
 #[cfg(test)]
 mod replication_tests;
+pub mod report;
 mod restore;
 #[cfg(test)]
 mod tests;
@@ -44,6 +46,8 @@ pub use leader::{FollowerFetch, IsrProposal, ProposalFate};
 pub use peers::Peers;
 
 use leader::LeaderState;
+use repair::RepairState;
+use report::Standing;
 
 /// Somebody who waits for records to become readable.
 pub trait FetchWait {
@@ -198,6 +202,14 @@ pub struct Partition<P, F> {
     counted_end: i64,
     /// While this replica leads: the highest high watermark of its leader epoch.
     epoch_high_watermark: i64,
+    standing: Standing,
+    /// `unclean.leader.election.enable`.
+    allows_unclean_election: bool,
+    /// The leader has told this replica to cut off committed records.
+    refuses_truncation: bool,
+    /// Where this replica's epoch began, if it was the last to lead as far as it knows.
+    led_from: Option<i64>,
+    repair: RepairState,
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
@@ -224,6 +236,11 @@ impl<P, F: FetchWait> Partition<P, F> {
             unreadable: VecDeque::new(),
             counted_end: log_end_offset,
             epoch_high_watermark: -1,
+            standing: Standing::default(),
+            allows_unclean_election: false,
+            refuses_truncation: false,
+            led_from: None,
+            repair: RepairState::default(),
         }
     }
 
@@ -252,6 +269,16 @@ impl<P, F: FetchWait> Partition<P, F> {
     pub fn set_min_insync_replicas(&mut self, n: usize, now: Now) -> Vec<(P, AppendResult)> {
         self.min_insync_replicas = n;
         self.advance_high_watermark(now)
+    }
+
+    /// Takes over `unclean.leader.election.enable`.
+    pub fn allow_unclean_election(&mut self, is_allowed: bool) {
+        self.allows_unclean_election = is_allowed;
+    }
+
+    /// Deletes what retention no longer keeps. Returns how many segments.
+    pub fn delete_old_segments(&mut self, now: Now) -> Result<usize, LogError> {
+        if self.is_leader() { self.log.delete_old_segments(now) } else { self.log.delete_old_segments_as_follower(now) }
     }
 
     /// A look for readers.
@@ -304,6 +331,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         if known.as_ref().is_none_or(|leader| !leader.knows(leadership)) {
             self.proposal = None;
         }
+        (self.led_from, self.refuses_truncation) = (Some(start_offset), false);
+        self.repair = RepairState::default();
         self.role = Role::Leader(LeaderState::new(leadership, self.local_id, known, start_offset, now));
         Ok(self.advance_high_watermark(now))
     }
@@ -314,6 +343,9 @@ impl<P, F: FetchWait> Partition<P, F> {
             // Its ISR or its replicas have changed, which is no matter of a follower's.
             return Vec::new();
         }
+        self.led_from = self.led_from.filter(|_| leader < 0);
+        self.refuses_truncation = false;
+        self.repair = RepairState::default();
         self.role = Role::Follower { epoch, leader };
         self.dismiss()
     }
@@ -321,6 +353,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Takes no more part: it is removed, the node stops, or its disk cannot be trusted.
     pub fn go_offline(&mut self) -> Vec<(P, AppendResult)> {
         self.role = Role::Waiting;
+        self.repair = RepairState::default();
         self.dismiss()
     }
 

@@ -3,6 +3,7 @@
 //! Written by whoever publishes metadata, before any partition hears of it; read by every leader.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 
 /// `replica.lag.time.max.ms`, unless it is set.
@@ -14,6 +15,7 @@ pub struct Peers {
     /// Epochs of the brokers that are registered, not fenced and not shutting down.
     active: RwLock<BTreeMap<i32, i64>>,
     lag_ms_max: u64,
+    controller_compares_logs: AtomicBool,
 }
 
 impl Default for Peers {
@@ -25,7 +27,17 @@ impl Default for Peers {
 impl Peers {
     /// Nobody is active yet. `lag_ms_max` is `replica.lag.time.max.ms`.
     pub fn new(lag_ms_max: u64) -> Peers {
-        Peers { active: RwLock::default(), lag_ms_max }
+        Peers { active: RwLock::default(), lag_ms_max, controller_compares_logs: AtomicBool::new(true) }
+    }
+
+    /// Whether the active controller acts on log reports. Those of Apache Kafka and of earlier releases do not.
+    pub fn controller_compares_logs(&self) -> bool {
+        self.controller_compares_logs.load(Ordering::Relaxed)
+    }
+
+    /// Takes over what the answer to a heartbeat says of that.
+    pub fn set_controller_compares_logs(&self, compares: bool) {
+        self.controller_compares_logs.store(compares, Ordering::Relaxed);
     }
 
     /// Whether no more than one broker is active: there is nobody to replicate to.

@@ -202,6 +202,7 @@ impl Life<'_> {
             full_log_dirs: Vec::new(),
             short_log_dirs: Vec::new(),
             cordoned_log_dirs: Some(Vec::new()),
+            log_reports: None,
         };
         self.ask(Request::BrokerHeartbeat(beat))?;
         Ok(broker_epoch)

@@ -83,6 +83,8 @@ impl ReplicaManager {
         };
         let unsynced = Mutex::new(BTreeSet::new());
         side_by_side(cuts, |(replica, asked, offset)| {
+            let is_committed = *offset < replica.view().log.high_watermark;
+            self.metrics().truncations_set_aside.mark(is_committed.into());
             if let Err(error) = replica.truncate(asked, *offset) {
                 tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the log cannot be truncated");
                 unsynced.lock().insert(name_of(replica));

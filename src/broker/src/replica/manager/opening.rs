@@ -66,6 +66,10 @@ impl ReplicaManager {
                 return None;
             }
         };
+        if change.partition.replicas.len() > 1 && known.is_cut_short(&log) {
+            known.was_missing = true;
+            self.recreated.lock().found_cut_short((change.topic.to_string(), change.index));
+        }
         let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
         let partition = Partition::new(change.topic_id, self.node_id, log, min_isr, Arc::clone(&self.peers));
         let replica = Arc::new(Replica::new(

@@ -38,7 +38,7 @@ impl ReplicaManager {
     /// Deletes what retention no longer keeps of one replica.
     pub(in crate::replica) fn enforce_retention_of(self: &Arc<Self>, replica: &Arc<Replica>) {
         let deleted = replica.with_partition(|partition, now| {
-            partition.log_mut().delete_old_segments(now)?;
+            partition.delete_old_segments(now)?;
             partition.expire_committed(now)
         });
         if let Err(error) = deleted {

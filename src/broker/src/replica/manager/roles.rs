@@ -52,6 +52,9 @@ impl ReplicaManager {
             first.iter().for_each(|(change, leads)| self.take_role(change, *leads, image));
         });
         new.iter().for_each(|(change, leads)| self.take_role(change, *leads, image));
+        if let Err(error) = self.recreated.lock().write_cut_short(&*self.storage) {
+            tracing::warn!("{error}: the next start may not know which logs have lost their ends");
+        }
     }
 
     /// Whether a log of the partition is open, or was found at start.
@@ -64,6 +67,7 @@ impl ReplicaManager {
         let ensured = self.ensure(change, image);
         self.found.lock().remove(&(change.topic.to_string(), change.index));
         let Some(replica) = ensured else { return };
+        replica.on_registration(&change.partition);
         if !leads {
             return replica.follow(change.partition.leader, change.partition.leader_epoch);
         }

@@ -25,11 +25,13 @@ async fn handle(context: RequestContext, request: BrokerHeartbeatRequest) -> Bro
         full_log_dirs: context.own.as_ref().map(|own| own.asked.full_log_dirs.clone()).unwrap_or_default(),
         short_log_dirs: context.own.as_ref().map(|own| own.asked.short_log_dirs.clone()).unwrap_or_default(),
         cordoned_log_dirs: request.cordoned_log_dirs,
+        log_reports: context.own.as_ref().and_then(|own| own.asked.log_reports.clone()),
     });
     let mut response = BrokerHeartbeatResponse::default();
     match decide_for_broker(&context, asked, TIMEOUT_MS).await {
         Ok(Response::BrokerHeartbeat(reply)) => {
             response.is_caught_up = reply.is_caught_up;
+            context.own.iter().for_each(|own| own.told.lock().compares_logs = reply.compares_logs);
             response.is_fenced = reply.is_fenced;
             response.should_shut_down = reply.should_shut_down;
         }

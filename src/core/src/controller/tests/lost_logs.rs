@@ -9,7 +9,7 @@ use ottla_record::generated::metadata::{ClearElrRecord, MetadataRecord};
 
 impl Bench {
     /// Brokers and a topic `t` with a replica on each of them.
-    fn with_topic(brokers: &[i32], min_isr: u8) -> Bench {
+    pub(super) fn with_topic(brokers: &[i32], min_isr: u8) -> Bench {
         let mut bench = Bench::with_brokers(brokers);
         let configs = vec![("min.insync.replicas".to_owned(), Some(min_isr.to_string()))];
         let assignments = vec![(0, brokers.to_vec())];
@@ -18,11 +18,11 @@ impl Bench {
         bench
     }
 
-    fn partition(&self) -> PartitionRegistration {
+    pub(super) fn partition(&self) -> PartitionRegistration {
         PartitionRegistration::clone(self.image().topic("t").unwrap().partition(0).unwrap())
     }
 
-    fn set_elr(&mut self, level: i16) {
+    pub(super) fn set_elr(&mut self, level: i16) {
         let upgrade_type = Some(if level > 0 { UpgradeType::Upgrade } else { UpgradeType::SafeDowngrade });
         let feature = ELIGIBLE_LEADER_REPLICAS_VERSION.to_owned();
         let updates = vec![FeatureUpdate { feature, level, upgrade_type }];
@@ -30,14 +30,14 @@ impl Bench {
         assert_eq!(self.image().is_elr_enabled(), level > 0);
     }
 
-    fn stop(&mut self, id: i32) {
+    pub(super) fn stop(&mut self, id: i32) {
         let broker_epoch = self.image().broker(id).unwrap().epoch;
         self.ask(Request::FenceRefusingBroker { broker_id: id, broker_epoch }).unwrap();
         assert!(self.image().broker(id).unwrap().fenced);
     }
 
     /// A new life of a broker, with these directories. It is not in service yet.
-    fn register(&mut self, id: i32, directories: &[u128], is_clean: bool) {
+    pub(super) fn register(&mut self, id: i32, directories: &[u128], is_clean: bool) {
         let before = self.image().broker(id).unwrap().epoch;
         let request = RegisterBroker {
             log_dirs: directories.iter().map(|id| Uuid::from_u128(*id)).collect(),

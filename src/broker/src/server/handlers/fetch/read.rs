@@ -103,7 +103,9 @@ impl Reads {
             }
             let read = replica
                 .and_then(|replica| read_watched(context, params, replica, wanted, &opened.watch, allowance))
-                .unwrap_or_else(|error| Read::failed(failed(context, params, &wanted.partition, error)));
+                .unwrap_or_else(|error| {
+                    Read::failed(failed(context, params, (&wanted.partition, wanted.request.fetch_offset), error))
+                });
             let response = &read.response;
             let size = response.size();
             self.respond_now |=
@@ -373,11 +375,22 @@ fn diverging(view: &PartitionView, epoch: i32, fetch_offset: i64) -> Result<Opti
     }
 }
 
-fn failed(context: &RequestContext, params: &Params, partition: &FetchPartition, error: KafkaError) -> Partition {
+fn failed(
+    context: &RequestContext,
+    params: &Params,
+    (partition, offset): (&FetchPartition, i64),
+    error: KafkaError,
+) -> Partition {
     // Clients of these versions do not know the code (`maybeDownConvertStorageError`).
     let old = error == KafkaError::KafkaStorageError && params.version <= 5;
     let error = if old { KafkaError::NotLeaderOrFollower } else { error };
     let mut out = Partition::error(partition.partition, error.code());
+    if error == KafkaError::CorruptMessage && params.replica_id >= 0 {
+        // Kafka's followers ignore the field in an error. Ottla's learn from it where the log goes on.
+        let replica = partition.topic.as_ref().and_then(|t| context.node().find_replica(t, partition.partition).ok());
+        let lost = replica.and_then(|replica| replica.view().log.lost.first_from(offset));
+        out.log_start_offset = lost.filter(|lost| lost.contains(&offset)).map_or(-1, |lost| lost.end);
+    }
     if error == KafkaError::NotLeaderOrFollower && params.replica_id < 0 {
         context.node().sends_on();
     }

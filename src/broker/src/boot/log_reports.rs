@@ -1,0 +1,61 @@
+//! Hands what replicas report of their logs to the broker's heartbeats.
+//!
+//! The controllers of Apache Kafka and of earlier releases take no reports. Under them a damaged replica leaves the ISR by
+//! being assigned to the directory LOST for a moment. A leader does so once for each damage, since it cannot know whether
+//! the next leader is any better.
+//!
+//! Runs on the control runtime.
+
+use crate::node::Node;
+use crate::time;
+use ottla_base::ids::{DIRECTORY_LOST, Uuid};
+use ottla_core::partition::report::LogReports;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a damaged replica looks whether another one is in sync, under controllers that take no reports.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until dropped.
+pub(super) async fn run(node: Arc<Node>) {
+    let mut damaged = LogReports::new();
+    // How many offsets each replica had lost when it last gave up its leadership.
+    let mut handed_over = BTreeMap::new();
+    loop {
+        let changed = tokio::select! {
+            changed = node.replicas.take_log_reports() => changed,
+            () = time::sleep(LOOK_INTERVAL), if !damaged.is_empty() => BTreeMap::new(),
+        };
+        for (key, report) in &changed {
+            match report.clone().filter(|report| report.lost > 0) {
+                Some(report) => drop(damaged.insert(*key, report)),
+                None => drop((damaged.remove(key), handed_over.remove(key))),
+            }
+        }
+        if !changed.is_empty() {
+            node.lifecycle.notify(|lifecycle| changed.into_iter().for_each(|(key, it)| lifecycle.log_is(key, it)));
+        }
+        if !node.replicas.peers().controller_compares_logs() {
+            leave_isr(&node, &damaged, &mut handed_over);
+        }
+    }
+}
+
+fn leave_isr(node: &Node, damaged: &LogReports, handed_over: &mut BTreeMap<(Uuid, i32), i64>) {
+    let image = node.metadata.image_full();
+    if !image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported()) {
+        return;
+    }
+    let is_other = |id: &i32| *id != node.id && image.broker(*id).is_some_and(|broker| broker.is_active());
+    for (key, report) in damaged {
+        let Some(partition) = image.partition(key.0, key.1) else { continue };
+        if !partition.isr.contains(&node.id) || !partition.isr.iter().any(is_other) {
+            continue;
+        }
+        let leads = partition.leader == node.id;
+        if report.is_repairing || leads && handed_over.insert(*key, report.lost) != Some(report.lost) {
+            node.replicas.queue_assignment(*key, DIRECTORY_LOST);
+        }
+    }
+}
