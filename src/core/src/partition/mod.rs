@@ -35,6 +35,8 @@ pub mod leader;
 pub mod peers;
 mod repair;
 #[cfg(test)]
+mod repair_tests;
+#[cfg(test)]
 mod replication_tests;
 pub mod report;
 mod restore;

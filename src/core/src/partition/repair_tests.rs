@@ -1,0 +1,224 @@
+//! A follower whose files are damaged is repaired from its leader, and one that is told to cut off committed records keeps them.
+
+use super::tests::{NOW, Wait};
+use super::*;
+use crate::log::{LogConfig, OffsetAndEpoch, OpenParams, ReadError, file_name};
+use bytes::Bytes;
+use ottla_base::rng::Rng;
+use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_record::batch::BatchBuilder;
+use std::error::Error;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+const DIR: &str = "/data/t-0";
+/// Each batch has one record.
+const END: i64 = 60;
+
+type Outcome<T> = Result<T, Box<dyn Error>>;
+
+fn batch(offset: i64) -> Bytes {
+    let key = offset.to_be_bytes();
+    BatchBuilder::new(offset).partition_leader_epoch(0).append_kv(NOW.wall_ms, Some(&key), Some(&key)).build().unwrap()
+}
+
+/// A replica with everything up to [`END`], committed and on its disk.
+struct Replica {
+    disk: SimStorage,
+    config: LogConfig,
+    partition: Partition<u32, Wait>,
+}
+
+impl Replica {
+    fn new(batches_in_segment: usize, compact: bool) -> Replica {
+        let disk = SimStorage::new();
+        let config =
+            LogConfig { segment_bytes: (batches_in_segment * batch(0).len()) as u32, compact, ..LogConfig::default() };
+        let mut log =
+            Log::open(Arc::new(disk.clone()), Path::new(DIR), config.clone(), OpenParams::default(), NOW).unwrap();
+        for offset in 0..END {
+            log.append_as_follower(&batch(offset), 0, NOW).unwrap();
+        }
+        log.close_clean(NOW).unwrap();
+        disk.sync_dir(Path::new("/")).unwrap();
+        Replica { partition: open(&disk, &config, true), disk, config }
+    }
+
+    fn restart(&mut self, clean_shutdown: bool) {
+        self.partition = open(&self.disk, &self.config, clean_shutdown);
+    }
+
+    fn segment(&self, base_offset: i64) -> PathBuf {
+        Path::new(DIR).join(file_name(base_offset, ".log"))
+    }
+
+    /// The offsets that it serves with the right bytes.
+    fn whole(&mut self) -> Vec<i64> {
+        let log = self.partition.view().log;
+        let is_whole = |offset: &i64| {
+            log.read(*offset, 1, END, true).is_ok_and(|plan| plan.read_all().is_ok_and(|bytes| bytes == batch(*offset)))
+        };
+        (0..END).filter(is_whole).collect()
+    }
+
+    /// Damages one of its segments of ten batches while it is stopped. Returns the offsets that are gone.
+    fn damage(&mut self, rng: &mut Rng) -> Range<i64> {
+        let (base, at) = (10 * (1 + rng.below(4) as i64), rng.below(10) as i64);
+        let (path, position) = (self.segment(base), at as u64 * batch(0).len() as u64);
+        let lost = match rng.below(3) {
+            0 => self.disk.remove_file(&path).map(|()| base..base + 10),
+            1 => self.disk.open(&path, OpenMode::ReadWrite).and_then(|file| {
+                file.set_len(position)?;
+                file.sync().map(|()| base + at..base + 10)
+            }),
+            _ => self.disk.flip_bit(&path, position + 70, 1).map(|()| base + at..base + at + 1),
+        };
+        self.disk.sync_dir(Path::new(DIR)).unwrap();
+        lost.unwrap()
+    }
+
+    /// One fetch at `leader`, and all that follows from it.
+    fn fetch(&mut self, leader: &mut Replica, bytes_max: u32, now: Now) -> Outcome<()> {
+        let asked = self.partition.fetch_position().ok_or("it follows nobody")?;
+        let log = leader.partition.view().log;
+        let lost = log.lost.first_from(asked.fetch_offset);
+        let follow = match lost.clone().filter(|lost| lost.contains(&asked.fetch_offset)) {
+            Some(lost) => self.partition.on_leader_damaged(&asked, Some(lost.end), now)?,
+            None => {
+                let plan = log.read(asked.fetch_offset, bytes_max, lost.map_or(END, |lost| lost.start), true);
+                let records = plan.and_then(|plan| plan.read_all().map_err(ReadError::from))?;
+                let fetched = Fetched { records, high_watermark: END, log_start_offset: 0, diverging: None };
+                self.partition.on_fetched(&asked, &fetched, now)?
+            }
+        };
+        if follow == Follow::Repair {
+            let mut replacement = self.partition.begin_replacement(now)?.ok_or("no patch")?;
+            replacement.write()?;
+            assert!(self.partition.finish_replacement(&asked, replacement, now)?);
+            self.partition.resume_fetching();
+        }
+        Ok(())
+    }
+
+    fn repair_from(&mut self, leader: &mut Replica, bytes_max: u32) -> Outcome<()> {
+        for _ in 0..2 * END {
+            if !self.partition.is_repairing() {
+                return Ok(());
+            }
+            self.fetch(leader, bytes_max, NOW)?;
+        }
+        Err("the repair does not end".into())
+    }
+}
+
+fn open(disk: &SimStorage, config: &LogConfig, clean_shutdown: bool) -> Partition<u32, Wait> {
+    let params = OpenParams { clean_shutdown, recovery_point: END, is_replicated: true, ..OpenParams::default() };
+    let mut log = Log::open(Arc::new(disk.clone()), Path::new(DIR), config.clone(), params, NOW).unwrap();
+    log.set_high_watermark(END);
+    let mut partition = Partition::new(Uuid::from_u128(9), 1, log, 1, Arc::default());
+    partition.follow(2, 1);
+    partition
+}
+
+fn damaged(compact: bool, rng: &mut Rng) -> (Replica, Range<i64>) {
+    let mut replica = Replica::new(10, compact);
+    let lost = replica.damage(rng);
+    replica.restart(true);
+    replica.partition.log_mut().note_lost(lost.clone());
+    (replica, lost)
+}
+
+#[test]
+fn a_repair_that_a_power_cut_interrupts_loses_nothing_that_was_whole() {
+    let mut cuts = 0;
+    for seed in 0..300 {
+        let mut rng = Rng::from_seed(seed);
+        let compact = rng.one_in(3);
+        let (mut leader, (mut follower, lost)) = (Replica::new(7, compact), damaged(compact, &mut rng));
+        let before = follower.whole();
+        follower.disk.stop_at(follower.disk.ops() + rng.below(if compact { 400 } else { 120 }));
+        let repaired = follower.repair_from(&mut leader, [1, 300, 1 << 20][rng.below(3) as usize]);
+        if follower.disk.is_stopped() {
+            cuts += 1;
+            follower.partition.go_offline();
+            follower.disk.crash(&mut rng);
+            follower.restart(false);
+            let after = follower.whole();
+            assert!(before.iter().all(|offset| after.contains(offset)), "seed {seed}: {before:?} became {after:?}");
+            follower.partition.log_mut().note_lost(lost);
+            follower.repair_from(&mut leader, 300).unwrap();
+        } else {
+            repaired.unwrap();
+            follower.disk.calm();
+        }
+        follower.disk.crash(&mut rng);
+        follower.restart(false);
+        assert_eq!(follower.whole(), Vec::from_iter(0..END), "seed {seed}");
+        assert!(follower.partition.log().lost().is_empty(), "seed {seed}: {}", follower.partition.log().lost());
+    }
+    assert!((50..290).contains(&cuts), "{cuts} repairs were interrupted");
+}
+
+#[test]
+fn two_damaged_replicas_keep_all_that_either_has() {
+    for seed in 0..100 {
+        let mut rng = Rng::from_seed(seed);
+        let ((mut leader, theirs), (mut follower, ours)) = (damaged(false, &mut rng), damaged(false, &mut rng));
+        follower.repair_from(&mut leader, 300).unwrap();
+        let is_gone = |offset: &i64| theirs.contains(offset) && ours.contains(offset);
+        assert_eq!(follower.whole(), Vec::from_iter((0..END).filter(|offset| !is_gone(offset))), "seed {seed}");
+        assert_eq!(follower.partition.log().lost().count(), (0..END).filter(is_gone).count() as i64, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_compacted_log_takes_nothing_from_a_damaged_leader() {
+    let ((mut leader, _), (mut follower, lost)) =
+        (damaged(true, &mut Rng::from_seed(1)), damaged(true, &mut Rng::from_seed(2)));
+    let before = follower.whole();
+    follower.repair_from(&mut leader, 300).unwrap();
+    assert_eq!(follower.whole(), before);
+    assert!(follower.partition.log().lost().overlaps(lost));
+}
+
+#[test]
+fn a_follower_goes_on_behind_what_its_leader_has_lost_and_knows_that_it_lacks_it() {
+    let (mut leader, lost) = damaged(false, &mut Rng::from_seed(3));
+    let mut follower = Replica::new(10, false);
+    follower.partition.log_mut().truncate_to(0, NOW).unwrap();
+    for second in 0..2 * END as u64 {
+        follower.fetch(&mut leader, 300, Now { mono_ms: NOW.mono_ms + 1_000 * second, ..NOW }).unwrap();
+    }
+    assert_eq!(follower.partition.log().lost().ranges(), [lost]);
+    assert_eq!(follower.whole(), leader.whole());
+}
+
+#[test]
+fn committed_records_are_cut_off_only_for_a_leader_with_its_own_and_then_kept_aside() {
+    let mut follower = Replica::new(10, false);
+    let asked = follower.partition.fetch_position().unwrap();
+    let diverging = Some(OffsetAndEpoch { offset: 25, epoch: 0 });
+    let mut told = |high_watermark| {
+        let fetched = Fetched { records: Bytes::new(), high_watermark, log_start_offset: 0, diverging };
+        follower.partition.on_fetched(&asked, &fetched, NOW).unwrap()
+    };
+    assert_eq!((told(25), told(26)), (Follow::Wait, Follow::Truncate(25)));
+    follower.partition.truncate(&asked, 25, NOW).unwrap();
+    let mut aside: Vec<_> =
+        follower.disk.read_dir(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect();
+    aside.retain(|name| name.starts_with("aside-"));
+    aside.sort();
+    let kept = aside.iter().flat_map(|name| follower.disk.read(&Path::new(DIR).join(name)).unwrap());
+    assert_eq!(Vec::from_iter(kept), Vec::from_iter((25..END).flat_map(batch)));
+    assert_eq!(follower.whole(), Vec::from_iter(0..25));
+}
+
+#[test]
+fn a_follower_expires_only_what_lies_below_its_leaders_start() {
+    let mut follower = Replica::new(10, false);
+    let later = Now { wall_ms: NOW.wall_ms + 365 * 86_400_000, ..NOW };
+    assert_eq!(follower.partition.delete_old_segments(later).unwrap(), 0);
+    follower.partition.log_mut().increment_log_start_offset(25).unwrap();
+    assert_eq!(follower.partition.delete_old_segments(later).unwrap(), 2);
+    assert_eq!(follower.whole(), Vec::from_iter(25..END));
+}
