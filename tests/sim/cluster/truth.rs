@@ -220,7 +220,12 @@ impl Committed {
         if !are_allowed {
             // Whoever may hold the only copy of something stays eligible until it has restarted uncleanly (KIP-966) or lost its log.
             let has_all = |id: &i32| ![restarted, without_log, made_anew].iter().any(|losses| losses.contains(id));
-            let mut gone = were.difference(&are).filter(|id| after.replicas.contains(id) && has_all(id));
+            // Without an ELR, the ISR names somebody while the logs are compared, and that says nothing of its log.
+            let was_in_doubt = !before.has_leader()
+                && !before.isr.is_empty()
+                && before.leader_recovery_state == LeaderRecoveryState::Recovering;
+            let mut gone =
+                were.difference(&are).filter(|id| after.replicas.contains(id) && has_all(id) && !was_in_doubt);
             let is_enough = after.isr.len() >= min_isr;
             ensure!(
                 (is_enough || !are_avoided) && !is_unclean || gone.next().is_none(),
