@@ -1,5 +1,7 @@
 //! A node on disks that fill up, fail and lie, driven by clients.
 
+mod progress;
+
 use crate::client::Client;
 use crate::fixture::*;
 use crate::moves;

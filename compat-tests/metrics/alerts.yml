@@ -18,6 +18,10 @@ tests:
       - {series: 'kafka_consumergroup_current_offset{consumergroup="before-a-marker", partition="0"}', values: 5x30}
       - {series: 'ottla_partition_open_transaction_offset{topic="hangs"}', values: 7x30}
       - {series: 'ottla_partition_open_transaction_offset{topic="always-in-use"}', values: 0+9x30}
+      - {series: 'ottla_disk_hung{path="/hangs"}', values: 0x9 1x20}
+      - {series: 'ottla_disk_hung{path="/was-busy"}', values: 0x29 1}
+      - {series: 'ottla_leader_handovers_total{instance="unreached"}', values: 0x9 3x20}
+      - {series: 'ottla_leader_handovers_total{instance="long-ago"}', values: 3x30}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 4m
@@ -25,6 +29,8 @@ tests:
       - expr: count by (alertname, path, consumergroup, topic) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples:
+          - {labels: '{alertname="OttlaNodeMakesNoProgress", path="/hangs"}', value: 1}
+          - {labels: '{alertname="OttlaLeaderUnreachable"}', value: 1}
           - {labels: '{alertname="OttlaDiskSpaceLow", path="/full"}', value: 1}
           - {labels: '{alertname="OttlaConsumerGroupStuck", consumergroup="stuck"}', value: 1}
           - {labels: '{alertname="OttlaHangingTransaction", topic="hangs"}', value: 1}

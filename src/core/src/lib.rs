@@ -15,6 +15,7 @@ pub mod log_dirs;
 pub mod log_manager;
 pub mod metadata;
 pub mod partition;
+pub mod progress;
 pub mod quota;
 pub mod raft;
 pub mod remote_log;

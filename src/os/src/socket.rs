@@ -21,6 +21,31 @@ pub struct SocketOptions {
     pub receive_buffer_bytes: Option<usize>,
 }
 
+/// A connection that another task owns, remembered without a descriptor of its own.
+#[derive(Debug)]
+pub struct Remembered {
+    descriptor: std::os::fd::RawFd,
+    /// Its own address and its peer's, by which it is told from whatever gets its descriptor later.
+    addresses: (SocketAddr, SocketAddr),
+}
+
+impl Remembered {
+    pub fn of(stream: &std::net::TcpStream, peer: SocketAddr) -> io::Result<Remembered> {
+        Ok(Remembered { descriptor: std::os::fd::AsRawFd::as_raw_fd(stream), addresses: (stream.local_addr()?, peer) })
+    }
+
+    /// Ends the connection, unless its owner has closed it. Both the owner and the peer read its end.
+    pub fn shut_down(&self) {
+        // SAFETY: the number is only duplicated, which fails if it is closed, and the copy is checked before it is used.
+        #[allow(unsafe_code)]
+        let descriptor = unsafe { std::os::fd::BorrowedFd::borrow_raw(self.descriptor) };
+        let Ok(copy) = descriptor.try_clone_to_owned().map(std::net::TcpStream::from) else { return };
+        if copy.local_addr().ok().zip(copy.peer_addr().ok()) == Some(self.addresses) {
+            let _ = copy.shutdown(std::net::Shutdown::Both);
+        }
+    }
+}
+
 /// A socket that listens on `address`, and does not block.
 pub fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;

@@ -20,6 +20,21 @@ groups:
           summary: "{{ $labels.instance }} knows no active controller"
           description: No leader can be elected and no topic created. A majority of the controllers must run and reach each other.
 
+      - alert: OttlaNodeMakesNoProgress
+        expr: ottla_disk_hung > 0 or ottla_sends_clients_on > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a disk that hangs, or cannot hear who leads"
+          description: Other replicas lead where there are any. /ready on that node says why. It returns by itself when the cause is gone.
+
+      - alert: OttlaLeaderUnreachable
+        expr: increase(ottla_leader_handovers_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has handed partitions over, because their followers did not reach it"
+          description: Check the way from the other brokers to its inter-broker listener. Then run kafka-leader-election --election-type preferred.
+
       - alert: OttlaUnderReplicatedPartitions
         expr: kafka_server_replicamanager_underreplicatedpartitions > 0
         for: 10m

@@ -47,6 +47,14 @@ pub enum Bug {
     FullUntold,
     /// A log that could not be opened for want of descriptors is not tried again.
     OpenedOnce,
+    /// A broker does not notice that its disk hangs, and goes on leading.
+    HungUntold,
+    /// A broker does not notice that its disk answers again.
+    HungForGood,
+    /// A leader that hears neither controllers nor followers goes on taking records.
+    LeadsCutOff,
+    /// A leader that no follower reaches takes them all for dead, and leads alone.
+    EvictsAll,
 
     /// A partition takes the late marker of a coordinator although it has one of a newer coordinator.
     OlderCoordinatorHeard,
@@ -94,7 +102,7 @@ pub enum Bug {
 
 impl Bug {
     /// Each with a seed that finds it: looked at first.
-    pub const PLAIN: [(Bug, u64); 22] = [
+    pub const PLAIN: [(Bug, u64); 26] = [
         (Bug::AckBeforeReplication, 0),
         (Bug::RaisedBeforeTruncation, 5),
         (Bug::TruncatesToHighWatermark, 2),
@@ -117,6 +125,10 @@ impl Bug {
         (Bug::FullForGood, 5),
         (Bug::FullUntold, 25),
         (Bug::OpenedOnce, 215),
+        (Bug::HungUntold, 3),
+        (Bug::HungForGood, 3),
+        (Bug::LeadsCutOff, 3),
+        (Bug::EvictsAll, 3),
     ];
 
     /// The same, with seeds of transactions.

@@ -36,7 +36,7 @@ pub struct Producer {
     epoch: i16,
     next_seq: i32,
     /// None: nobody's acknowledgement is waited for.
-    acks: Option<Acks>,
+    pub acks: Option<Acks>,
     sent: u64,
     leader: Option<i32>,
     connection: u64,

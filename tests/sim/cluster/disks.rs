@@ -167,7 +167,7 @@ impl World {
         errors.into_iter().try_for_each(|(directory, error)| self.refused(id, directory, error))
     }
 
-    fn tell_of_directories(&mut self, id: i32) -> Run {
+    pub fn tell_of_directories(&mut self, id: i32) -> Run {
         if self.bug == Some(Bug::FullUntold) {
             return Ok(());
         }

@@ -3,7 +3,8 @@
 //!
 //! In reading order: [`world`] (the event loop), [`network`] (what is said, and what gets lost), [`machine`] (how a process starts
 //! and ends), [`quorum`] (controllers, and asking them), [`replicas`] (metadata becomes roles), [`replication`] (leaders and
-//! followers), [`clients`], [`shards`], [`coordinators`], [`faults`], [`troubles`], [`disks`], [`truth`] (what has to hold), [`bugs`].
+//! followers), [`clients`], [`shards`], [`coordinators`], [`faults`], [`troubles`], [`disks`], [`stalls`],
+//! [`truth`] (what has to hold), [`bugs`].
 //! [`transactions`], [`cleaners`] and [`damage`] run in seeds of their own.
 //!
 //! After every event:
@@ -33,6 +34,7 @@ mod quorum;
 mod replicas;
 mod replication;
 mod shards;
+mod stalls;
 mod transactions;
 mod troubles;
 mod truth;
@@ -139,6 +141,7 @@ const EVERYTHING: &[&str] = &[
     "offset committed",
     "offset told",
     "others lead without a full disk",
+    "others lead without a hung disk",
     "partition reassigned",
     "power cut",
     "preferred leaders elected",
@@ -151,6 +154,7 @@ const EVERYTHING: &[&str] = &[
     "records consumed",
     "records deleted",
     "registration refused",
+    "replaced leader refuses",
     "replica removed",
     "replicas compared",
     "room again",
@@ -163,6 +167,7 @@ const EVERYTHING: &[&str] = &[
     "topic deleted",
     "topics created",
     "unclean election",
+    "unreached leader hands over",
     "whole",
     "wrong controller asked",
 ];

@@ -191,7 +191,7 @@ impl World {
             // The machine had stopped before it could.
             return false;
         }
-        if self.cuts.contains(&(from, to)) || self.goes_wrong(80) {
+        if self.cuts.contains(&(from, to)) || self.stalls.drops(to, &message) || self.goes_wrong(80) {
             self.saw("message lost");
             return false;
         }

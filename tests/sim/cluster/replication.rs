@@ -185,6 +185,10 @@ impl World {
             // Its connection is not accepted yet.
             return Ok(());
         }
+        if let Some(error) = self.refusal_without_progress(id, key, acks) {
+            self.reply(id, CLIENTS, token, Reply::Produced(Err(error)));
+            return Ok(());
+        }
         let promise = if acks == Acks::All { Promise::All } else { Promise::Leader };
         let work = PartitionAppend {
             batches: [AppendBatch::new(batch).map_err(|e| Stop::Violation(e.to_string()))?].into(),

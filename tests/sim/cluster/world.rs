@@ -6,6 +6,7 @@ use super::coordinators::{Group, OFFSETS};
 use super::damage::{self, Damage};
 use super::machine::Machine;
 use super::network::{Call, Envelope, Message, Purpose, Reply, Waiting};
+use super::stalls::Stalls;
 use super::transactions::{self, Act, Transactions};
 use super::truth::Truth;
 use super::{Load, Run, Stop, TOPICS, Topic, ensure};
@@ -152,6 +153,7 @@ pub struct World {
     pub group: Group,
     pub txn: Transactions,
     pub damage: Damage,
+    pub stalls: Stalls,
     seen: BTreeMap<&'static str, u64>,
     trace: u64,
     print: bool,
@@ -193,6 +195,7 @@ impl World {
             group: Group::default(),
             txn: Transactions::default(),
             damage: Damage::default(),
+            stalls: Stalls::of(seed),
             seen: BTreeMap::new(),
             trace: seed,
             print: std::env::var_os("OTTLA_SIM_TRACE").is_some(),
@@ -532,6 +535,9 @@ impl World {
         if self.lacks {
             self.fill_disk()?;
             self.be_whole(HEALING_MS)?;
+        }
+        if self.stalls.are_tried {
+            self.stall_leaders()?;
         }
         self.check_metadata_kept()?;
         self.saw("whole");

@@ -162,6 +162,7 @@ async fn run(node: Arc<Node>, registration: Registration) {
     loop {
         let (before, step) = node.lifecycle.with(|lifecycle| {
             let before = std::mem::replace(&mut phase, lifecycle.phase());
+            node.progress.set_cut_off(lifecycle.is_cut_off(node.clock.now()));
             (before, lifecycle.next(node.clock.now()))
         });
         if (before, phase) == (Phase::Starting, Phase::Recovery) {

@@ -60,7 +60,7 @@ impl ReleaseRounds {
         const TASKS_PER_WORKER: usize = 256;
         self.done.store(0, Ordering::Relaxed);
         self.round.fetch_add(1, Ordering::Release);
-        let workers = data.metrics().num_workers();
+        let workers = crate::replica::blocking::regular_workers(data);
         for _ in (0..TRIES).take_while(|_| self.done.load(Ordering::Relaxed) < workers) {
             for _ in 0..workers * TASKS_PER_WORKER {
                 data.spawn(tokio::task::yield_now());

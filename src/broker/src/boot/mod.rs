@@ -4,8 +4,8 @@
 //! and [`ephemeral`] (log directories),
 //! [`binding`] (ports), [`wiring`] (the parts of a node), [`lifecycle`], [`registration`] and [`assignments`] (the
 //! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
-//! [`space`] (a disk that fills), [`running`] (the order of a stop). [`check`] says beforehand what a start
-//! would meet.
+//! [`space`] (a disk that fills), [`watchdog`] (whether the node makes progress), [`running`] (the order of a stop).
+//! [`check`] says beforehand what a start would meet.
 
 mod assignments;
 mod binding;
@@ -29,6 +29,7 @@ mod signals;
 mod space;
 mod start;
 mod volume;
+mod watchdog;
 mod wiring;
 
 pub use check::{Verdict, check};

@@ -77,6 +77,7 @@ impl Publisher {
                 may_have_new_security |= matches!(&notice, Notice::Committed(new) if is_broker_wide(&new.changes));
                 match (notice, &mut committed) {
                     (Notice::RetryFailedLogs, _) => retries_failed_logs = true,
+                    (Notice::HungDirectories, _) => self.follow_hung_directories(),
                     (Notice::Committed(later), Some(published)) => {
                         published.changes.merge(later.changes);
                         published.image = later.image;
@@ -128,13 +129,16 @@ impl Publisher {
 
     /// Opens logs, changes roles, loads and unloads coordinators.
     fn apply_local(&self, local: &LocalReplicaChanges, image: &MetadataImage) {
+        // Coordinators are unloaded in a directory that hangs, too.
+        let followers = &local.followers;
+        let local = &*self.replicas.without_hung(local);
         self.replicas.apply(local, image);
         if !self.started && self.replicas.has_recovered() {
             // A checkpointed high watermark beyond the end of a recovered log would cover whatever is appended there
             // next.
             self.replicas.checkpoint_high_watermarks();
         }
-        for follower in &local.followers {
+        for follower in followers {
             // A coordinator must be unloaded before its log takes records from another leader.
             self.unload(&follower.topic, follower.index);
         }
@@ -148,6 +152,14 @@ impl Publisher {
             let led = local.leaders.iter().filter(|l| l.topic_id == topic_id);
             Arc::clone(coordinators).load(led.filter_map(|l| self.replicas.get(topic_id, l.index)).collect());
         }
+    }
+
+    /// Frees the other directories from those that hang, and takes back those that answer again.
+    fn follow_hung_directories(&self) {
+        self.fetchers.replace_all();
+        let image = self.metadata.image_full();
+        let take_roles = |directory| self.apply_local(&self.replicas.roles_in(directory, &image), &image);
+        self.replicas.directories().take_back(take_roles);
     }
 
     fn unload(&self, topic: &str, index: i32) {

@@ -10,6 +10,7 @@ use super::metadata_source::MetadataSource;
 use super::ready_file::write_ready_file;
 use super::signals::Signals;
 use crate::node::Node;
+use crate::replica::blocking::SpareWorker;
 use crate::server::listeners::Listeners;
 use ottla_base::config::keys;
 use ottla_base::storage::lock::DirLock;
@@ -31,6 +32,8 @@ pub struct RunningNode {
     pub(super) bootstrap: String,
     /// Bound addresses by listener.
     pub(super) addresses: Vec<(String, SocketAddr)>,
+    /// Dropped before `data`, which waits for its workers.
+    pub(super) spare_worker: Option<SpareWorker>,
     pub(super) data: Option<Runtime>,
     /// That of tiered storage.
     pub(super) remote: Option<Runtime>,
@@ -158,6 +161,7 @@ impl RunningNode {
             // A thread of it may hang in the store. It can change no log that is closed.
             runtime.shutdown_timeout(Duration::from_secs(1));
         }
+        self.spare_worker = None;
         // Nothing appends after this: connections are gone with their runtime.
         for runtime in [self.control.take(), self.data.take()].into_iter().flatten() {
             runtime.shutdown_timeout(Duration::from_secs(5));

@@ -16,7 +16,7 @@ pub(super) async fn run(node: Arc<Node>, mut reserve: Option<Reserve>) {
     let directories = node.replicas.directories();
     let (mut states, mut writes) = (directories.subscribe(), node.replicas.changes());
     loop {
-        if !directories.any_lacking() && !directories.metadata_waits() {
+        if !directories.any_lacking() && !directories.is_metadata_disk_full() {
             tokio::select! {
                 // The sender lives as long as the node.
                 _ = states.changed() => continue,
@@ -41,7 +41,7 @@ fn make_room(node: &Node, reserve: Option<&mut Reserve>) {
     let may_expire = node.clock.now().mono_ms >= initial_delay_ms;
     for directory in (0..directories.all().len()).filter(|directory| !directories.is_offline(*directory)) {
         let space = directories.space(directory);
-        if space.is_lacking() || directories.metadata_waits() {
+        if space.is_lacking() || directories.is_metadata_disk_full() {
             space.measure();
         }
         if space.is_lacking() {
@@ -53,7 +53,7 @@ fn make_room(node: &Node, reserve: Option<&mut Reserve>) {
         }
     }
     let Some(reserve) = reserve else { return };
-    if directories.metadata_waits() || (directories.any_full() && reserve.is_on_full_volume()) {
+    if directories.is_metadata_disk_full() || (directories.any_full() && reserve.is_on_full_volume()) {
         reserve.release_part();
     } else if !reserve.is_whole() {
         reserve.restore();

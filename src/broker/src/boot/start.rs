@@ -20,10 +20,13 @@ use super::reserve::{self, Reserve};
 use super::running::RunningNode;
 use super::signals::Signals;
 use super::space;
+use super::watchdog;
 use super::wiring::{Wired, Wiring};
 use crate::coordinator::Coordinators;
 use crate::node::Node;
 use crate::node::config::NodeConfig;
+use crate::replica::blocking::SpareWorker;
+use crate::replica::watched::{Disks, WatchedStorage};
 use crate::security::Security;
 use crate::server::listeners::{Bound, Listeners};
 use crate::server::{admin, http, schema_registry};
@@ -31,10 +34,11 @@ use crate::telemetry::metrics::Metrics;
 use crate::time;
 use ottla_base::clock::Clock;
 use ottla_base::config::{explain, keys};
-use ottla_base::ids::random_uuid;
+use ottla_base::ids::{CLUSTER_METADATA_TOPIC, random_uuid};
 use ottla_base::rng::Rng;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_core::log_dirs::names::log_dir_name;
 use ottla_os::socket::SocketOptions;
 use ottla_registry::settings::Level;
 use std::path::PathBuf;
@@ -128,6 +132,7 @@ fn start_with(
     let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
     let release_rounds = Arc::new(ReleaseRounds::default());
     let data = data_runtime(&options, &release_rounds)?;
+    let spare_worker = SpareWorker::hold(data.handle());
 
     let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
     let is_needed = options.test_controls || options.ui || options.admin_file.is_some();
@@ -143,9 +148,12 @@ fn start_with(
     let bound = bind(&mut config, socket_options, options.port == Some(0))?;
     let registration = new_registration(&config, &bound, &dirs, &mut rng);
 
+    let metadata_log = dirs.metadata_dir.join(log_dir_name(CLUSTER_METADATA_TOPIC, 0));
+    let disks = Disks::new(dirs.dirs.iter().map(|dir| dir.scan.path.clone()), metadata_log);
     let wiring = Wiring {
         options: &options,
-        storage,
+        storage: Arc::new(WatchedStorage { storage, disks: Arc::clone(&disks) }),
+        disks,
         clock,
         skipped: Arc::default(),
         default_level,
@@ -188,6 +196,12 @@ fn start_with(
     control.spawn(space::run(Arc::clone(node), reserve));
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
     spawn_background_tasks(&wired, &registration, release_rounds, control.handle(), data.handle());
+    control.spawn(watchdog::run(
+        Arc::clone(node),
+        data.handle().clone(),
+        spare_worker.releaser(),
+        wired.notices.clone(),
+    ));
 
     if let Some(bound) = registry {
         let _entered = data.enter();
@@ -199,6 +213,7 @@ fn start_with(
         node: wired.node,
         bootstrap: bootstrap_server(&registration),
         addresses,
+        spare_worker: Some(spare_worker),
         data: Some(data),
         remote,
         control: Some(control),
@@ -317,9 +332,10 @@ fn control_runtime(options: &Options) -> Result<Runtime, StartError> {
         .map_err(failed)
 }
 
-/// The runtime for connections and handlers, with a worker for each core.
+/// The runtime for connections and handlers, with a worker for each core and a [`SpareWorker`].
 fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Result<Runtime, StartError> {
     Builder::new_multi_thread()
+        .worker_threads(std::thread::available_parallelism().map_or(1, usize::from) + 1)
         .thread_name("data")
         .on_thread_start(time::thread_start(options.clock.clone()))
         .on_thread_park(release_rounds.on_park())

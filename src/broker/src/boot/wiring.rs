@@ -22,11 +22,13 @@ use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::node::configs::DynamicMaps;
 use crate::node::lifecycle::SharedLifecycle;
+use crate::node::progress::Progress;
 use crate::remote::{self, RemoteLogManager};
 use crate::replica::ReplicaManager;
 use crate::replica::effects::EffectRunner;
 use crate::replica::fetchers::Fetchers;
 use crate::replica::manager::Parts;
+use crate::replica::watched::{Disks, awaited};
 use crate::security::Security;
 use crate::server::listeners::Listeners;
 use crate::telemetry::metrics::Metrics;
@@ -59,6 +61,8 @@ const PEER_BUDGET_DIVISOR: usize = 4;
 pub(super) struct Wiring<'a> {
     pub options: &'a Options,
     pub storage: Arc<dyn Storage>,
+    /// What `storage` is doing.
+    pub disks: Arc<Disks>,
     pub clock: Arc<dyn Clock>,
     pub skipped: Arc<Skipped>,
     /// Of schemas, while none is stored.
@@ -106,7 +110,7 @@ impl Wiring<'_> {
         let node = Arc::new(self.node(config, replicas, &metadata_source, limits)?);
         let publisher = self.publisher(&node);
         let thread = std::thread::Builder::new().name("metadata".into());
-        let publisher = thread.spawn(move || publisher.run(&incoming)).map_err(failed)?;
+        let publisher = thread.spawn(move || awaited(|| publisher.run(&incoming))).map_err(failed)?;
         Ok(Wired { node, metadata_source, publisher, notices, effects })
     }
 
@@ -263,6 +267,7 @@ impl Wiring<'_> {
             metrics: Arc::clone(&self.metrics),
             serves: AtomicBool::new(false),
             lifecycle: SharedLifecycle::new(BrokerLifecycle::new(id, lifecycle::limits(&config))),
+            progress: Progress::new(Arc::clone(&self.disks)),
             redirected_ms: AtomicU64::new(0),
             creating: Arc::default(),
             config,

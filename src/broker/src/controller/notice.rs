@@ -21,4 +21,6 @@ pub enum Notice {
     Committed(Published),
     /// Logs that could not be opened for lack of disk space, descriptors or memory may be tried again.
     RetryFailedLogs,
+    /// A log directory has begun or ceased to hang.
+    HungDirectories,
 }

@@ -14,6 +14,7 @@
 use crate::controller::MetadataCache;
 use crate::errors;
 use crate::replica::Replica;
+use crate::replica::blocking::DiskMutex;
 use crate::time;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::ids::{Uuid, coordinator_partition};
@@ -169,9 +170,9 @@ impl<S: StateMachine> Slot<S> {
 #[derive(Debug)]
 struct ShardHandle<S: StateMachine> {
     replica: Arc<Replica>,
-    place: Mutex<Place<S>>,
+    place: DiskMutex<Place<S>>,
     /// Locked during an append: who has set it knows that none is under way, without waiting for a large operation.
-    is_unloaded: Mutex<bool>,
+    is_unloaded: DiskMutex<bool>,
     /// Where the log ends for the shard. Changed under `is_unloaded`.
     end_offset: AtomicI64,
 }
@@ -722,8 +723,13 @@ impl<K: Kind> Shards<K> {
             let state =
                 ShardState { shard: loading.into_shard(), waiting: HashMap::new(), refusals: Refusals::default() };
             let end_offset = state.shard.end_offset().into();
-            let place = Mutex::new(Place { state: Some(Box::new(state)), backlog: VecDeque::new() });
-            Arc::new(ShardHandle { replica: Arc::clone(replica), place, is_unloaded: Mutex::new(false), end_offset })
+            let place = DiskMutex::new(Place { state: Some(Box::new(state)), backlog: VecDeque::new() });
+            Arc::new(ShardHandle {
+                replica: Arc::clone(replica),
+                place,
+                is_unloaded: DiskMutex::new(false),
+                end_offset,
+            })
         });
         // Locked before anybody can find it: what it decides on its own comes before what it is asked.
         let place = handle.as_ref().map(|handle| handle.place.lock());

@@ -1,7 +1,7 @@
 //! A node: what handlers share.
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
-//! controller), [`shares`] (of share consumers), `topics` (those that come into being by being used), `streams_topics`
+//! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into being by being used), `streams_topics`
 //! (those that streams groups ask for), [`controls`] and [`as_version`] (for tests).
 
 pub mod as_version;
@@ -9,6 +9,7 @@ pub mod config;
 pub mod configs;
 pub mod controls;
 pub mod lifecycle;
+pub mod progress;
 pub mod shares;
 mod streams_topics;
 pub mod topics;
@@ -94,6 +95,8 @@ pub struct Node {
     pub(crate) serves: AtomicBool,
     /// The broker's registration, heartbeats and shutdown.
     pub(crate) lifecycle: SharedLifecycle,
+    /// What keeps the node from leading, if anything does.
+    pub progress: progress::Progress,
     /// When a client was last told that another broker leads, on the monotonic clock in ms.
     pub(crate) redirected_ms: AtomicU64,
     /// Topics that are being made because somebody uses them.
@@ -114,17 +117,6 @@ impl Node {
     /// Whether the broker's session has ended, as far as it can tell itself.
     pub fn is_cut_off(&self) -> bool {
         self.lifecycle.with(|lifecycle| lifecycle.is_cut_off(self.clock.now()))
-    }
-
-    /// Whether the broker asks to be fenced. Kafka's controllers know nothing of full disks, and would elect a broker that
-    /// cannot learn of it.
-    pub fn wants_fence(&self) -> bool {
-        self.replicas.directories().metadata_waits() && self.controller.is_kafka()
-    }
-
-    /// Whether other brokers may take over from this one while it has no room for the metadata that says so.
-    pub fn may_miss_successors(&self) -> bool {
-        self.replicas.directories().metadata_waits() && self.metadata.image().brokers().any(|it| it.id != self.id)
     }
 
     /// A client is told that another broker leads what it asked for.

@@ -7,6 +7,7 @@
 //! Invariants
 //! - A full directory refuses appends only; it is back in service when a probe could write as much as one large request.
 //! - A directory that is short of space ([`DirSpace`]) is in service. It refuses only the records of users' topics.
+//! - A hung directory serves nobody. It is back in service when it answers and its replicas have their present roles.
 //! - An offline directory stays offline for the life of the process, and nothing more is written to it.
 
 use super::Replica;
@@ -18,12 +19,19 @@ use ottla_core::log::StorageError;
 pub use ottla_core::log_dirs::Outcome;
 use ottla_core::log_dirs::space::may_use_margin;
 use ottla_core::log_dirs::{LogDirs, has_room};
+use ottla_core::progress::Verdict;
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use tokio::sync::watch;
 use tracing::{error, info};
+
+/// A directory answers, and its replicas have their roles.
+const ANSWERS: u8 = 0;
+const HANGS: u8 = 1;
+/// A directory answers again, and its replicas have yet to hear what has happened meanwhile.
+const RETURNS: u8 = 2;
 
 /// See the module.
 #[derive(Debug)]
@@ -37,6 +45,9 @@ pub struct Directories {
     metadata_dir: PathBuf,
     /// As in `state`, for requests, which take no lock.
     metadata_waits: AtomicBool,
+    is_metadata_blocked: AtomicBool,
+    /// Of each directory: [`ANSWERS`], [`HANGS`] or [`RETURNS`].
+    hung: Vec<AtomicU8>,
     /// Counts changes of any directory's state.
     changes: watch::Sender<u64>,
 }
@@ -58,6 +69,8 @@ impl Directories {
         Directories {
             spaces: dirs.iter().map(space).map(Arc::new).collect(),
             cordoned: dirs.iter().map(|_| AtomicBool::new(false)).collect(),
+            hung: dirs.iter().map(|_| AtomicU8::new(ANSWERS)).collect(),
+            is_metadata_blocked: AtomicBool::new(false),
             dirs,
             state: Mutex::new(state),
             metadata_dir,
@@ -121,9 +134,56 @@ impl Directories {
         self.state.lock().stalled_ids()
     }
 
-    /// Whether the metadata log waits for room.
+    /// Whether the node learns of no new metadata, because a disk is full or hangs.
     pub fn metadata_waits(&self) -> bool {
+        self.is_metadata_disk_full() || self.is_metadata_blocked.load(Ordering::Acquire)
+    }
+
+    /// Whether the metadata log waits for room.
+    pub fn is_metadata_disk_full(&self) -> bool {
         self.metadata_waits.load(Ordering::Acquire)
+    }
+
+    /// Takes over what the watchdog has found. True if a directory has begun or ceased to hang.
+    pub fn set_hung(&self, verdict: &Verdict) -> bool {
+        let mut has_changed = false;
+        for (directory, state) in self.hung.iter().enumerate() {
+            has_changed |= match verdict.out_of_service.contains(&directory) {
+                true => state.swap(HANGS, Ordering::AcqRel) != HANGS,
+                false => state.compare_exchange(HANGS, RETURNS, Ordering::AcqRel, Ordering::Acquire).is_ok(),
+            };
+        }
+        self.is_metadata_blocked.store(verdict.blocks_metadata(), Ordering::Release);
+        if self.state.lock().set_hung(&verdict.out_of_service, verdict.blocks_metadata()) {
+            self.changes.send_modify(|n| *n += 1);
+        }
+        has_changed
+    }
+
+    /// Whether some directory hangs, or is not back in service yet.
+    pub fn any_hung(&self) -> bool {
+        self.hung.iter().any(|state| state.load(Ordering::Acquire) != ANSWERS)
+    }
+
+    /// Whether the directory of `replica` hangs.
+    pub fn hangs_for(&self, replica: &Replica) -> bool {
+        self.any_hung() && self.hung[self.index_of(replica.directory())].load(Ordering::Acquire) == HANGS
+    }
+
+    /// Whether `replica` must serve nobody: its directory hangs, or its role may be outdated.
+    pub fn is_out_of_service(&self, replica: &Replica) -> bool {
+        self.any_hung() && self.hung[self.index_of(replica.directory())].load(Ordering::Acquire) != ANSWERS
+    }
+
+    /// Puts each directory that answers again back in service, after `take_roles` has run for it.
+    pub fn take_back(&self, mut take_roles: impl FnMut(usize)) {
+        for (directory, state) in self.hung.iter().enumerate() {
+            if state.load(Ordering::Acquire) == RETURNS {
+                take_roles(directory);
+                // It may hang again by now.
+                let _ = state.compare_exchange(RETURNS, ANSWERS, Ordering::AcqRel, Ordering::Acquire);
+            }
+        }
     }
 
     /// The metadata log begins or ends to wait for room.

@@ -7,6 +7,7 @@ use super::changes::{Changes, EarliestDeadline};
 use super::latest::Latest;
 use super::manager::ReplicaManager;
 use super::producer_bound::ProducerBound;
+use super::watched::awaited;
 use crate::telemetry::metrics::Metrics;
 use crate::time;
 use ottla_base::clock::Clock;
@@ -31,7 +32,7 @@ const RETRY: Duration = Duration::from_millis(250);
 /// Until something is removed again that could not be for now.
 const REMOVAL_RETRY_MS: u64 = 10_000;
 
-/// Syncs that run at once.
+/// Syncs that run at once in one log directory. One that hangs takes no turn from the others.
 const SYNCS_MAX: usize = 4;
 
 /// See the module.
@@ -40,7 +41,7 @@ pub struct EffectRunner {
     storage: Arc<dyn Storage>,
     clock: Arc<dyn Clock>,
     runtime: Handle,
-    syncs: Arc<Semaphore>,
+    syncs: Mutex<HashMap<Option<Uuid>, Arc<Semaphore>>>,
     manager: OnceLock<Weak<ReplicaManager>>,
     /// Logs that are being synced, each with what is to be synced next.
     flushes: Mutex<HashMap<(Uuid, i32), Option<FlushRequest>>>,
@@ -95,7 +96,7 @@ impl EffectRunner {
             storage,
             clock,
             runtime,
-            syncs: Arc::new(Semaphore::new(SYNCS_MAX)),
+            syncs: Mutex::default(),
             manager: OnceLock::new(),
             flushes: Mutex::default(),
             removals: Mutex::default(),
@@ -141,14 +142,19 @@ impl EffectRunner {
     /// Syncs one log, and again as long as more was asked for meanwhile: what gathered during a sync is covered by one.
     async fn flush(self: Arc<Self>, key: (Uuid, i32), mut request: FlushRequest) {
         loop {
-            let Ok(permit) = Arc::clone(&self.syncs).acquire_owned().await else { return };
+            let replica = self.manager.get().and_then(Weak::upgrade).and_then(|manager| manager.get(key.0, key.1));
+            let is_awaited = replica.as_ref().is_some_and(|it| it.settings().flush_messages != i64::MAX);
+            let directory = replica.map(|it| it.directory());
+            let turns = || Arc::new(Semaphore::new(SYNCS_MAX));
+            let syncs = Arc::clone(self.syncs.lock().entry(directory).or_insert_with(turns));
+            let Ok(permit) = Arc::clone(&syncs).acquire_owned().await else { return };
             let this = Arc::clone(&self);
             let syncing = tokio::task::spawn_blocking(move || {
                 let _permit = permit;
                 // The next sync begins at once, on this thread, unless other logs may be waiting for their turn.
                 loop {
-                    match this.sync(key, request) {
-                        NextSync::Now(next) if this.syncs.available_permits() > 0 => request = next,
+                    match if is_awaited { awaited(|| this.sync(key, request)) } else { this.sync(key, request) } {
+                        NextSync::Now(next) if syncs.available_permits() > 0 => request = next,
                         next => return next,
                     }
                 }

@@ -28,6 +28,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -96,6 +97,8 @@ struct Wanted {
     /// Since the fetcher looked last; `None` takes a replica away.
     changes: Mutex<BTreeMap<Key, Option<Arc<Replica>>>>,
     changed: Notify,
+    /// Another fetcher has taken its place.
+    is_replaced: AtomicBool,
 }
 
 impl Wanted {
@@ -106,7 +109,7 @@ impl Wanted {
 
     /// Returns when there are changes that the fetcher has not taken.
     async fn has_changed(&self) {
-        while self.changes.lock().is_empty() {
+        while self.changes.lock().is_empty() && !self.is_replaced.load(Ordering::Acquire) {
             self.changed.notified().await;
         }
     }
@@ -207,6 +210,24 @@ impl Fetchers {
         }
     }
 
+    /// Replaces all fetchers, for any may be caught in a log directory that hangs. The replicas there get no new one.
+    pub fn replace_all(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        let places: Vec<(Key, Place)> = state.places.iter().map(|(key, place)| (*key, *place)).collect();
+        places.iter().for_each(|(key, _)| state.take(key));
+        for wanted in std::mem::take(&mut state.fetchers).into_values() {
+            wanted.is_replaced.store(true, Ordering::Release);
+            wanted.changed.notify_one();
+        }
+        for (key, place) in places {
+            if let Some(replica) =
+                self.replicas.get(key.0, key.1).filter(|it| !self.replicas.directories().hangs_for(it))
+            {
+                self.give(&mut state, key, (place.fetcher.0, place.leader_epoch), replica);
+            }
+        }
+    }
+
     fn give(self: &Arc<Self>, state: &mut State, key: Key, (leader, leader_epoch): (i32, i32), replica: Arc<Replica>) {
         let n = (key.0.as_u128() as usize).wrapping_add(key.1 as usize) % state.per_leader;
         let place = Place { fetcher: (leader, n), leader_epoch };
@@ -267,7 +288,7 @@ struct Refusal {
     delay: Duration,
 }
 
-/// Fetches from one leader. Ends never: an idle one sleeps; dropped with its runtime.
+/// Fetches from one leader. Ends when it is replaced, or with its runtime; an idle one sleeps.
 struct Fetcher {
     shared: Arc<Fetchers>,
     leader: i32,
@@ -288,7 +309,7 @@ struct Fetcher {
 
 impl Fetcher {
     async fn run(mut self) {
-        loop {
+        while !self.wanted.is_replaced.load(Ordering::Acquire) {
             self.take_changes();
             if self.replicas.is_empty() {
                 self.wanted.has_changed().await;

@@ -10,6 +10,7 @@
 //! handled; no lock is held across an await; the inbox holds at most its capacity in messages, and takes no more
 //! bytes once it has 2 MiB.
 
+use super::blocking::DiskMutex;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
@@ -41,7 +42,7 @@ struct Inbox<M> {
 /// State `S` with its inbox.
 #[derive(Debug)]
 pub struct Actor<S: Handle> {
-    state: Mutex<S>,
+    state: DiskMutex<S>,
     inbox: Mutex<Inbox<S::Message>>,
     capacity: usize,
     room: Notify,
@@ -51,7 +52,7 @@ impl<S: Handle> Actor<S> {
     /// An idle actor.
     pub fn new(state: S, capacity: usize) -> Actor<S> {
         let inbox = Mutex::new(Inbox { messages: VecDeque::new(), bytes: 0 });
-        Actor { state: Mutex::new(state), inbox, capacity, room: Notify::new() }
+        Actor { state: DiskMutex::new(state), inbox, capacity, room: Notify::new() }
     }
 
     /// Enters `message` and, if nobody else is at it, handles everything in the inbox. Gives the message back when the

@@ -41,11 +41,25 @@ pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<Co
         for (key, proposal) in proposals {
             let Some(replica) = replicas.get(key.0, key.1) else { continue };
             let answer = answers.remove(&key).unwrap_or(Err(failure));
-            if let Err(error) = &answer {
+            if answer == Err(KafkaError::NewLeaderElected) && proposal.isr.iter().all(|(id, _)| *id != node_id) {
+                replicas.effects().metrics.handovers.mark(1);
+                tracing::warn!(
+                    "Handed {}-{} over, because no in-sync follower reaches this broker",
+                    replica.topic,
+                    key.1
+                );
+            } else if let Err(error) = &answer {
                 replicas.effects().metrics.failed_isr_updates.mark(1);
                 tracing::info!("Failed to alter partition {}-{} because of {}", replica.topic, key.1, error.name());
             }
-            if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
+            if replicas.directories().hangs_for(&replica) {
+                // Its owner may be caught in the disk, and the other proposals must not wait for that.
+                replicas.effects().later(move |replicas| {
+                    if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
+                        replicas.effects().isr_proposals.add_again(key, proposal);
+                    }
+                });
+            } else if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
                 replicas.effects().isr_proposals.add_again(key, proposal);
                 is_asked_again = true;
             }
@@ -79,6 +93,9 @@ pub async fn look_out(replicas: Arc<ReplicaManager>, lag_ms_max: u64) {
         let replicas = Arc::clone(&replicas);
         let look = move || {
             for replica in replicas.all().into_iter().filter(|replica| replica.view().is_leader) {
+                if replicas.directories().is_out_of_service(&replica) {
+                    continue;
+                }
                 replica.with_partition(|partition, now| partition.maybe_shrink_isr(now));
             }
         };

@@ -2,7 +2,7 @@
 //!
 //! The jobs are in `manager/`: [`roles`] (leader or follower), [`opening`] and [`refusals`] (logs), [`placement`]
 //! (which directory), [`deletion`] (deleted topics, strays), [`failures`] (failed and full disks), [`settings`],
-//! [`retention`] (with flushes), [`repair`] (of lost offsets), [`checkpointing`].
+//! [`retention`] (with flushes), [`hung`] (directories that do not answer), [`repair`] (of lost offsets), [`checkpointing`].
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.
@@ -48,6 +48,7 @@ use tokio::sync::Notify;
 mod checkpointing;
 mod deletion;
 mod failures;
+mod hung;
 mod opening;
 mod placement;
 mod refusals;

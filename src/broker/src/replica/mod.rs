@@ -7,11 +7,12 @@
 //! [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch from
 //! their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync),
 //! [`validation`] (what producers send), [`space`] (which appends a disk has room for), [`log_starts`] (followers
-//! that have none).
+//! that have none), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them).
 //!
 //! Who runs it: connections append and read on the data runtime; roles change on the metadata publisher's thread;
 //! syncs and removals run on the blocking pool.
 
+pub mod blocking;
 pub mod changes;
 pub mod cleaner;
 pub mod directories;
@@ -31,6 +32,7 @@ pub mod space;
 pub mod throttles;
 pub mod validation;
 pub mod waiter;
+pub mod watched;
 mod watchers;
 
 pub use manager::ReplicaManager;

@@ -8,6 +8,7 @@ use super::inbox::{Actor, Handle};
 use super::producer_bound::CountedProducers;
 use super::space::DirSpace;
 use super::waiter::{FetchWaiter, Parked};
+use super::watched::awaited;
 use super::watchers::Watchers;
 use crate::telemetry::metrics::{BatchSize, TopicMeter, TopicMeters};
 use arc_swap::ArcSwap;
@@ -33,7 +34,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use tokio::sync::oneshot;
 
 /// Messages that may wait at one partition.
@@ -63,6 +64,8 @@ pub enum Message {
 struct Published {
     view: ArcSwap<PartitionView>,
     watchers: Watchers,
+    /// [`Partition::followed_ms`], with `u64::MAX` for none.
+    followed_ms: AtomicU64,
 }
 
 /// What the owner holds.
@@ -93,6 +96,7 @@ pub struct State {
 
 impl State {
     fn publish(&mut self) {
+        self.published.followed_ms.store(self.partition.followed_ms().unwrap_or(u64::MAX), Ordering::Relaxed);
         let view = self.partition.view();
         if !view.is_same(&self.published.view.load()) {
             let view = Arc::new(view);
@@ -281,7 +285,8 @@ impl State {
         let synced = self.partition.log_mut().flush_request(end).and_then(|request| {
             let Some(request) = request else { return Ok(None) };
             // Never `DiskFull`: what the kernel could not write for lack of room is gone.
-            request.run().map_err(|source| StorageError::Io { path: self.partition.log().dir(), source })?;
+            awaited(|| request.run())
+                .map_err(|source| StorageError::Io { path: self.partition.log().dir(), source })?;
             Ok(Some(request))
         });
         let request = match synced {
@@ -383,7 +388,11 @@ impl Replica {
         partition.allow_unclean_election(settings.unclean_leader_election_enable);
         let first = partition.view();
         let topic_id = first.topic_id;
-        let published = Arc::new(Published { view: ArcSwap::from_pointee(first), watchers: Watchers::default() });
+        let published = Arc::new(Published {
+            view: ArcSwap::from_pointee(first),
+            watchers: Watchers::default(),
+            followed_ms: AtomicU64::new(u64::MAX),
+        });
         let meters = effects.metrics.topic(topic_id, &topic);
         let state = State {
             partition,
@@ -437,6 +446,11 @@ impl Replica {
     /// Whether it leads others.
     pub fn has_followers(&self) -> bool {
         self.actor.with(|state| state.has_followers)
+    }
+
+    /// See [`Partition::followed_ms`]. Does not wait for the owner.
+    pub fn followed_ms(&self) -> Option<u64> {
+        Some(self.published.followed_ms.load(Ordering::Relaxed)).filter(|at_ms| *at_ms != u64::MAX)
     }
 
     /// Id of the log directory that it lies in.

@@ -102,7 +102,7 @@ pub enum Closed {
     #[error("its session has ended")]
     SessionEnded,
     /// The broker would name itself as leader for ever.
-    #[error("the metadata log has no room")]
+    #[error("the broker may not hear who leads")]
     StaleMetadata,
     /// A handler asked for it (acks=0 and an error, for one).
     #[error("{0}")]
@@ -224,7 +224,7 @@ struct Connection<'a> {
     timer: Pin<Box<Sleep>>,
     /// A quota was exceeded: until when nothing is read or started. What is answered is still written.
     muted: Option<Pin<Box<Sleep>>>,
-    /// Since when its requests have found the broker without room for metadata.
+    /// Since when its requests have found the broker sending clients on.
     stale_since: Option<Instant>,
 }
 
@@ -340,7 +340,7 @@ impl Connection<'_> {
     /// never come; one that loses its connection asks for leaders and coordinators again, and soon asks another broker.
     fn must_ask_elsewhere(&mut self, api_key: i16) -> bool {
         let node = &self.info.node;
-        if self.info.is_controller || !(node.may_miss_successors() || node.wants_fence()) {
+        if self.info.is_controller || !(node.sends_clients_on() || node.wants_fence()) {
             self.stale_since = None;
             return false;
         }

@@ -10,7 +10,7 @@ use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time;
 use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
-use ottla_os::socket::configure_accepted;
+use ottla_os::socket::{Remembered, configure_accepted};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -133,6 +133,9 @@ pub async fn accept_loop(
             unauthenticated: (guard.tls.is_some() || guard.sasl.is_some()).then(|| unauthenticated_pool.enter()),
             ..ConnectionInfo::new(&node, Arc::clone(&name), peer, guard, Arc::clone(&slot.activity))
         });
+        if !is_controller && let Ok(socket) = Remembered::of(&std_stream, peer) {
+            node.progress.connection_opened(info.number, socket, node.clock.now().mono_ms);
+        }
         let node = Arc::clone(&node);
         let mut stop = stop.clone();
         data.spawn(async move {
@@ -140,14 +143,15 @@ pub async fn accept_loop(
                 Ok(stream) => stream,
                 Err(error) => {
                     warn!(%error, "connection from {peer} cannot be registered");
-                    return;
+                    return node.progress.connection_closed(info.number);
                 }
             };
             let closed = tokio::select! {
                 closed = admission::serve(stream, &info) => Some(closed),
                 () = slot.evicted() => None,
-                _ = stop.wait_for(|stopped| *stopped) => return,
+                _ = stop.wait_for(|stopped| *stopped) => return node.progress.connection_closed(info.number),
             };
+            node.progress.connection_closed(info.number);
             if info.shares.load(Ordering::Relaxed) {
                 crate::share::partitions::on_disconnected(&node, info.share_id());
             }

@@ -159,6 +159,8 @@ pub struct Metrics {
     pub isr_shrinks: Meter,
     pub isr_expands: Meter,
     pub failed_isr_updates: Meter,
+    /// Partitions that were left to followers that did not reach this leader.
+    pub handovers: Meter,
     pub unclean_elections: Meter,
     /// Runs of segments that were written anew with a leader's records, and the bytes that came from the leader.
     pub repairs: Meter,

@@ -350,7 +350,7 @@ fn directories_offline(ctx: &Context<'_>, request: &BrokerHeartbeat, records: &m
 
 /// What lies in a full directory cannot keep up: others that are in sync go on without it. It comes back as any follower does, when
 /// it has caught up; where nobody else is in sync, it stays and serves reads. The same holds for users' topics in a
-/// short directory.
+/// short directory. A broker reports a directory that hangs as full.
 fn directories_full(ctx: &Context<'_>, request: &BrokerHeartbeat, records: &mut Vec<VersionedRecord>) {
     if request.full_log_dirs.is_empty() && request.short_log_dirs.is_empty() {
         return;

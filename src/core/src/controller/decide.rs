@@ -6,6 +6,7 @@ use crate::controller::cluster;
 use crate::controller::configs::{self, ConfigSchema};
 use crate::controller::elections;
 use crate::controller::features;
+use crate::controller::handovers::Handovers;
 use crate::controller::heartbeats::HeartbeatManager;
 use crate::controller::log_reports::{self, ReportedLogs};
 use crate::controller::placement::UsableBroker;
@@ -142,13 +143,15 @@ pub struct Controller {
     heartbeats: HeartbeatManager,
     logs: ReportedLogs,
     elections: [PeriodicElections; 2],
+    handovers: Handovers,
     tokens: Tokens,
 }
 
 /// Elections that nobody asks for.
 #[derive(Clone, Debug)]
 struct PeriodicElections {
-    elect: fn(&Context<'_>) -> Vec<VersionedRecord>,
+    /// Its second argument says which brokers may get their partitions back.
+    elect: fn(&Context<'_>, &dyn Fn(i32) -> bool) -> Vec<VersionedRecord>,
     /// `None`: never.
     interval_ms: Option<u64>,
     next_ms: u64,
@@ -169,7 +172,11 @@ impl PeriodicElections {
                 interval_ms: balance_s.and_then(|seconds| millis(seconds.saturating_mul(1_000))),
                 next_ms: 0,
             },
-            PeriodicElections { elect: elections::elect_unclean_leaders, interval_ms: millis(unclean_ms), next_ms: 0 },
+            PeriodicElections {
+                elect: |ctx, _| elections::elect_unclean_leaders(ctx),
+                interval_ms: millis(unclean_ms),
+                next_ms: 0,
+            },
         ]
     }
 
@@ -183,7 +190,14 @@ impl Controller {
     pub fn new(config: ControllerConfig) -> Controller {
         let heartbeats = HeartbeatManager::new(config.broker_session_timeout_ms);
         let elections = PeriodicElections::of(&config);
-        Controller { config, heartbeats, logs: ReportedLogs::default(), elections, tokens: Tokens::default() }
+        Controller {
+            config,
+            heartbeats,
+            logs: ReportedLogs::default(),
+            elections,
+            handovers: Handovers::default(),
+            tokens: Tokens::default(),
+        }
     }
 
     /// What it was configured with.
@@ -254,7 +268,9 @@ impl Controller {
             Request::AlterPartitionReassignments(r) => {
                 reassignment::alter_partition_reassignments(&ctx, r).and_then(user)
             }
-            Request::AlterPartition(r) => elections::alter_partition(&ctx, r),
+            Request::AlterPartition(r) => {
+                elections::alter_partition(&ctx, r).inspect(|decision| self.handovers.note(r, decision, now))
+            }
             Request::AssignReplicasToDirs(r) => elections::assign_replicas_to_dirs(&ctx, r),
             Request::AlterClientQuotas(r) => client_quotas::alter_client_quotas(&ctx, r).and_then(user),
             Request::AlterUserScramCredentials(r) => scram::alter_credentials(&ctx, r).and_then(user),
@@ -284,7 +300,7 @@ impl Controller {
             return Some(decision);
         }
         let due = self.elections.iter_mut().find(|elections| elections.next_ms <= now.mono_ms)?;
-        let records = (due.elect)(&ctx);
+        let records = (due.elect)(&ctx, &|broker| self.handovers.may_lead_again(broker, now));
         due.schedule(now);
         if records.len() >= elections::ELECTIONS_MAX {
             // There may be more (`PeriodicTask.immediatePeriodNs`).

@@ -2,6 +2,7 @@
 
 use crate::controller::configs::{MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION_ENABLE};
 use crate::controller::decide::{Context, Decision};
+use crate::controller::handovers::is_handover;
 use crate::controller::partition_change::{Election, PartitionChange};
 use crate::controller::placement::default_dir;
 use crate::controller::requests::*;
@@ -122,13 +123,14 @@ pub(crate) fn unclean_election_enabled(ctx: &Context<'_>, topic: &str) -> bool {
 pub(crate) const ELECTIONS_MAX: usize = 1_000;
 
 /// Gives partitions back to their preferred leaders where those may lead (`maybeBalancePartitionLeaders`).
-pub(crate) fn balance_leaders(ctx: &Context<'_>) -> Vec<VersionedRecord> {
+pub(crate) fn balance_leaders(ctx: &Context<'_>, may_lead_again: &dyn Fn(i32) -> bool) -> Vec<VersionedRecord> {
     elect_where(ctx, Election::Preferred, |topic, index, partition| {
         let preferred = partition.preferred_replica();
         let lost = |replica| ctx.logs.lost(ctx.image, replica, (topic.id, index));
         partition.leader != preferred
             && partition.isr.contains(&preferred)
             && ctx.is_active(preferred)
+            && may_lead_again(preferred)
             && lost(preferred) <= lost(partition.leader)
     })
 }
@@ -263,6 +265,10 @@ fn alter_one_partition(
     {
         // The builder's own record; it fits.
         let _ = after.merge(change);
+        if data.new_isr.iter().all(|(id, _)| *id != broker && *id != after.leader) {
+            // None of those to whom the leader hands over can lead.
+            return Err(KafkaError::IneligibleReplica);
+        }
         let moved = change.leader != broker && change.leader != NO_LEADER_CHANGE;
         records.push(record);
         if moved {
@@ -304,7 +310,7 @@ fn validate_alter_partition(
     sorted.sort_unstable();
     sorted.dedup();
     let valid = !isr.is_empty() && sorted.len() == isr.len() && isr.iter().all(|r| partition.replicas.contains(r));
-    if !valid || !isr.contains(&partition.leader) {
+    if !valid || !(isr.contains(&partition.leader) || is_handover(partition, &isr)) {
         return Err(KafkaError::InvalidRequest);
     }
     let state = LeaderRecoveryState::of(data.leader_recovery_state).ok_or(KafkaError::InvalidRequest)?;

@@ -3,7 +3,7 @@
 //! In reading order: [`requests`] (what is asked and answered), [`decide`] (the [`Controller`] and its dispatch),
 //! [`topics`], [`configs`], [`features`], [`scram`], `acls`, [`tokens`], [`cluster`] (registration, heartbeats), [`heartbeats`] (sessions), [`elections`]
 //! (who leads when something changes), [`partition_change`] (one partition's change record), `log_reports` and [`best_log`] (damaged
-//! and lost logs), [`reassignment`], [`placement`], [`activation`]
+//! and lost logs), `handovers` (leaders that their followers do not reach), [`reassignment`], [`placement`], [`activation`]
 //! (what a new leader writes first), [`voters`] (who may join and leave the quorum),
 //! [`mod@core`] (all of it for one node, with its quorum), [`snapshot_job`] (what it leaves to another thread),
 //! [`wire`] (the bytes of questions and answers between nodes).
@@ -26,6 +26,7 @@ pub mod core;
 pub mod decide;
 pub mod elections;
 pub mod features;
+mod handovers;
 pub mod heartbeats;
 mod log_reports;
 pub mod partition_change;

@@ -1,4 +1,5 @@
 mod features;
+mod handovers;
 mod log_reports;
 mod lost_logs;
 mod restarts;

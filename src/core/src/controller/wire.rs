@@ -70,7 +70,7 @@ pub struct OwnFields {
     pub authorizer: Option<String>,
     /// In its response: the controller has the same.
     pub has_same_authorizer: bool,
-    /// In BrokerHeartbeat: directories that take no appends until there is room.
+    /// In BrokerHeartbeat: directories that take no appends for now, because they are full or hang.
     pub full_log_dirs: Vec<Uuid>,
     /// In BrokerHeartbeat: directories that take no records of users' topics until there is room.
     #[serde(skip_serializing_if = "Vec::is_empty")]

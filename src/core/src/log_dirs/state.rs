@@ -53,13 +53,17 @@ pub struct LogDirs {
     dirs: Vec<LogDir>,
     /// The metadata log waits for room, wherever it lies.
     metadata_waits: bool,
+    /// The directories that do not answer, by index.
+    hung: Vec<usize>,
+    /// A disk that does not answer keeps the node from learning of new metadata.
+    is_metadata_blocked: bool,
 }
 
 impl LogDirs {
     /// Paths with their ids, in service.
     pub fn new(dirs: impl IntoIterator<Item = (PathBuf, Option<Uuid>)>) -> LogDirs {
         let dirs = dirs.into_iter().map(|(path, id)| LogDir { path, id, state: DirState::Online }).collect();
-        LogDirs { dirs, metadata_waits: false }
+        LogDirs { dirs, ..LogDirs::default() }
     }
 
     /// All directories.
@@ -109,10 +113,21 @@ impl LogDirs {
         std::mem::replace(&mut self.metadata_waits, waits) != waits
     }
 
-    /// Ids of directories whose replicas must not count as in sync: the full ones, and all while the metadata log waits for room. A broker
+    /// Takes over what the watchdog has found ([`crate::progress::Verdict`]). True when that is news.
+    pub fn set_hung(&mut self, hung: &[usize], is_metadata_blocked: bool) -> bool {
+        let is_news = self.hung != hung || self.is_metadata_blocked != is_metadata_blocked;
+        (self.hung, self.is_metadata_blocked) = (hung.to_vec(), is_metadata_blocked);
+        is_news
+    }
+
+    /// Ids of directories whose replicas must not count as in sync: the full and the hung ones, and all while metadata waits. A broker
     /// that learns nothing new would be elected, and never hear of it.
     pub fn stalled_ids(&self) -> Vec<Uuid> {
-        if self.metadata_waits { self.online_ids() } else { self.full_ids() }
+        if self.metadata_waits || self.is_metadata_blocked {
+            return self.online_ids();
+        }
+        let hung = self.hung.iter().filter_map(|at| self.dirs.get(*at)).filter(|dir| !dir.is_full());
+        self.full_ids().into_iter().chain(hung.filter_map(|dir| dir.id)).collect()
     }
 
     /// Takes note of a disk error under `path`.
@@ -149,7 +164,7 @@ impl LogDirs {
     pub fn choose<L: Ord>(&self, load: impl Fn(usize) -> L) -> Option<usize> {
         let are = |is: fn(&LogDir) -> bool| (0..self.dirs.len()).filter(move |index| is(&self.dirs[*index]));
         are(|dir| dir.state == DirState::Online)
-            .min_by_key(|index| load(*index))
+            .min_by_key(|index| (self.hung.contains(index), load(*index)))
             .or_else(|| are(|dir| !dir.is_offline()).next())
     }
 

@@ -11,11 +11,14 @@
 //!   `replica.lag.time.max.ms` as long as its broker lives.)
 //! - A follower is proposed when it has everything below the high watermark *and* below the start of the leader's epoch: what
 //!   the leader before had acknowledged, it has too.
+//! - A leader proposes an ISR without itself only if all that it has acknowledged is committed, and acknowledges nothing
+//!   alone until it knows the outcome ([`crate::progress`]).
 
 use super::Leadership;
 use super::peers::Peers;
 use crate::controller::requests::AlteredPartition;
 use crate::errors::KafkaError;
+use crate::progress::Followers;
 use ottla_base::clock::Now;
 use std::collections::BTreeMap;
 
@@ -105,6 +108,17 @@ pub enum ProposalFate {
     Again,
 }
 
+/// What a leader's own replica says to a change of the ISR.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Own {
+    pub id: i32,
+    /// Where its log ends.
+    pub end: i64,
+    /// No record that was acknowledged with acks=1 lies above the high watermark.
+    pub is_all_acknowledged_committed: bool,
+    pub min_insync_replicas: usize,
+}
+
 /// The state of a leader.
 #[derive(Clone, Debug)]
 pub(super) struct LeaderState {
@@ -115,6 +129,10 @@ pub(super) struct LeaderState {
     /// The ISR that the controller was asked for.
     proposed: Option<Vec<i32>>,
     replicas: usize,
+    /// When a follower last fetched, or this replica began to lead.
+    pub followed_ms: u64,
+    /// The controller has refused to let the followers take over, and none has fetched since.
+    is_handover_refused: bool,
     pub followers: BTreeMap<i32, Follower>,
 }
 
@@ -146,6 +164,8 @@ impl LeaderState {
             isr: leadership.isr.clone(),
             proposed,
             replicas: leadership.replicas.len(),
+            followed_ms: known.filter(|it| !it.followers.is_empty()).map_or(now.mono_ms, |it| it.followed_ms),
+            is_handover_refused: false,
             followers,
         }
     }
@@ -185,6 +205,7 @@ impl LeaderState {
             Some(follower) if fetch.broker_epoch != -1 && Some(fetch.broker_epoch) < follower.broker_epoch => false,
             Some(follower) => {
                 follower.fetched(fetch, leader_end, now);
+                (self.followed_ms, self.is_handover_refused) = (now.mono_ms, false);
                 true
             }
             None => false,
@@ -223,8 +244,9 @@ impl LeaderState {
         Some(self.propose(isr, local_id))
     }
 
-    /// Proposes to leave out who has not caught up for too long.
-    pub fn shrink(&mut self, leader_end: i64, peers: &Peers, local_id: i32, now: Now) -> Option<IsrProposal> {
+    /// Proposes to leave out who has not caught up for too long, or the leader itself if no in-sync follower reaches it.
+    pub fn shrink(&mut self, own: Own, peers: &Peers, now: Now) -> Option<IsrProposal> {
+        let (local_id, leader_end) = (own.id, own.end);
         if self.proposed.is_some() {
             return None;
         }
@@ -233,7 +255,35 @@ impl LeaderState {
                 || self.followers.get(id).is_some_and(|f| f.is_caught_up(leader_end, peers.lag_ms_max(), now))
         };
         let isr: Vec<i32> = self.isr.iter().copied().filter(is_in_sync).collect();
-        (isr.len() < self.isr.len()).then(|| self.propose(isr, local_id))
+        if isr.len() == self.isr.len() {
+            return None;
+        }
+        let isr = self.successors(own, peers, now).unwrap_or(isr);
+        Some(self.propose(isr, local_id))
+    }
+
+    /// The in-sync followers, if they are to take over.
+    fn successors(&self, own: Own, peers: &Peers, now: Now) -> Option<Vec<i32>> {
+        let in_sync = || self.followers.iter().filter(|(id, _)| self.isr.contains(id));
+        // Followers that lose their leader together pass the limit a moment apart.
+        let is_silent = |it: &Follower| now.mono_ms.saturating_sub(it.last_fetch_mono_ms) > peers.lag_ms_max() / 2;
+        let followers = Followers {
+            count: in_sync().count(),
+            silent_and_alive: in_sync().filter(|(id, it)| is_silent(it) && peers.is_active(**id)).count(),
+            have_all_acknowledged: own.is_all_acknowledged_committed,
+            min_isr: self.effective_min_isr(own.min_insync_replicas),
+        };
+        (followers.take_over() && !self.is_handover_refused).then(|| in_sync().map(|(id, _)| *id).collect())
+    }
+
+    /// Whether the controller was asked for an ISR without this leader, and may have granted it.
+    pub fn is_handing_over(&self, local_id: i32) -> bool {
+        self.proposed.as_ref().is_some_and(|isr| !isr.contains(&local_id))
+    }
+
+    /// The controller keeps this leader: it is one of Kafka or of an older release, or no follower can lead.
+    pub fn handover_refused(&mut self) {
+        (self.proposed, self.is_handover_refused) = (None, true);
     }
 
     fn propose(&mut self, mut isr: Vec<i32>, local_id: i32) -> IsrProposal {

@@ -30,6 +30,8 @@ use std::sync::Arc;
 use thiserror::Error;
 
 pub mod follower;
+#[cfg(test)]
+mod handover_tests;
 mod invariants;
 pub mod leader;
 pub mod peers;
@@ -47,7 +49,7 @@ pub use follower::{FetchPosition, Fetched, Follow, FollowError};
 pub use leader::{FollowerFetch, IsrProposal, ProposalFate};
 pub use peers::Peers;
 
-use leader::LeaderState;
+use leader::{LeaderState, Own};
 use repair::RepairState;
 use report::Standing;
 
@@ -91,6 +93,13 @@ pub struct PartitionAppend<P> {
     pub acks: Acks,
     /// Handed back with the result.
     pub token: P,
+}
+
+impl<P> PartitionAppend<P> {
+    /// Whether a client is answered before followers have its records. Coordinators wait for the high watermark themselves.
+    fn is_acknowledged_at_once(&self) -> bool {
+        self.acks == Acks::Leader && self.origin == AppendOrigin::Client
+    }
 }
 
 /// Why an append failed.
@@ -212,6 +221,8 @@ pub struct Partition<P, F> {
     /// Where this replica's epoch began, if it was the last to lead as far as it knows.
     led_from: Option<i64>,
     repair: RepairState,
+    /// The end of the last append of a producer that did not wait for followers, since this replica last followed.
+    acknowledged_end: i64,
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
@@ -243,6 +254,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             refuses_truncation: false,
             led_from: None,
             repair: RepairState::default(),
+            acknowledged_end: -1,
         }
     }
 
@@ -349,6 +361,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.refuses_truncation = false;
         self.repair = RepairState::default();
         self.role = Role::Follower { epoch, leader };
+        self.acknowledged_end = -1;
         self.dismiss()
     }
 
@@ -415,10 +428,13 @@ impl<P, F: FetchWait> Partition<P, F> {
         let Role::Leader(leader) = &self.role else {
             return works.into_iter().map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
         };
-        let epoch = leader.epoch;
+        let (epoch, is_handing_over) = (leader.epoch, leader.is_handing_over(self.local_id));
         let mut accepted: SmallVec<[PartitionAppend<P>; 1]> = SmallVec::new();
         for work in works {
             match if work.acks == Acks::All { self.check_min_isr() } else { Ok(()) } {
+                Ok(()) if is_handing_over && work.is_acknowledged_at_once() => {
+                    done.push((work.token, Err(AppendFailure::NotLeader)));
+                }
                 Ok(()) => accepted.push(work),
                 Err(failure) => done.push((work.token, Err(failure))),
             }
@@ -436,6 +452,9 @@ impl<P, F: FetchWait> Partition<P, F> {
                 Ok(info) => {
                     if !info.duplicate {
                         bytes += work.batches.iter().map(|b| b.header.size_in_bytes() as u64).sum::<u64>();
+                    }
+                    if work.is_acknowledged_at_once() {
+                        self.acknowledged_end = self.acknowledged_end.max(info.last_offset + 1);
                     }
                     match work.acks {
                         Acks::Leader => acknowledged.push((work.token, Ok(info))),
@@ -478,11 +497,17 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.advance_high_watermark(now)
     }
 
-    /// Looks for followers that have not caught up for `replica.lag.time.max.ms`, and proposes an ISR without them.
+    /// Looks for followers that have not caught up for `replica.lag.time.max.ms`, and proposes an ISR without them,
+    /// or without this leader if none of them reaches it.
     pub fn maybe_shrink_isr(&mut self, now: Now) {
-        let end = self.log.log_end_offset();
+        let own = Own {
+            id: self.local_id,
+            end: self.log.log_end_offset(),
+            is_all_acknowledged_committed: self.acknowledged_end <= self.log.high_watermark(),
+            min_insync_replicas: self.min_insync_replicas,
+        };
         if let Role::Leader(leader) = &mut self.role
-            && let Some(proposal) = leader.shrink(end, &self.peers, self.local_id, now)
+            && let Some(proposal) = leader.shrink(own, &self.peers, now)
         {
             self.proposal = Some(proposal);
         }
@@ -501,6 +526,14 @@ impl<P, F: FetchWait> Partition<P, F> {
         now: Now,
     ) -> (ProposalFate, Vec<(P, AppendResult)>) {
         let Role::Leader(leader) = &mut self.role else { return (ProposalFate::Settled, Vec::new()) };
+        if matches!(answer, Err(KafkaError::InvalidRequest | KafkaError::IneligibleReplica))
+            && leader.is_proposing(proposal)
+            && leader.is_handing_over(self.local_id)
+        {
+            leader.handover_refused();
+            self.maybe_shrink_isr(now);
+            return (ProposalFate::Settled, self.advance_high_watermark(now));
+        }
         let fate = leader.answered(proposal, answer);
         (fate, self.advance_high_watermark(now))
     }
@@ -517,6 +550,14 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// In-sync followers that have the record at `offset`: a consumer may read it there. Empty unless this replica leads.
     pub fn readable_at(&self, offset: i64) -> Vec<i32> {
         if let Role::Leader(leader) = &self.role { leader.readable_at(offset) } else { Vec::new() }
+    }
+
+    /// If this replica leads others: when one of them last fetched, or it began to lead.
+    pub fn followed_ms(&self) -> Option<u64> {
+        match &self.role {
+            Role::Leader(leader) if !leader.followers.is_empty() => Some(leader.followed_ms),
+            _ => None,
+        }
     }
 
     /// In-sync replicas as the controller has agreed to them last; empty unless this replica leads.

@@ -3,6 +3,7 @@
 use super::damage::damaged_replicas;
 use crate::node::Node;
 use ottla_core::broker_lifecycle::Phase;
+use ottla_core::progress::Pace;
 use std::sync::atomic::Ordering;
 
 pub fn why_not_ready(node: &Node) -> Option<String> {
@@ -14,6 +15,10 @@ pub fn why_not_ready(node: &Node) -> Option<String> {
         Some("the node stops".to_owned())
     } else if !node.serves.load(Ordering::Acquire) {
         Some(with_cause("the node starts"))
+    } else if let Some((path, _)) = node.progress.paces().into_iter().find(|(_, pace)| *pace == Pace::Hung) {
+        Some(format!("the disk of {} does not answer", path.display()))
+    } else if let Some(cause) = node.progress.stale() {
+        Some(with_cause(&cause.to_string()))
     } else if !node.config.roles.broker {
         node.controller.why_out_of_reach().filter(|_| node.controller.leader().id < 0)
     } else {

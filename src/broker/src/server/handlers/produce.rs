@@ -412,12 +412,8 @@ async fn append(
         // It is about to: whoever heard of that first is not sent away.
         wait_for_latest_metadata(context).await;
     }
-    // Others take over from a broker without room for metadata, and it cannot hear of that. Only acks=all would notice.
-    if acks != -1
-        && node.replicas.directories().metadata_waits()
-        && topic.partition(index).is_some_and(|partition| partition.replicas.len() > 1)
-    {
-        return refuse(KafkaError::KafkaStorageError);
+    if let Some(error) = node.refusal(&replica, if acks == -1 { Acks::All } else { Acks::Leader }) {
+        return refuse(error);
     }
     let txn = match verdict.map_err(|error| transactional::told(context, error)) {
         Ok(txn) => txn,

@@ -11,6 +11,7 @@ use ottla_core::broker_lifecycle::Phase;
 use ottla_core::metadata::MetadataImage;
 use ottla_core::metadata::partition::PartitionRegistration;
 use ottla_core::partition::PartitionView;
+use ottla_core::progress::Pace;
 use ottla_core::remote_log::Census;
 use ottla_os::file::{self, Space};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +26,12 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     let image = node.metadata.image_full();
     network(page, node)?;
     quorum(page, node, &image)?;
-    disks(page, node)?;
+    progress(page, node)?;
+    // The volumes and the coordinators' shards may wait for a disk, and the page must say that it hangs.
+    let may_wait = node.progress.paces().iter().all(|(_, pace)| *pace != Pace::Hung);
+    if may_wait {
+        disks(page, node)?;
+    }
     if node.config.roles.controller {
         controller(page, node, &image)?;
     }
@@ -37,9 +43,11 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         replica_manager(page, node, &local)?;
         partitions(page, &local)?;
         damage::write(page, node)?;
-        transactions(page, node, &local)?;
-        groups::write(page, node)?;
-        lag::write(page, node)?;
+        if may_wait {
+            transactions(page, node, &local)?;
+            groups::write(page, node)?;
+            lag::write(page, node)?;
+        }
     }
     Ok(())
 }
@@ -84,6 +92,14 @@ fn quorum(page: &mut Page<'_>, node: &Node, image: &MetadataImage) -> fmt::Resul
     page.gauge("kafka.server:MetadataLoader:CurrentControllerId", leader.id.into())?;
     let Some(version) = image.metadata_version() else { return Ok(()) };
     page.gauge("kafka.server:MetadataLoader:CurrentMetadataVersion", version.0.into())
+}
+
+fn progress(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let sample =
+        |(path, pace): (&Path, Pace)| (vec![("path", path.display().to_string())], (pace == Pace::Hung).into());
+    page.family("ottla_disk_hung", Gauge, &mut node.progress.paces().into_iter().map(sample))?;
+    page.gauge("ottla_sends_clients_on", node.sends_clients_on().into())?;
+    page.counter("ottla_leader_handovers", node.metrics.handovers.count() as f64)
 }
 
 /// The volume of each log directory, and of the metadata log.

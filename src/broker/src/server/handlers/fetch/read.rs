@@ -230,6 +230,9 @@ fn read_one(
     allowance: Allowance,
 ) -> Result<(Partition, Found), KafkaError> {
     let from_follower = params.replica_id >= 0;
+    if context.node().replicas.directories().is_out_of_service(replica) {
+        return Err(KafkaError::KafkaStorageError);
+    }
     check_leader(&view, asked.current_leader_epoch.unwrap_or(-1), from_follower || params.version < 11)?;
     if !view.is_leader && params.replica_id == -1 && view.leader_epoch < 0 {
         return Err(KafkaError::NotLeaderOrFollower);

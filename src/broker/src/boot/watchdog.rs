@@ -1,0 +1,93 @@
+//! Looks whether the node makes progress, and carries out what [`Watchdog`] makes of it: hung directories leave service,
+//! connections are closed, the spare worker is released, and the log says why.
+//!
+//! Runs on the control runtime. It calls no disk, and takes no lock that is held across such a call. It sleeps while no
+//! disk is used and the controller answers.
+
+use crate::controller::Notice;
+use crate::node::Node;
+use crate::replica::blocking::regular_workers;
+use crate::time;
+use ottla_core::progress::{LOOK_MS, Look, Pace, Verdict, Watchdog};
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tracing::{error, info};
+
+/// Runs until dropped.
+pub(super) async fn run(node: Arc<Node>, data: Handle, release_spare_worker: impl Fn(), publisher: Sender<Notice>) {
+    let (progress, directories) = (&node.progress, node.replicas.directories());
+    let mut watchdog = Watchdog::new(node.patience_ms());
+    let mut changes = directories.subscribe();
+    let mut ping: Option<JoinHandle<()>> = None;
+    let mut is_calm = true;
+    loop {
+        if is_calm && !progress.is_cut_off() && !directories.metadata_waits() {
+            tokio::select! {
+                () = progress.disks.used() => {}
+                () = progress.was_cut_off() => {}
+                _ = changes.changed() => {}
+            }
+        }
+        time::sleep(Duration::from_millis(LOOK_MS)).await;
+        ping = ping.filter(|ping| !ping.is_finished());
+        let verdict = watchdog.look(&look(&node, ping.is_some()));
+        is_calm = verdict.is_calm();
+        if verdict.needs_spare_worker {
+            progress.disks.keep_a_worker_free(regular_workers(&data));
+            release_spare_worker();
+        }
+        if !is_calm && ping.is_none() {
+            // The task also wakes a parked worker, which takes over the sockets and timers from one that is caught.
+            ping = Some(data.spawn(async {}));
+        }
+        if directories.set_hung(&verdict) {
+            // The publisher is gone only when the node stops.
+            let _ = publisher.send(Notice::HungDirectories);
+        }
+        if let Some(age_ms) = verdict.closes_older_than_ms {
+            progress.close_connections(node.clock.now().mono_ms.saturating_sub(age_ms));
+        }
+        log_changes(&node, &progress.publish(verdict.clone()), &verdict);
+    }
+}
+
+fn look(node: &Node, workers_are_silent: bool) -> Look {
+    let (image, directories) = (node.metadata.image(), node.replicas.directories());
+    let leads_abandoned = || node.replicas.all().iter().any(|replica| node.standing(replica).is_abandoned());
+    Look {
+        disks: node.progress.disks.look(),
+        applying_after: Some(image.last_offset()).filter(|applied| *applied < node.metadata.latest().last_offset()),
+        workers_are_silent,
+        is_metadata_disk_full: directories.is_metadata_disk_full(),
+        leads_abandoned: node.progress.is_cut_off() && leads_abandoned(),
+        is_alone: !node.config.roles.broker || image.brokers().all(|broker| broker.id == node.id),
+    }
+}
+
+fn log_changes(node: &Node, before: &Verdict, now: &Verdict) {
+    for (at, path) in node.progress.disks.paths().enumerate() {
+        let hangs = |verdict: &Verdict| verdict.disks.get(at) == Some(&Pace::Hung);
+        let (path, patience_ms) = (path.display(), node.patience_ms());
+        let others = if now.out_of_service.contains(&at) { ": other replicas take over where they can" } else { "" };
+        match (hangs(before), hangs(now)) {
+            (false, true) => {
+                error!(target: "kafka.server.LogDirFailureChannel", "The disk of {path} has not answered for {patience_ms} ms{others}");
+            }
+            (true, false) => info!(target: "kafka.server.LogDirFailureChannel", "The disk of {path} answers again"),
+            _ => {}
+        }
+    }
+    let id = node.id;
+    match now.stale {
+        _ if now.stale == before.stale => {}
+        Some(cause) => {
+            tracing::warn!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] Sending clients to other brokers, which may lead by now: {cause}");
+        }
+        None => {
+            info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] No longer sending clients to other brokers")
+        }
+    }
+}

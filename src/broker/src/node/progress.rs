@@ -1,0 +1,134 @@
+//! Whether this node makes progress, for requests, probes and metrics. [`ottla_core::progress`] has the rule, and
+//! `boot::watchdog` applies it.
+//!
+//! Invariant: while all is well, a request reads a few flags here and takes no lock.
+
+use super::Node;
+use crate::replica::Replica;
+use crate::replica::watched::Disks;
+use ottla_core::errors::KafkaError;
+use ottla_core::partition::Acks;
+use ottla_core::progress::{Pace, Stale, Standing, Verdict, patience_ms};
+use ottla_os::socket::Remembered;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::Notify;
+
+/// What the watchdog looks at, and what it has found.
+#[derive(Debug)]
+pub struct Progress {
+    pub disks: Arc<Disks>,
+    verdict: Mutex<Verdict>,
+    /// As in the verdict, for requests.
+    is_stale: AtomicBool,
+    is_cut_off: AtomicBool,
+    cut_off: Notify,
+    /// The connections of clients and brokers by their numbers, each with the time when it was accepted.
+    sockets: Mutex<HashMap<usize, (Remembered, u64)>>,
+}
+
+impl Progress {
+    pub fn new(disks: Arc<Disks>) -> Progress {
+        Progress {
+            disks,
+            verdict: Mutex::default(),
+            is_stale: AtomicBool::new(false),
+            is_cut_off: AtomicBool::new(false),
+            cut_off: Notify::new(),
+            sockets: Mutex::default(),
+        }
+    }
+
+    /// Puts a verdict in force, and returns the one before.
+    pub fn publish(&self, verdict: Verdict) -> Verdict {
+        self.is_stale.store(verdict.stale.is_some(), Ordering::Relaxed);
+        std::mem::replace(&mut self.verdict.lock(), verdict)
+    }
+
+    /// Why the node sends its clients on.
+    pub fn stale(&self) -> Option<Stale> {
+        self.verdict.lock().stale
+    }
+
+    /// Each log directory, and the metadata log.
+    pub fn paces(&self) -> Vec<(&Path, Pace)> {
+        let verdict = self.verdict.lock();
+        self.disks
+            .paths()
+            .enumerate()
+            .map(|(at, path)| (path, verdict.disks.get(at).copied().unwrap_or_default()))
+            .collect()
+    }
+
+    /// Whether the broker's session has ended, as far as it can tell itself.
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Relaxed)
+    }
+
+    /// Told before and after each heartbeat.
+    pub fn set_cut_off(&self, is_cut_off: bool) {
+        if !self.is_cut_off.swap(is_cut_off, Ordering::Relaxed) && is_cut_off {
+            self.cut_off.notify_one();
+        }
+    }
+
+    /// Returns when the broker has been cut off since the last call.
+    pub async fn was_cut_off(&self) {
+        self.cut_off.notified().await;
+    }
+
+    pub fn connection_opened(&self, number: usize, socket: Remembered, now_ms: u64) {
+        self.sockets.lock().insert(number, (socket, now_ms));
+    }
+
+    pub fn connection_closed(&self, number: usize) {
+        self.sockets.lock().remove(&number);
+    }
+
+    /// Ends the connections that were accepted by `until_ms`, also those whose tasks are caught in a call to a disk.
+    pub fn close_connections(&self, until_ms: u64) {
+        let old: Vec<_> = self.sockets.lock().extract_if(|_, (_, since_ms)| *since_ms <= until_ms).collect();
+        old.iter().for_each(|(_, (socket, _))| socket.shut_down());
+    }
+}
+
+impl Node {
+    /// The error for a producer, if `replica` must not take its records.
+    pub fn refusal(&self, replica: &Replica, acks: Acks) -> Option<KafkaError> {
+        let directories = self.replicas.directories();
+        let is_troubled = self.progress.is_cut_off() || directories.metadata_waits() || directories.any_hung();
+        is_troubled.then(|| self.standing(replica).refusal(acks)).flatten()
+    }
+
+    pub fn standing(&self, replica: &Replica) -> Standing {
+        let directories = self.replicas.directories();
+        // An idle follower's fetch waits here for so long.
+        let fetch_wait_ms = self.config.values.of(ottla_base::config::keys::REPLICA_FETCH_WAIT_MAX_MS);
+        Standing {
+            is_out_of_service: directories.is_out_of_service(replica),
+            metadata_waits: directories.metadata_waits(),
+            is_cut_off: self.progress.is_cut_off(),
+            unfollowed_ms: replica.followed_ms().map(|at_ms| self.clock.now().mono_ms.saturating_sub(at_ms)),
+            patience_ms: self.patience_ms() + u64::try_from(fetch_wait_ms).unwrap_or(0),
+        }
+    }
+
+    /// How long a disk or a follower may be silent.
+    pub fn patience_ms(&self) -> u64 {
+        patience_ms(u64::try_from(self.config.controller.broker_session_timeout_ms).unwrap_or(0))
+    }
+
+    /// Whether other brokers may have taken over without this one's hearing of it.
+    pub fn sends_clients_on(&self) -> bool {
+        self.progress.is_stale.load(Ordering::Relaxed)
+    }
+
+    /// Whether the broker asks to be fenced. Kafka's controllers know nothing of full or hung disks, and would elect a
+    /// broker that cannot learn of it.
+    pub fn wants_fence(&self) -> bool {
+        self.replicas.directories().metadata_waits() && self.controller.is_kafka()
+    }
+}

@@ -1,0 +1,113 @@
+//! Keeps a runtime alive while some of its workers wait for a disk that hangs.
+//!
+//! Workers write inline, so a disk that stops catches every worker that writes before anybody knows of it. A spare worker
+//! is kept asleep for that. From then on, whoever is about to wait first gives its worker's tasks to another thread.
+//!
+//! Invariant: while nothing waits for long, no thread is started or woken here.
+
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::mpsc;
+use std::time::Duration;
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+/// The owner of a lock that is held for longer is probably waiting for a disk.
+const LOCK_PATIENCE: Duration = Duration::from_millis(20);
+
+/// Runs `wait` on this thread. If that is a worker, another thread takes over its tasks meanwhile.
+pub fn off_worker<R>(wait: impl FnOnce() -> R) -> R {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(wait),
+        _ => wait(),
+    }
+}
+
+/// A lock that is held across calls to a disk. A long wait for it costs the runtime no worker.
+#[derive(Debug)]
+pub struct DiskMutex<T>(Mutex<T>);
+
+impl<T> DiskMutex<T> {
+    pub fn new(value: T) -> DiskMutex<T> {
+        DiskMutex(Mutex::new(value))
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, T> {
+        self.0.try_lock_for(LOCK_PATIENCE).unwrap_or_else(|| off_worker(|| self.0.lock()))
+    }
+
+    pub fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
+        self.0.try_lock()
+    }
+}
+
+/// How many workers the data runtime has beside its spare one.
+pub fn regular_workers(data: &Handle) -> usize {
+    data.metrics().num_workers().saturating_sub(1).max(1)
+}
+
+/// Holds one worker of a runtime until it is released or dropped. The runtime cannot end before that.
+#[derive(Debug)]
+pub struct SpareWorker(mpsc::Sender<()>);
+
+impl SpareWorker {
+    /// `runtime` must have no task yet: what a worker has queued for itself would be held with it. For the same reason a
+    /// worker that was released is never held again.
+    pub fn hold(runtime: &Handle) -> SpareWorker {
+        let (release, released) = mpsc::channel();
+        let (holds, is_held) = mpsc::channel::<()>();
+        runtime.spawn(async move {
+            drop(holds);
+            let _ = released.recv();
+        });
+        let _ = is_held.recv();
+        SpareWorker(release)
+    }
+
+    /// A way to release the worker from elsewhere.
+    pub fn releaser(&self) -> impl Fn() + Send + use<> {
+        let release = self.0.clone();
+        move || {
+            let _ = release.send(());
+        }
+    }
+}
+
+impl Drop for SpareWorker {
+    fn drop(&mut self) {
+        self.releaser()();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use tokio::runtime::Builder;
+
+    const LONG: Duration = Duration::from_secs(120);
+
+    #[test]
+    fn the_spare_worker_serves_when_the_other_is_caught_and_is_not_lost_to_a_lock() {
+        let runtime = Builder::new_multi_thread().worker_threads(2).build().unwrap();
+        let spare = SpareWorker::hold(runtime.handle());
+        let lock = Arc::new(DiskMutex::new(()));
+        let ((thaw, thawed), (say, said)) = (mpsc::channel::<()>(), mpsc::channel());
+        let (owned, says) = (Arc::clone(&lock), say.clone());
+        runtime.spawn(async move {
+            let _owner = owned.lock();
+            says.send("caught").unwrap();
+            let _ = thawed.recv();
+        });
+        assert_eq!(said.recv_timeout(LONG), Ok("caught"));
+        let says = say.clone();
+        runtime.spawn(async move {
+            says.send("waits").unwrap();
+            drop(lock.lock());
+        });
+        assert!(said.recv_timeout(Duration::from_millis(50)).is_err(), "the spare worker sleeps");
+        spare.releaser()();
+        assert_eq!(said.recv_timeout(LONG), Ok("waits"));
+        runtime.spawn(async move { say.send("served").unwrap() });
+        assert_eq!(said.recv_timeout(LONG), Ok("served"));
+        drop(thaw);
+    }
+}

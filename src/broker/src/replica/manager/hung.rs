@@ -1,0 +1,43 @@
+//! Replicas in a log directory that hangs. A thread may be caught inside each of them, so they are told no new role
+//! until the directory answers: the `metadata` thread would wait, and the other directories with it.
+//!
+//! Runs on the `metadata` thread.
+//!
+//! Invariant: such a replica serves nobody until it has been told its present role.
+
+use super::ReplicaManager;
+use ottla_core::metadata::changes::{LocalPartition, LocalReplicaChanges};
+use ottla_core::metadata::image::MetadataImage;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+impl ReplicaManager {
+    /// `local` without the roles of replicas whose directories hang.
+    pub fn without_hung<'a>(&self, local: &'a LocalReplicaChanges) -> Cow<'a, LocalReplicaChanges> {
+        if !self.directories.any_hung() {
+            return Cow::Borrowed(local);
+        }
+        let answers =
+            |it: &LocalPartition| self.get(it.topic_id, it.index).is_none_or(|it| !self.directories.hangs_for(&it));
+        let mut local = local.clone();
+        local.leaders.retain(answers);
+        local.followers.retain(answers);
+        Cow::Owned(local)
+    }
+
+    /// The roles that `image` gives to the replicas in `directory`. Others may have led meanwhile.
+    pub fn roles_in(&self, directory: usize, image: &MetadataImage) -> LocalReplicaChanges {
+        let mut local = LocalReplicaChanges::default();
+        for replica in self.all().iter().filter(|it| self.directories.index_of(it.directory()) == directory) {
+            let (topic, topic_id, index) = (Arc::clone(&replica.topic), replica.topic_id, replica.index);
+            let Some(partition) = image.partition(topic_id, index).cloned() else { continue };
+            if partition.leader == self.node_id {
+                local.elected_leaders.insert((topic_id, index));
+                local.leaders.push(LocalPartition { topic, topic_id, index, partition });
+            } else {
+                local.followers.push(LocalPartition { topic, topic_id, index, partition });
+            }
+        }
+        local
+    }
+}

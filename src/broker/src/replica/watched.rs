@@ -1,0 +1,293 @@
+//! A [`Storage`] that counts the calls that are under way on each disk, so that the watchdog (`boot::watchdog`) sees one
+//! that does not return. A disk is a log directory, or the metadata log.
+//!
+//! Any thread calls it. A call costs two atomic additions and reads no clock.
+//!
+//! Invariants
+//! - The first call after a quiet time wakes the watchdog. An idle node is not watched.
+//! - A sync or a removal may rightly take long. It counts only where somebody waits for it: in the metadata log, and
+//!   inside [`awaited`].
+
+use super::blocking::off_worker;
+use ottla_base::storage::{DirEntry, File, OpenMode, Space, Storage};
+use ottla_core::progress::Lasting;
+use std::cell::Cell;
+use std::io::{self, IoSlice};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use tokio::sync::Notify;
+
+thread_local! {
+    static IS_AWAITED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `work`, whose syncs hold up clients or replication.
+pub fn awaited<R>(work: impl FnOnce() -> R) -> R {
+    let before = IS_AWAITED.replace(true);
+    let result = work();
+    IS_AWAITED.set(before);
+    result
+}
+
+/// Calls under way, in two generations. New calls join the young one, which becomes the old one when that is empty.
+#[derive(Debug, Default)]
+struct Pending {
+    counts: [AtomicUsize; 2],
+    young: AtomicUsize,
+}
+
+impl Pending {
+    /// Whether a call from before the last look is still under way.
+    fn look(&self) -> bool {
+        let old = 1 - self.young.load(Relaxed);
+        let lasts = self.counts[old].load(SeqCst) > 0;
+        if !lasts {
+            self.young.store(old, Relaxed);
+        }
+        lasts
+    }
+
+    fn count(&self) -> usize {
+        self.counts.iter().map(|count| count.load(SeqCst)).sum()
+    }
+}
+
+#[derive(Debug, Default)]
+struct Disk {
+    path: PathBuf,
+    calls: Pending,
+    syncs: Pending,
+    is_slow: AtomicBool,
+}
+
+/// The disks of a node: its log directories in their order, then the metadata log.
+#[derive(Debug)]
+pub struct Disks {
+    disks: Vec<Disk>,
+    /// How many calls may wait for one disk on workers. No limit is needed while the spare worker sleeps.
+    inline_max: AtomicUsize,
+    is_watched: AtomicBool,
+    woken: Notify,
+}
+
+impl Disks {
+    pub fn new(log_dirs: impl Iterator<Item = PathBuf>, metadata_log: PathBuf) -> Arc<Disks> {
+        let disks = log_dirs.chain([metadata_log]).map(|path| Disk { path, ..Disk::default() }).collect();
+        let inline_max = AtomicUsize::new(usize::MAX);
+        Arc::new(Disks { disks, inline_max, is_watched: AtomicBool::new(false), woken: Notify::new() })
+    }
+
+    pub fn paths(&self) -> impl Iterator<Item = &Path> {
+        self.disks.iter().map(|disk| &*disk.path)
+    }
+
+    /// What each disk has not finished since the last look. For the watchdog alone.
+    pub fn look(&self) -> Vec<Lasting> {
+        let look = |disk: &Disk| {
+            let lasting = Lasting { call: disk.calls.look(), sync: disk.syncs.look() };
+            disk.is_slow.store(lasting.call, Relaxed);
+            lasting
+        };
+        self.disks.iter().map(look).collect()
+    }
+
+    /// From now on at most `workers` wait for one disk, so that one more is always free.
+    pub fn keep_a_worker_free(&self, workers: usize) {
+        self.inline_max.store(workers, Relaxed);
+    }
+
+    /// Returns when a call is under way, or has begun since this was called.
+    pub async fn used(&self) {
+        self.is_watched.store(false, SeqCst);
+        if self.disks.iter().all(|disk| disk.calls.count() + disk.syncs.count() == 0) {
+            self.woken.notified().await;
+        }
+        self.is_watched.store(true, SeqCst);
+    }
+
+    /// The metadata log may lie inside a log directory, and so may another log directory.
+    fn of(&self, path: &Path) -> Option<usize> {
+        let around = (0..self.disks.len()).filter(|at| path.starts_with(&self.disks[*at].path));
+        around.max_by_key(|at| self.disks[*at].path.as_os_str().len())
+    }
+
+    fn call<R>(&self, disk: Option<usize>, call: impl FnOnce() -> R) -> R {
+        match disk.map(|at| &self.disks[at]) {
+            Some(disk) => self.count(disk, &disk.calls, call),
+            None => call(),
+        }
+    }
+
+    fn sync<R>(&self, disk: Option<usize>, sync: impl FnOnce() -> R) -> R {
+        match disk.filter(|at| at + 1 == self.disks.len() || IS_AWAITED.get()).map(|at| &self.disks[at]) {
+            Some(disk) => self.count(disk, &disk.syncs, sync),
+            None => sync(),
+        }
+    }
+
+    fn count<R>(&self, disk: &Disk, pending: &Pending, call: impl FnOnce() -> R) -> R {
+        let count = &pending.counts[pending.young.load(Relaxed)];
+        count.fetch_add(1, SeqCst);
+        if !self.is_watched.load(SeqCst) && !self.is_watched.swap(true, SeqCst) {
+            self.woken.notify_one();
+        }
+        let inline_max = self.inline_max.load(Relaxed);
+        let is_crowded = inline_max != usize::MAX && disk.calls.count() + disk.syncs.count() > inline_max;
+        let result = if is_crowded || disk.is_slow.load(Relaxed) { off_worker(call) } else { call() };
+        count.fetch_sub(1, SeqCst);
+        result
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct WatchedStorage {
+    pub storage: Arc<dyn Storage>,
+    pub disks: Arc<Disks>,
+}
+
+impl WatchedStorage {
+    fn call<R>(&self, path: &Path, call: impl FnOnce() -> R) -> R {
+        self.disks.call(self.disks.of(path), call)
+    }
+
+    fn sync<R>(&self, path: &Path, sync: impl FnOnce() -> R) -> R {
+        self.disks.sync(self.disks.of(path), sync)
+    }
+}
+
+impl Storage for WatchedStorage {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        let disk = self.disks.of(path);
+        let file = self.disks.call(disk, || self.storage.open(path, mode))?;
+        Ok(Arc::new(WatchedFile { file, disks: Arc::clone(&self.disks), disk }))
+    }
+
+    fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
+        self.sync(path, || self.storage.read_dir(path))
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.call(path, || self.storage.create_dir_all(path))
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.sync(path, || self.storage.remove_file(path))
+    }
+
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.sync(path, || self.storage.remove_dir_all(path))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.call(to, || self.storage.rename(from, to))
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.sync(path, || self.storage.sync_dir(path))
+    }
+
+    fn exists(&self, path: &Path) -> bool {
+        self.call(path, || self.storage.exists(path))
+    }
+
+    fn sync_all(&self, path: &Path) -> io::Result<()> {
+        self.storage.sync_all(path)
+    }
+
+    fn space(&self, path: &Path) -> io::Result<Space> {
+        self.call(path, || self.storage.space(path))
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.sync(path, || self.storage.read(path))
+    }
+
+    fn write_atomically(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        self.sync(path, || self.storage.write_atomically(path, content))
+    }
+}
+
+struct WatchedFile {
+    file: Arc<dyn File>,
+    disks: Arc<Disks>,
+    disk: Option<usize>,
+}
+
+impl std::fmt::Debug for WatchedFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.file.fmt(f)
+    }
+}
+
+impl File for WatchedFile {
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.disks.call(self.disk, || self.file.read_at(buf, offset))
+    }
+
+    fn read_at_now(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        self.file.read_at_now(buf, offset)
+    }
+
+    fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
+        self.disks.call(self.disk, || self.file.write_vectored_at(parts, offset))
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.disks.call(self.disk, || self.file.len())
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.disks.call(self.disk, || self.file.set_len(len))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.disks.sync(self.disk, || self.file.sync())
+    }
+
+    fn set_modified_ms(&self, wall_ms: i64) -> io::Result<()> {
+        self.disks.call(self.disk, || self.file.set_modified_ms(wall_ms))
+    }
+
+    fn as_std(&self) -> Option<&std::fs::File> {
+        self.file.as_std()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn disks() -> Arc<Disks> {
+        Disks::new(["/a", "/ab"].map(PathBuf::from).into_iter(), "/a/__cluster_metadata-0".into())
+    }
+
+    #[test]
+    fn a_path_belongs_to_the_innermost_disk() {
+        let paths = ["/a/t-0/0.log", "/ab/t-0", "/a/__cluster_metadata-0/0.log", "/c"];
+        assert_eq!(paths.map(|path| disks().of(Path::new(path))), [Some(0), Some(1), Some(2), None]);
+    }
+
+    #[test]
+    fn only_a_call_that_spans_two_looks_lasts() {
+        let disks = disks();
+        let lasts = || disks.look()[0].call;
+        for _ in 0..5 {
+            assert!(!disks.call(Some(0), lasts), "each look meets another call");
+        }
+        disks.call(Some(0), || {
+            assert!(!lasts());
+            assert!(disks.call(Some(0), lasts) && lasts(), "calls that return do not hide it");
+        });
+        assert!(!lasts());
+    }
+
+    #[test]
+    fn a_sync_counts_only_if_somebody_waits_for_it() {
+        let disks = disks();
+        let lasts = |at: usize| disks.sync(Some(at), || [disks.look(), disks.look()][1][at].sync);
+        assert_eq!([lasts(0), awaited(|| lasts(0)), lasts(2)], [false, true, true]);
+    }
+}

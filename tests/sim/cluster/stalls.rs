@@ -1,0 +1,127 @@
+//! Leaders that make no progress, at the end of one seed of ten (`ottla_core::progress`, `boot::watchdog`). The cluster is
+//! whole before each stall, so that nothing else explains what follows.
+
+use super::bugs::Bug;
+use super::network::{Call, Key, Message};
+use super::world::{HEALING_MS, World};
+use super::{LAG_MS, Run, SESSION_MS, ensure};
+use ottla_core::errors::KafkaError;
+use ottla_core::partition::Acks;
+use ottla_core::progress::{LOOK_MS, Lasting, Look, Standing, Watchdog, patience_ms};
+
+/// For a heartbeat, an election, and their records.
+const NOTICED_MS: u64 = 3_000;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Stalls {
+    pub are_tried: bool,
+    /// The broker that no fetch reaches.
+    unreached: Option<i32>,
+}
+
+impl Stalls {
+    pub fn of(seed: u64) -> Stalls {
+        Stalls { are_tried: seed % 10 == 3, unreached: None }
+    }
+
+    pub fn drops(&self, to: i32, message: &Message) -> bool {
+        self.unreached == Some(to) && matches!(message, Message::Call(_, Call::Fetch(_)))
+    }
+}
+
+impl World {
+    pub fn stall_leaders(&mut self) -> Run {
+        let stalls: [fn(&mut World, Key, i32) -> Run; 3] =
+            [World::hang_leaders_disk, World::cut_leader_from_all, World::close_leaders_port];
+        for stall in stalls {
+            let shared = self.truth.partitions.iter().find(|(_, known)| known.topic == "two-of-three");
+            let shared = shared.filter(|(_, known)| known.registration.isr.len() >= 3);
+            let Some((key, leader)) = shared.map(|(key, known)| (*key, known.registration.leader)) else { continue };
+            self.whole_since = u64::MAX / 2;
+            stall(self, key, leader)?;
+            self.be_whole(HEALING_MS)?;
+            self.whole_since = self.now;
+        }
+        Ok(())
+    }
+
+    /// As `Node::refusal`, for a broker whose disk answers.
+    pub fn refusal_without_progress(&self, id: i32, key: Key, acks: Acks) -> Option<KafkaError> {
+        let (machine, now) = (&self.machines[id as usize - 1], self.clock(id));
+        let standing = Standing {
+            is_cut_off: machine.process.as_ref()?.life.is_cut_off(now) && self.bug != Some(Bug::LeadsCutOff),
+            unfollowed_ms: machine.replica(key)?.partition.followed_ms().map(|at| now.mono_ms.saturating_sub(at)),
+            patience_ms: patience_ms(SESSION_MS),
+            ..Standing::default()
+        };
+        standing.refusal(acks)
+    }
+
+    /// Lets producers write for so long: all, or those that wait for followers.
+    fn write_for(&mut self, ms: u64, acks: Option<Acks>) -> Run {
+        let until = self.now + ms;
+        while self.now < until {
+            let writers = self.producers.iter_mut().filter(|it| acks.is_none() || it.acks == acks);
+            writers.for_each(|producer| producer.acked_in_peace = 0);
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    fn hang_leaders_disk(&mut self, key: Key, id: i32) -> Run {
+        let until = self.now + patience_ms(SESSION_MS) + NOTICED_MS;
+        self.machine(id).busy_until = until + 2 * LOOK_MS;
+        self.note(id, || "has a disk that hangs".into());
+        let mut watchdog = Watchdog::new(patience_ms(SESSION_MS));
+        while self.now < until {
+            self.write_for(LOOK_MS, None)?;
+            self.look_at_disk(id, &mut watchdog, self.bug != Some(Bug::HungUntold))?;
+        }
+        let state = &self.truth.partitions[&key].registration;
+        ensure!(state.has_leader() && !state.isr.contains(&id), "the disk of {id} hangs, and there is {state:?}");
+        self.write_for(2 * LOOK_MS, None)?;
+        self.saw("others lead without a hung disk");
+        self.look_at_disk(id, &mut watchdog, self.bug == Some(Bug::HungForGood))
+    }
+
+    fn look_at_disk(&mut self, id: i32, watchdog: &mut Watchdog, lasts: bool) -> Run {
+        let disks = vec![Lasting { call: lasts, sync: false }, Lasting::default()];
+        let verdict = watchdog.look(&Look { disks, ..Look::default() });
+        match self.process(id)?.directories.set_hung(&verdict.out_of_service, verdict.blocks_metadata()) {
+            true => self.tell_of_directories(id),
+            false => Ok(()),
+        }
+    }
+
+    /// Only clients reach it.
+    fn cut_leader_from_all(&mut self, key: Key, id: i32) -> Run {
+        self.cuts.extend(self.ids().filter(|other| *other != id).flat_map(|other| [(id, other), (other, id)]));
+        self.note(id, || "hears only clients".into());
+        let end = |world: &mut World| world.machine(id).replica(key).map(|it| it.partition.log().log_end_offset());
+        self.write_for(patience_ms(SESSION_MS) + LOOK_MS, None)?;
+        let before = end(self);
+        self.write_for(NOTICED_MS, None)?;
+        ensure!(end(self) == before, "{id} was replaced long ago, and still takes records");
+        self.cuts.clear();
+        self.saw("replaced leader refuses");
+        Ok(())
+    }
+
+    /// Its heartbeats pass, and so do its own fetches.
+    fn close_leaders_port(&mut self, key: Key, id: i32) -> Run {
+        // Records of acks=1 that the followers lack would keep it in office.
+        self.write_for(LAG_MS, Some(Acks::All))?;
+        self.stalls.unreached = Some(id);
+        self.note(id, || "is reached by no follower".into());
+        if self.bug == Some(Bug::EvictsAll) {
+            self.process(id)?.peers.set_active([].into());
+        }
+        self.write_for(2 * LAG_MS + NOTICED_MS, Some(Acks::All))?;
+        let state = &self.truth.partitions[&key].registration;
+        ensure!(state.leader != id && state.isr.len() >= 2, "no follower reaches {id}, and there is {state:?}");
+        self.stalls.unreached = None;
+        self.saw("unreached leader hands over");
+        Ok(())
+    }
+}
