@@ -98,6 +98,9 @@ pub enum Bug {
     MarkersCleanedEarly,
     /// A start takes the lost end of a segment for a hole that compaction has made.
     LossTakenForCompaction,
+
+    /// A follower asks again at once for records that it cannot append.
+    RetriesAtOnce,
 }
 
 impl Bug {
@@ -156,8 +159,12 @@ impl Bug {
         (Bug::LossTakenForCompaction, 93),
     ];
 
+    /// The same, with seeds of damage.
+    pub const OF_DAMAGE: [(Bug, u64); 1] = [(Bug::RetriesAtOnce, 0)];
+
     /// By its name, as `scripts/sim --bug` takes it.
     pub fn from_name(name: &str) -> Option<Bug> {
-        Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).map(|(bug, _)| bug).find(|bug| format!("{bug:?}") == name)
+        let all = Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE);
+        all.map(|(bug, _)| bug).find(|bug| format!("{bug:?}") == name)
     }
 }

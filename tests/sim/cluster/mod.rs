@@ -244,6 +244,12 @@ fn planted_bugs_of_transactions_are_found() {
     find(Load::Transactions, &Bug::OF_TRANSACTIONS);
 }
 
+#[test]
+#[ignore = "takes minutes once a change has moved the seeds: scripts/sim --damage --bugs"]
+fn planted_bugs_of_damage_are_found() {
+    find(Load::Damage, &Bug::OF_DAMAGE);
+}
+
 fn find(load: Load, bugs: &[(Bug, u64)]) {
     let mut missed = Vec::new();
     for &(bug, first) in bugs {

@@ -15,10 +15,11 @@ use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::cleaner::Cleaning;
 use ottla_core::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, TxnCheck};
+use ottla_core::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
 use ottla_core::partition::report::LogReport;
 use ottla_core::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
-    Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
+    Partition, PartitionAppend, ProposalFate, ReadBound,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,8 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const FETCH_WAIT_MS: u64 = 200;
 /// How long a follower waits for the answer beyond that.
 const PATIENCE_MS: u64 = 200;
-/// The first wait after a refusal, and the longest; each is twice the one before.
-const BACKOFF_MS: (u64, u64) = (5, 160);
+/// `replica.fetch.backoff.ms`.
+const BACKOFF_MS_MAX: u64 = 160;
 /// Until a proposal is sent again.
 const PROPOSE_AGAIN_MS: u64 = 50;
 
@@ -85,17 +86,23 @@ impl Replica {
 }
 
 /// Fetches from one leader.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Fetcher {
     /// The fetch that is under way.
     call: Option<u64>,
     /// From where it asked.
     asked: BTreeMap<Key, FetchPosition>,
-    /// Left out until then, and how long the next time.
-    refused: BTreeMap<Key, (u64, u64)>,
+    delays: Delays<Key>,
     backoff: u64,
     /// Whose last answer was empty; for a planted bug.
     empty: BTreeSet<Key>,
+}
+
+impl Default for Fetcher {
+    fn default() -> Fetcher {
+        let delays = Delays::new(BACKOFF_MS_MAX);
+        Fetcher { call: None, asked: BTreeMap::new(), delays, backoff: 0, empty: BTreeSet::new() }
+    }
 }
 
 /// A fetch that waits for something new.
@@ -249,7 +256,7 @@ impl World {
             let waits = self.bug == Some(Bug::WaitsForSilentLeader);
             let fetcher = self.process(id)?.fetchers.entry(leader).or_default();
             fetcher.call.take_if(|_| !waits);
-            fetcher.refused.remove(&key);
+            fetcher.delays.forget(key);
             self.due(id, 1, 3, Task::Fetch(leader));
         }
         Ok(())
@@ -267,12 +274,11 @@ impl World {
         fetcher.asked.clear();
         for (key, replica) in &process.replicas {
             let position = replica.partition.fetch_position().filter(|position| position.leader == leader);
-            let is_left_out = fetcher.refused.get(key).is_some_and(|(until, _)| *until > now);
+            let is_left_out = fetcher.delays.is_left_out(*key, now);
             fetcher.asked.extend(position.filter(|_| !is_left_out).map(|position| (*key, position)));
         }
         if fetcher.asked.is_empty() {
-            let next = fetcher.refused.values().map(|(until, _)| *until).filter(|until| *until > now).min();
-            if let Some(next) = next {
+            if let Some(next) = fetcher.delays.next_end_ms(now, u64::MAX) {
                 self.due(id, next - now, 1, Task::Fetch(leader));
             }
             return Ok(());
@@ -306,7 +312,7 @@ impl World {
                 self.due(id, 0, if is_slow { 500 } else { 2 }, Task::Fetch(leader));
             }
             Reply::Refused => {
-                fetcher.backoff = (2 * fetcher.backoff).clamp(BACKOFF_MS.0, BACKOFF_MS.1);
+                fetcher.backoff = next_backoff_ms(fetcher.backoff, BACKOFF_MS_MAX);
                 let backoff = fetcher.backoff;
                 self.due(id, backoff, 3, Task::Fetch(leader));
                 self.tell_that_it_is_gone(id, leader)?;
@@ -318,7 +324,7 @@ impl World {
 
     /// Nobody listens where the leader was: its process has ended.
     fn tell_that_it_is_gone(&mut self, id: i32, leader: i32) -> Run {
-        let until = self.now + BACKOFF_MS.1;
+        let until = self.now + BACKOFF_MS_MAX;
         let image = &self.process(id)?.image;
         let Some(broker) = image.broker(leader).filter(|broker| !broker.fenced) else { return Ok(()) };
         let request = Request::FenceRefusingBroker { broker_id: leader, broker_epoch: broker.epoch };
@@ -341,7 +347,7 @@ impl World {
         let counts = position == Some(asked);
         let FetchedPartition { fetched, history } = match answer {
             Ok(answer) => answer,
-            Err(KafkaError::OffsetOutOfRange) => {
+            Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::AskLogRange => {
                 let (epoch, waits) = (asked.leader_epoch, bug == Some(Bug::WaitsForSilentLeader));
                 self.leave_out(id, leader, key)?;
                 let patience_ms = if waits { FOR_EVER_MS } else { PATIENCE_MS };
@@ -350,7 +356,7 @@ impl World {
                 self.process(id)?.fetchers.entry(leader).or_default().call = waits.then_some(token);
                 return Ok(());
             }
-            Err(KafkaError::CorruptMessage) => {
+            Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::PassDamage => {
                 // The answer says where the leader's log goes on.
                 let lost = self
                     .machine(leader)
@@ -385,10 +391,20 @@ impl World {
         }
         let follow = self.following(id, leader, key, |partition, now| partition.on_fetched(&asked, &fetched, now))?;
         let Some(follow) = follow else { return Ok(()) };
-        if follow != Follow::Wait {
-            self.process(id)?.fetchers.entry(leader).or_default().refused.remove(&key);
+        self.follow(id, key, &asked, follow)?;
+        if matches!(follow, Follow::Wait | Follow::Repair) {
+            return Ok(());
         }
-        self.follow(id, key, &asked, follow)
+        let position = self.machine(id).replica(key).and_then(|replica| replica.partition.fetch_position());
+        if let Some(obstacle) = Obstacle::after_news(&asked, position).filter(|_| !is_empty) {
+            self.note(id, || format!("waits because of {obstacle}"));
+            self.check_pace(id, key)?;
+            if bug != Some(Bug::RetriesAtOnce) {
+                return self.leave_out(id, leader, key);
+            }
+        }
+        self.process(id)?.fetchers.entry(leader).or_default().delays.forget(key);
+        Ok(())
     }
 
     /// Lets a replica make something of what its leader says. `None` if the disk refuses that: it is left out for a while.
@@ -477,9 +493,7 @@ impl World {
     /// The leader refused; the reason is mostly that one of the two does not know yet what the other knows.
     fn leave_out(&mut self, id: i32, leader: i32, key: Key) -> Run {
         let now = self.now;
-        let refused = &mut self.process(id)?.fetchers.entry(leader).or_default().refused;
-        let delay = refused.get(&key).map_or(BACKOFF_MS.0, |(_, delay)| (2 * delay).min(BACKOFF_MS.1));
-        refused.insert(key, (now + delay, delay));
+        self.process(id)?.fetchers.entry(leader).or_default().delays.put_off(key, now);
         Ok(())
     }
 
@@ -487,13 +501,12 @@ impl World {
     fn leave_out_full(&mut self, id: i32, leader: i32) -> Run {
         let now = self.now;
         let process = self.process(id)?;
-        let refused = process.fetchers.get(&leader).map(|fetcher| &fetcher.refused);
-        let until = |key: &Key| refused.and_then(|refused| refused.get(key)).map_or(0, |(until, _)| *until);
+        let is_left_out = |key: Key| process.fetchers.get(&leader).is_some_and(|it| it.delays.is_left_out(key, now));
         let follows = |replica: &Replica| replica.partition.fetch_position().is_some_and(|at| at.leader == leader);
         let stalled = process.directories.stalled_ids();
         let directory = |replica: &Replica| process.directories.at(replica.directory).and_then(|dir| dir.id);
         let is_full = |replica: &Replica| directory(replica).is_some_and(|id| stalled.contains(&id));
-        let full = process.replicas.iter().filter(|(key, r)| is_full(r) && follows(r) && until(key) <= now);
+        let full = process.replicas.iter().filter(|(key, r)| is_full(r) && follows(r) && !is_left_out(**key));
         let full: Vec<Key> = full.map(|(key, _)| *key).collect();
         full.into_iter().try_for_each(|key| self.leave_out(id, leader, key))
     }
@@ -593,23 +606,18 @@ impl World {
         let is_replica = process.image.partition(key.0, key.1).is_some_and(|p| p.replicas.contains(&request.broker));
         let Some(replica) = process.replicas.get_mut(&key) else { return Ok(Err(KafkaError::NotLeaderOrFollower)) };
         let view = replica.partition.view();
-        if let Err(error) = check_leader(&view, asked.leader_epoch) {
+        if let Err(error) = view.check_leader(asked.leader_epoch, true) {
             return Ok(Err(error));
         }
         if !is_replica {
             return Ok(Err(KafkaError::NotLeaderOrFollower));
         }
         let (log_start_offset, end) = (view.log.log_start_offset, view.log.log_end_offset);
-        let (mut records, mut parts_at) = (Bytes::new(), None);
-        if let Some(epoch) = asked.last_fetched_epoch {
-            match view.log.end_offset_for_epoch(epoch) {
-                None => return Ok(Err(KafkaError::OffsetOutOfRange)),
-                Some(_) if asked.fetch_offset < view.log.log_start_offset => {
-                    return Ok(Err(KafkaError::OffsetOutOfRange));
-                }
-                Some(end) => parts_at = (end.epoch < epoch || end.offset < asked.fetch_offset).then_some(end),
-            }
-        }
+        let mut records = Bytes::new();
+        let parts_at = match view.diverging(asked.last_fetched_epoch, asked.fetch_offset) {
+            Ok(parts_at) => parts_at,
+            Err(error) => return Ok(Err(error)),
+        };
         if parts_at.is_none() {
             match view.log.read(asked.fetch_offset, bytes_max, end, true) {
                 Ok(plan) => records = plan.read_all()?,
@@ -689,7 +697,7 @@ impl World {
             None => Err(KafkaError::NotLeaderOrFollower),
             Some(replica) => {
                 let view = replica.partition.view();
-                check_leader(&view, epoch).map(|()| (view.log.log_start_offset, view.log.log_end_offset))
+                view.check_leader(epoch, true).map(|()| (view.log.log_start_offset, view.log.log_end_offset))
             }
         };
         self.reply(id, from, token, Reply::LogRange(range));
@@ -795,15 +803,4 @@ pub fn code_of(failure: AppendFailure) -> Run<KafkaError> {
         AppendFailure::Log(AppendError::Storage(error)) => Err(error.into()),
         AppendFailure::Log(error) => Err(Stop::Violation(format!("an append fails: {error}"))),
     }
-}
-
-/// Whether a follower that believes in `epoch` may be answered.
-fn check_leader(view: &PartitionView, epoch: i32) -> Result<(), KafkaError> {
-    if epoch < view.leader_epoch {
-        return Err(KafkaError::FencedLeaderEpoch);
-    }
-    if epoch > view.leader_epoch {
-        return Err(KafkaError::UnknownLeaderEpoch);
-    }
-    if view.is_leader { Ok(()) } else { Err(KafkaError::NotLeaderOrFollower) }
 }

@@ -1,8 +1,8 @@
 //! Followers fetch from their leaders (`ReplicaFetcherManager`, `ReplicaFetcherThread`).
 //!
 //! Owner: the node. A task for each leader, on the data runtime (`num.replica.fetchers` of them), holds one connection and one
-//! fetch session. The metadata publisher says which replicas follow whom; what a follower makes of an answer is
-//! `ottla_core::partition`'s.
+//! fetch session. The metadata publisher says which replicas follow whom; what a follower makes of an answer, and
+//! when it asks again, is `ottla_core::partition`'s.
 //!
 //! Invariants
 //! - A replica is fetched by one task at a time: it is taken from the one before it is given to the next.
@@ -23,7 +23,8 @@ use crate::time::{self, Instant};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::changes::LocalReplicaChanges;
-use ottla_core::partition::{FetchPosition, Fetched, Follow};
+use ottla_core::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
+use ottla_core::partition::{FetchPosition, Fetched, Follow, FollowError};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -33,17 +34,12 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
-/// The first wait after something has failed again; each one after it is twice as long, up to `replica.fetch.backoff.ms`. A leader often
-/// hears of its election a moment later than its followers.
-const BACKOFF_MIN: Duration = Duration::from_millis(5);
 /// Until a sync that a follower waits for is asked for again.
 const FLUSH_PATIENCE: Duration = Duration::from_millis(50);
 /// How long a fetch is left alone once a replica has come that it does not name.
 const GRACE: Duration = Duration::from_millis(2);
 /// A leader that has not heard of its election after so long has other troubles.
-const PATIENCE: Duration = Duration::from_millis(100);
-/// A replica that is refused for so long is named in the log, and a fetcher names one no more often.
-const REFUSAL_LINE_INTERVAL: Duration = Duration::from_secs(10);
+const PATIENCE_MS: u64 = 100;
 
 /// Until a repair that the disk has refused begins again, with all its fetches.
 const REPAIR_BACKOFF: Duration = Duration::from_secs(30);
@@ -63,7 +59,8 @@ pub struct Fetchers {
     /// `inter.broker.listener.name`.
     listener: String,
     limits: Limits,
-    backoff_max: Duration,
+    /// `replica.fetch.backoff.ms`.
+    backoff_ms_max: u64,
     socket_timeout: Duration,
     runtime: Handle,
     metadata: Arc<MetadataCache>,
@@ -137,7 +134,7 @@ impl Fetchers {
                 bytes_max: int(keys::REPLICA_FETCH_RESPONSE_MAX_BYTES),
                 partition_bytes_max: int(keys::REPLICA_FETCH_MAX_BYTES),
             },
-            backoff_max: millis(keys::REPLICA_FETCH_BACKOFF_MS),
+            backoff_ms_max: u64::try_from(int(keys::REPLICA_FETCH_BACKOFF_MS)).unwrap_or(0),
             socket_timeout: millis(keys::REPLICA_SOCKET_TIMEOUT_MS),
             runtime,
             metadata,
@@ -252,11 +249,11 @@ impl Fetchers {
                 wanted: Arc::clone(&wanted),
                 replicas: BTreeMap::new(),
                 positions: BTreeMap::new(),
-                refused: BTreeMap::new(),
+                origin: Instant::now(),
+                delays: Delays::new(self.backoff_ms_max),
                 behind: BTreeSet::new(),
                 session: Session::default(),
-                backoff: Duration::ZERO,
-                warned: None,
+                backoff_ms: 0,
             };
             self.runtime.spawn(fetcher.run());
             wanted
@@ -279,15 +276,6 @@ impl State {
     }
 }
 
-/// A replica that the leader refused is left out for a while.
-#[derive(Clone, Copy, Debug)]
-struct Refusal {
-    since: Instant,
-    until: Instant,
-    /// The next time it is twice as long.
-    delay: Duration,
-}
-
 /// Fetches from one leader. Ends when it is replaced, or with its runtime; an idle one sleeps.
 struct Fetcher {
     shared: Arc<Fetchers>,
@@ -296,15 +284,14 @@ struct Fetcher {
     replicas: BTreeMap<Key, Arc<Replica>>,
     /// From where each is fetched next.
     positions: BTreeMap<Key, FetchPosition>,
-    /// Those that the leader refused, until it answers them without an error.
-    refused: BTreeMap<Key, Refusal>,
+    /// Where the clock of `delays` is zero.
+    origin: Instant,
+    delays: Delays<Key>,
     /// Those that lacked something of what the leader has committed when it answered last, or have no answer yet.
     behind: BTreeSet<Key>,
     session: Session,
     /// Until the next attempt, should this one fail.
-    backoff: Duration,
-    /// When a refusal was last logged as a warning.
-    warned: Option<Instant>,
+    backoff_ms: u64,
 }
 
 impl Fetcher {
@@ -336,8 +323,8 @@ impl Fetcher {
                     .await;
                 }
             }
-            let _ = time::timeout(self.backoff, self.wanted.has_changed()).await;
-            self.backoff = (2 * self.backoff).max(BACKOFF_MIN).min(self.shared.backoff_max);
+            let _ = time::timeout(Duration::from_millis(self.backoff_ms), self.wanted.has_changed()).await;
+            self.backoff_ms = next_backoff_ms(self.backoff_ms, self.shared.backoff_ms_max);
         }
     }
 
@@ -352,7 +339,7 @@ impl Fetcher {
     fn take_changes(&mut self) {
         let changes = std::mem::take(&mut *self.wanted.changes.lock());
         for (key, replica) in changes {
-            self.refused.remove(&key);
+            self.delays.forget(key);
             match replica {
                 Some(replica) => {
                     if !replica.view().log.lost.is_empty() {
@@ -379,10 +366,10 @@ impl Fetcher {
         {
             // Of an earlier leader's records, or from before a restart.
             replica.request_flush();
-            self.put_off(key);
+            self.delays.put_off(key, self.now_ms());
         }
         let position = self.replicas.get(&key).and_then(|replica| replica.fetch_position());
-        let is_left_out = self.refused.get(&key).is_some_and(|refusal| refusal.until > Instant::now());
+        let is_left_out = self.delays.is_left_out(key, self.now_ms());
         self.place(key, position.filter(|position| position.leader == self.leader && !is_left_out));
     }
 
@@ -398,9 +385,8 @@ impl Fetcher {
     /// Takes those in again that were left out long enough. Returns when the next one is to be; a fetch that waits is given up
     /// then, so one that is refused again and again does not count.
     fn readmit(&mut self) -> Option<Instant> {
-        let now = Instant::now();
-        let is_over = |(key, refusal): &(&Key, &Refusal)| refusal.until <= now && !self.positions.contains_key(key);
-        let over: Vec<Key> = self.refused.iter().filter(is_over).map(|(key, _)| *key).collect();
+        let now_ms = self.now_ms();
+        let over: Vec<Key> = self.delays.over(now_ms).filter(|key| !self.positions.contains_key(key)).collect();
         over.into_iter().for_each(|key| self.look(key));
         let directories = self.shared.replicas.directories();
         let stalled = directories.stalled_ids();
@@ -414,8 +400,7 @@ impl Fetcher {
             let waiting: Vec<Key> = self.positions.keys().filter(is_stalled).copied().collect();
             waiting.into_iter().for_each(|key| self.delay(key, KafkaError::KafkaStorageError));
         }
-        let soon = self.refused.values().filter(|refusal| refusal.until > now && refusal.delay <= PATIENCE);
-        soon.map(|refusal| refusal.until).min()
+        self.delays.next_end_ms(now_ms, PATIENCE_MS).map(|ms| self.origin + Duration::from_millis(ms))
     }
 
     /// What may be fetched now, unless that is everything (`shouldFollowerThrottle`).
@@ -429,7 +414,7 @@ impl Fetcher {
     }
 
     async fn fetch_on(&mut self, connection: &mut Connection) -> io::Result<()> {
-        let mut is_first = true;
+        let (mut is_first, backoff_max) = (true, Duration::from_millis(self.shared.backoff_ms_max));
         loop {
             self.take_changes();
             let next = self.readmit();
@@ -438,19 +423,19 @@ impl Fetcher {
                 if self.replicas.is_empty() {
                     return Ok(());
                 }
-                let at = next.unwrap_or_else(|| Instant::now() + self.shared.backoff_max);
+                let at = next.unwrap_or_else(|| Instant::now() + backoff_max);
                 let _ = time::timeout_at(at, wake).await;
                 continue;
             }
             let unthrottled = self.unthrottled();
             if unthrottled.as_ref().is_some_and(BTreeMap::is_empty) {
-                let _ = time::timeout(self.shared.backoff_max, self.wanted.has_changed()).await;
+                let _ = time::timeout(backoff_max, self.wanted.has_changed()).await;
                 continue;
             }
             let fetched = self.fetch_once(connection, unthrottled, next, is_first).await?;
             let Some(response) = fetched else { return Ok(()) };
             is_first = false;
-            self.backoff = Duration::ZERO;
+            self.backoff_ms = 0;
             if self.session.answered(&response) {
                 self.take_over(connection, response.partitions).await?;
             }
@@ -503,18 +488,10 @@ impl Fetcher {
                 continue;
             };
             let high_watermark = partition.high_watermark;
-            let error = KafkaError::from_code(partition.error);
-            if let (Some(error), Some(remote)) = (error, &self.shared.remote)
-                && (error == KafkaError::OffsetMovedToTieredStorage
-                    || error == KafkaError::OffsetOutOfRange && asked.fetch_offset == 0 && remote.skips_tiered())
-                && replica.settings().tiering.is_some()
-            {
-                Arc::clone(remote).begin(replica, asked);
-                self.delay(key, error);
-                continue;
-            }
+            let has_records = !partition.records.is_empty();
+            let error = KafkaError::from_code(partition.error).unwrap_or(KafkaError::UnknownServerError);
             let follow = match error {
-                Some(KafkaError::None) => {
+                KafkaError::None => {
                     let throttle = &self.shared.replicas.throttles().follower;
                     if throttle.covers(&replica) {
                         throttle.record(partition.records.len());
@@ -528,27 +505,13 @@ impl Fetcher {
                     self.shared.replicas.effects().metrics.replication_bytes_in.mark(fetched.records.len());
                     replica.on_fetched(&asked, &fetched)
                 }
-                Some(KafkaError::OffsetOutOfRange) => {
-                    let (topic, epoch, limit) = (&replica.topic, asked.leader_epoch, self.shared.socket_timeout);
-                    match fetch::log_range(connection, self.shared.node_id, topic, key.1, epoch, limit).await? {
-                        Ok((start, end)) => replica.on_out_of_range(&asked, start, end),
-                        Err(error) => {
-                            self.delay(key, error);
-                            continue;
-                        }
-                    }
-                }
-                Some(KafkaError::CorruptMessage) => {
-                    replica.on_leader_damaged(&asked, Some(partition.log_start_offset).filter(|end| *end >= 0))
-                }
-                error => {
-                    self.delay(key, error.unwrap_or(KafkaError::UnknownServerError));
-                    continue;
-                }
+                error => match self.remedy(connection, &replica, &asked, error, partition.log_start_offset).await? {
+                    Some(follow) => follow,
+                    None => continue,
+                },
             };
             match follow {
                 Ok(Follow::On) => {
-                    self.refused.remove(&key);
                     // As in Kafka, where an append syncs itself.
                     while let Some(flushed) = replica.flushing() {
                         if time::timeout(FLUSH_PATIENCE, flushed).await.is_err() {
@@ -556,16 +519,22 @@ impl Fetcher {
                             replica.request_flush();
                         }
                     }
-                    self.look(key);
+                    let position = replica.fetch_position();
+                    match Obstacle::after_news(&asked, position).filter(|_| has_records) {
+                        Some(obstacle) => self.leave_out(key, obstacle),
+                        None => {
+                            self.delays.forget(key);
+                            self.place(key, position.filter(|position| position.leader == self.leader));
+                        }
+                    }
                     if self.positions.get(&key).is_some_and(|position| position.fetch_offset >= high_watermark) {
                         self.behind.remove(&key);
                     } else {
                         self.behind.insert(key);
                     }
                 }
-                Ok(Follow::Wait) => {
-                    self.delay(key, error.filter(|it| *it != KafkaError::None).unwrap_or(KafkaError::OffsetOutOfRange));
-                }
+                Ok(Follow::Wait) if error == KafkaError::None => self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset)),
+Ok(Follow::Wait) => self.delay(key, error),
                 Ok(Follow::Repair) => {
                     self.look(key);
                     self.shared.runtime.spawn(Arc::clone(&self.shared).repair(replica, asked));
@@ -581,7 +550,7 @@ impl Fetcher {
             let (keys, cuts): (Vec<Key>, Vec<_>) = cuts.into_iter().unzip();
             let replicas = Arc::clone(&self.shared.replicas);
             if tokio::task::spawn_blocking(move || replicas.truncate(&cuts)).await.map_err(io::Error::other)? {
-                keys.into_iter().for_each(|key| self.look(key));
+                keys.into_iter().for_each(|key| self.look_after_cut(key));
             } else {
                 keys.into_iter().for_each(|key| self.delay(key, KafkaError::KafkaStorageError));
             }
@@ -589,27 +558,67 @@ impl Fetcher {
         Ok(())
     }
 
-    /// The leader refused; the reason is mostly that one of the two does not know yet what the other knows.
+    /// Acts on the leader's error for a replica. `None` if the replica is left out for now.
+    async fn remedy(
+        &mut self,
+        connection: &mut Connection,
+        replica: &Arc<Replica>,
+        asked: &FetchPosition,
+        mut error: KafkaError,
+        log_start_offset: i64,
+    ) -> io::Result<Option<Result<Follow, FollowError>>> {
+        let key = (replica.topic_id, replica.index);
+        let remote = self.shared.remote.clone().filter(|_| replica.settings().tiering.is_some());
+        let records = match &remote {
+            None => RemoteRecords::None,
+            Some(remote) if remote.skips_tiered() => RemoteRecords::SkipAll,
+            Some(_) => RemoteRecords::SkipMoved,
+        };
+        match (Remedy::of(error, asked, records), remote) {
+            (Remedy::AskLogRange, _) => {
+                let (topic, epoch, limit) = (&replica.topic, asked.leader_epoch, self.shared.socket_timeout);
+                match fetch::log_range(connection, self.shared.node_id, topic, key.1, epoch, limit).await? {
+                    Ok((start, end)) => return Ok(Some(replica.on_out_of_range(asked, start, end))),
+                    Err(refusal) => error = refusal,
+                }
+            }
+            (Remedy::PassDamage, _) => {
+                // With this error, the field says where the leader's log goes on.
+                return Ok(Some(replica.on_leader_damaged(asked, Some(log_start_offset).filter(|end| *end >= 0))));
+            }
+            (Remedy::StartBehindRemote, Some(remote)) => remote.begin(Arc::clone(replica), *asked),
+            (Remedy::StartBehindRemote | Remedy::Wait, _) => {}
+        }
+        self.delay(key, error);
+        Ok(None)
+    }
+
+    fn look_after_cut(&mut self, key: Key) {
+        let position = self.replicas.get(&key).and_then(|replica| replica.fetch_position());
+        match self.positions.get(&key).and_then(|asked| Obstacle::after_news(asked, position)) {
+            Some(obstacle) => self.leave_out(key, obstacle),
+            None => self.look(key),
+        }
+    }
+
     fn delay(&mut self, key: Key, error: KafkaError) {
-        tracing::debug!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is refused: {}", self.shared.node_id, self.leader, key.0, key.1, error.name());
-        let has_lasted = |since: Instant| since.elapsed() >= REFUSAL_LINE_INTERVAL;
-        if self.refused.get(&key).is_some_and(|refusal| has_lasted(refusal.since))
-            && self.warned.is_none_or(has_lasted)
+        self.leave_out(key, Obstacle::Error(error));
+    }
+
+    fn leave_out(&mut self, key: Key, obstacle: Obstacle) {
+        tracing::debug!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is refused: {obstacle}", self.shared.node_id, self.leader, key.0, key.1);
+        let now_ms = self.now_ms();
+        if self.delays.take_warning(key, now_ms)
             && let Some(replica) = self.replicas.get(&key)
         {
-            self.warned = Some(Instant::now());
-            tracing::warn!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is not replicated because of {} (partitions that wait: {})", self.shared.node_id, self.leader, replica.topic, key.1, error.name(), self.refused.len());
+            tracing::warn!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is not replicated because of {obstacle} (partitions that wait: {})", self.shared.node_id, self.leader, replica.topic, key.1, self.delays.count());
         }
-        self.put_off(key);
+        self.delays.put_off(key, now_ms);
         self.place(key, None);
     }
 
-    /// Leaves a replica out for a while, each time for longer.
-    fn put_off(&mut self, key: Key) {
-        let (before, now) = (self.refused.get(&key), Instant::now());
-        let delay = before.map_or(BACKOFF_MIN, |before| (2 * before.delay).min(self.shared.backoff_max));
-        self.refused
-            .insert(key, Refusal { since: before.map_or(now, |before| before.since), until: now + delay, delay });
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 

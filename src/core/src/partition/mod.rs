@@ -12,7 +12,8 @@
 //!   append, before the high watermark moves.
 //!
 //! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`] (what
-//! a follower makes of its leader's answers), `repair` (of lost offsets), [`report`] (for the controller), [`peers`], `invariants`.
+//! a follower makes of its leader's answers), [`fetcher`] (when it asks again), `repair` (of lost offsets), [`report`]
+//! (for the controller), `serving` (what a reader is checked for), [`peers`], `invariants`.
 //!
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
 
@@ -29,6 +30,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use thiserror::Error;
 
+pub mod fetcher;
 pub mod follower;
 #[cfg(test)]
 mod handover_tests;
@@ -42,6 +44,7 @@ mod repair_tests;
 mod replication_tests;
 pub mod report;
 mod restore;
+mod serving;
 #[cfg(test)]
 mod tests;
 

@@ -2,6 +2,7 @@
 //!
 //! - A consumer gets the committed bytes without a gap, or an error from a harmed replica. A process that has checked or written
 //!   bytes may serve them after they have rotted, until its background pass finds that.
+//! - No follower spins on an answer that it cannot use.
 //! - In the end no replica lacks anything, by its own account and by its files.
 
 use super::super::network::Key;
@@ -13,6 +14,9 @@ use crate::sim::model::{Batch, read_error};
 use ottla_base::storage::SimStorage;
 use ottla_core::log::ReadError;
 use ottla_record::batch::BatchHeader;
+
+/// More answers without progress than this, within a second, are a spin.
+const FRUITLESS_MAX: usize = 40;
 
 impl World {
     /// One fetch of a consumer, from anywhere in any replica.
@@ -57,6 +61,15 @@ impl World {
             }
             Err(error) => Err(read_error(error)),
         }
+    }
+
+    /// A follower has had an answer that did not move it.
+    pub fn check_pace(&mut self, id: i32, key: Key) -> Run {
+        let (now, times) = (self.now, self.damage.fruitless.entry((id, key)).or_default());
+        times.retain(|at| at + 1_000 > now);
+        times.push(now);
+        ensure!(times.len() <= FRUITLESS_MAX, "{id} spins on what it fetches of {key:?}");
+        Ok(())
     }
 
     /// A harmed replica that is not whole yet.

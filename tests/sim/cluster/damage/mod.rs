@@ -14,7 +14,7 @@ use super::world::{HEALING_MS, World};
 use super::{Run, Topic};
 use harm::Harm;
 use ottla_core::partition::Acks;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// `retention.ms`. Nothing gets so old, except by a wrong clock.
 pub const RETENTION_MS: i64 = 7 * 86_400_000;
@@ -58,6 +58,8 @@ pub struct Damage {
     harmed: BTreeSet<(i32, Key)>,
     /// Those whose bytes changed under a process, which may have checked them before.
     rotten: BTreeSet<(i32, Key)>,
+    /// When each replica has lately had an answer that did not move it.
+    fruitless: BTreeMap<(i32, Key), Vec<u64>>,
     /// Machines that do not start.
     kept_down: BTreeSet<i32>,
 }

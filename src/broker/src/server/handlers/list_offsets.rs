@@ -19,7 +19,7 @@ use crate::time::Instant;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::TimestampAndOffset;
-use ottla_core::partition::{PartitionView, ReadBound};
+use ottla_core::partition::{ReadBound};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use ottla_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
@@ -38,7 +38,6 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 const DEBUGGING_REPLICA: i32 = -2;
 /// The client does not know the epoch. Any other value is compared, negative or not.
-const NO_EPOCH: i32 = -1;
 const CONSUMER: i32 = -1;
 
 async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
@@ -146,7 +145,7 @@ fn look_up(
     let replica = node.find_replica(topic, asked.partition_index)?;
     let view = replica.view();
     let only_from_leader = request.replica_id != DEBUGGING_REPLICA;
-    check_leader(&view, asked.current_leader_epoch, only_from_leader)?;
+    view.check_leader(asked.current_leader_epoch, only_from_leader)?;
     let bound = match (request.replica_id, request.isolation_level) {
         (CONSUMER, 1) => ReadBound::LastStableOffset,
         (CONSUMER, _) => ReadBound::HighWatermark,
@@ -194,24 +193,4 @@ fn look_up(
         errors::read(&error)
     });
     shown.of(found?)
-}
-
-/// Whether the replica may answer, and whether the client knows its leader epoch (`Partition.localLogWithEpochOrThrow`).
-pub(super) fn check_leader(
-    view: &PartitionView,
-    current_leader_epoch: i32,
-    only_from_leader: bool,
-) -> Result<(), KafkaError> {
-    if current_leader_epoch != NO_EPOCH {
-        if current_leader_epoch < view.leader_epoch {
-            return Err(KafkaError::FencedLeaderEpoch);
-        }
-        if current_leader_epoch > view.leader_epoch {
-            return Err(KafkaError::UnknownLeaderEpoch);
-        }
-    }
-    if only_from_leader && !view.is_leader {
-        return Err(KafkaError::NotLeaderOrFollower);
-    }
-    Ok(())
 }

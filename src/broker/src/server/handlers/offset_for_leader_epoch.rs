@@ -6,7 +6,6 @@
 //! Versions
 //! - 3: replica id. 4: flexible.
 
-use super::list_offsets::check_leader;
 use super::{topic_name, typed_api};
 use crate::server::context::RequestContext;
 use ottla_core::acl::{Operation, Resource};
@@ -32,7 +31,7 @@ async fn handle(context: RequestContext, request: OffsetForLeaderEpochRequest) -
             let found =
                 allowed.and_then(|()| context.node().find_replica(&topic.topic, asked.partition)).and_then(|replica| {
                     let view = replica.view();
-                    check_leader(&view, asked.current_leader_epoch, true)?;
+                    view.check_leader(asked.current_leader_epoch, true)?;
                     Ok(view.log.end_offset_for_epoch(asked.leader_epoch))
                 });
             match found {

@@ -8,7 +8,6 @@ use super::{Opened, Params, served};
 use crate::remote::Source;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
-use crate::server::handlers::list_offsets::check_leader;
 use crate::server::tap::Met;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::ids::ZERO_UUID;
@@ -233,7 +232,7 @@ fn read_one(
     if context.node().replicas.directories().is_out_of_service(replica) {
         return Err(KafkaError::KafkaStorageError);
     }
-    check_leader(&view, asked.current_leader_epoch.unwrap_or(-1), from_follower || params.version < 11)?;
+    view.check_leader(asked.current_leader_epoch.unwrap_or(-1), from_follower || params.version < 11)?;
     if !view.is_leader && params.replica_id == -1 && view.leader_epoch < 0 {
         return Err(KafkaError::NotLeaderOrFollower);
     }
@@ -244,10 +243,8 @@ fn read_one(
     out.log_start_offset = view.log.log_start_offset;
     let bound = view.bound(params.bound);
     let mut found = Found::Other;
-    if let Some(epoch) = asked.last_fetched_epoch
-        && let Some(end) = diverging(&view, epoch, asked.fetch_offset)?
-    {
-        out.diverging_epoch = Some(end);
+    if let Some(end) = view.diverging(asked.last_fetched_epoch, asked.fetch_offset)? {
+        out.diverging_epoch = Some((end.epoch, end.offset));
     } else if from_follower && view.log.is_remote(asked.fetch_offset) {
         (out.error, out.high_watermark) = (KafkaError::OffsetMovedToTieredStorage.code(), view.log.high_watermark);
         return Ok((out, found));
@@ -365,17 +362,6 @@ fn near_replica(
         return None;
     }
     replica.with_partition(|partition, _| partition.readable_at(offset)).into_iter().find(is_near)
-}
-
-/// Where the reader's log parts from ours, if it does (KIP-595): our end of the epoch that its last record is of.
-fn diverging(view: &PartitionView, epoch: i32, fetch_offset: i64) -> Result<Option<(i32, i64)>, KafkaError> {
-    match view.log.end_offset_for_epoch(epoch) {
-        // The reader is ahead of every epoch that is known here.
-        None => Err(KafkaError::OffsetOutOfRange),
-        Some(_) if fetch_offset < view.log.log_start_offset => Err(KafkaError::OffsetOutOfRange),
-        Some(end) if end.epoch < epoch || end.offset < fetch_offset => Ok(Some((end.epoch, end.offset))),
-        Some(_) => Ok(None),
-    }
 }
 
 fn failed(
