@@ -101,6 +101,18 @@ pub enum Bug {
 
     /// A follower asks again at once for records that it cannot append.
     RetriesAtOnce,
+    /// Brokers report no logs, so the last replica that was in sync leads, however short its log.
+    LogsUnreported,
+    /// A log that ends before its checkpoints is not reported as lost.
+    ShortLogUntold,
+    /// A log forgets the offsets that it has found lost when it was opened.
+    LossForgotten,
+    /// A follower deletes segments by its own clock.
+    FollowerExpires,
+    /// A leader does not report its lost offsets, and so never hands over.
+    DamagedLeaderStays,
+    /// A follower cuts off committed records on its leader's word.
+    FollowerGivesWay,
 }
 
 impl Bug {
@@ -160,7 +172,15 @@ impl Bug {
     ];
 
     /// The same, with seeds of damage.
-    pub const OF_DAMAGE: [(Bug, u64); 1] = [(Bug::RetriesAtOnce, 0)];
+    pub const OF_DAMAGE: [(Bug, u64); 7] = [
+        (Bug::RetriesAtOnce, 0),
+        (Bug::LogsUnreported, 0),
+        (Bug::ShortLogUntold, 0),
+        (Bug::LossForgotten, 0),
+        (Bug::FollowerExpires, 0),
+        (Bug::DamagedLeaderStays, 0),
+        (Bug::FollowerGivesWay, 0),
+    ];
 
     /// By its name, as `scripts/sim --bug` takes it.
     pub fn from_name(name: &str) -> Option<Bug> {

@@ -4,7 +4,6 @@ use super::bugs::Bug;
 use super::network::Key;
 use super::world::World;
 use super::{Run, Stop, ensure};
-use crate::sim::model::read_error;
 use ottla_base::clock::Now;
 use ottla_core::log::cleaner::{Candidate, CleanError, CleanerConfig, Cleaning};
 use ottla_core::log_manager::Checkpoint;
@@ -71,6 +70,7 @@ impl World {
                     return Ok(());
                 }
                 Err(CleanError::Aborted) => return Ok(()),
+                Err(CleanError::Uncleanable(_)) if self.damage.is_harmed(id, key) => return Ok(()),
                 Err(error) => return Err(Stop::from(error)),
             }
         }
@@ -90,10 +90,11 @@ impl World {
         if bug == Some(Bug::OpenTransactionCleaned) {
             seen.last_stable_offset = seen.high_watermark;
         }
-        let candidate = Candidate::of(&seen, log.config(), replica.cleaned_to, now.wall_ms).map_err(read_error)?;
-        if candidate.cleanable_bytes == 0 {
+        let candidate = Candidate::of(&seen, log.config(), replica.cleaned_to, now.wall_ms);
+        let candidate = self.unless_damaged(id, key, candidate)?.filter(|candidate| candidate.cleanable_bytes > 0);
+        let (Some(candidate), Some(replica)) = (candidate, self.process(id)?.replicas.get_mut(&key)) else {
             return Ok(None);
-        }
-        Ok(log.begin_cleaning(candidate, CleanerConfig::default(), seed, now)?)
+        };
+        Ok(replica.partition.log_mut().begin_cleaning(candidate, CleanerConfig::default(), seed, now)?)
     }
 }

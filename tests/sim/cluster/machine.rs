@@ -400,7 +400,10 @@ impl World {
         process.asked = number;
         let request = match question {
             Question::Register => self.registration(id)?,
-            Question::Heartbeat(heartbeat) => Request::BrokerHeartbeat(heartbeat),
+            Question::Heartbeat(mut heartbeat) => {
+                heartbeat.log_reports.take_if(|_| self.bug == Some(Bug::LogsUnreported));
+                Request::BrokerHeartbeat(heartbeat)
+            }
         };
         let until = self.now + within_ms;
         self.try_asking(id, Ask { wish: Wish::Live(number), request, until })?;
@@ -485,7 +488,11 @@ impl World {
     }
 
     pub fn apply_retention(&mut self, id: i32, key: Key) -> Run {
+        let is_heedless = self.bug == Some(Bug::FollowerExpires);
         let deleted = self.with(id, key, |partition, now| {
+            if is_heedless {
+                partition.log_mut().delete_old_segments(now)?;
+            }
             partition.delete_old_segments(now)?;
             Ok((Vec::new(), ()))
         });

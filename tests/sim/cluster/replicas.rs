@@ -235,9 +235,13 @@ impl World {
             }
         };
         log.set_config(config);
+        let bug = self.bug;
+        if bug == Some(Bug::LossForgotten) {
+            log.forget_lost(0..i64::MAX);
+        }
         let process = self.process(id)?;
         process.failed.remove(&key);
-        if change.partition.replicas.len() > 1 && known.is_cut_short(&log) {
+        if change.partition.replicas.len() > 1 && known.is_cut_short(&log) && bug != Some(Bug::ShortLogUntold) {
             known.was_missing = true;
             process.made_anew.found_cut_short(name.clone());
         }
@@ -249,7 +253,8 @@ impl World {
         let min_isr = min_isr(image, &name.0);
         let peers = process.peers.clone();
         let mut partition = Partition::new(change.topic_id, id, log, min_isr, peers);
-        partition.allow_unclean_election(TOPICS.iter().any(|topic| topic.name == name.0 && topic.may_be_unclean));
+        let may_be_unclean = TOPICS.iter().any(|topic| topic.name == name.0 && topic.may_be_unclean);
+        partition.allow_unclean_election(may_be_unclean || bug == Some(Bug::FollowerGivesWay));
         process.replicas.insert(key, Replica::new(name, known.directory, partition));
         let at = change.partition.replicas.iter().position(|replica| *replica == id);
         let is_told = at.and_then(|at| change.partition.directories.get(at)) == Some(&directory);

@@ -148,7 +148,8 @@ impl World {
                 LogEffect::DeleteFiles { paths, due_mono_ms } => process.deletions.push((due_mono_ms, paths)),
             }
         }
-        let report = replica.partition.report();
+        let is_mute = bug == Some(Bug::DamagedLeaderStays) && replica.partition.is_leader();
+        let report = replica.partition.report().filter(|_| !is_mute);
         let has_news = std::mem::replace(&mut replica.reported, report.clone()) != report;
         if has_news {
             process.life.log_is(key, report);
@@ -420,8 +421,12 @@ impl World {
         let followed = if is_full {
             None
         } else {
-            let followed = self.with(id, key, |partition, now| Ok((Vec::new(), act(partition, now)?)));
-            self.unless_refused(id, key, followed)?
+            let is_rotten = self.damage.is_rotten(leader, key);
+            let followed = self.with(id, key, |partition, now| match act(partition, now) {
+                Err(error @ FollowError::Append(_)) if is_rotten && error.storage().is_none() => Ok((Vec::new(), None)),
+                followed => Ok((Vec::new(), Some(followed?))),
+            });
+            self.unless_refused(id, key, followed)?.flatten()
         };
         if followed.is_none() {
             self.leave_out(id, leader, key)?;

@@ -64,7 +64,10 @@ impl World {
             let plan = log.read(offset, 4_096, log.log_end_offset, true);
             let Some(plan) = self.unless_damaged(id, key, plan)? else { return Ok(()) };
             let portion = plan.read_all()?;
-            loading.replay(&portion, now).map_err(|error| Stop::Violation(error.to_string()))?;
+            match loading.replay(&portion, now) {
+                Err(_) if self.damage.is_rotten(id, key) => return Ok(()),
+                replayed => replayed.map_err(|error| Stop::Violation(error.to_string()))?,
+            };
         }
         *S::of(self.process(id)?) = Some(Coordinator { key, shard: loading.into_shard(), loaded_at, wakes_at: 0 });
         Ok(())

@@ -623,7 +623,7 @@ impl World {
     /// A replica leads, in service: it was elected, and has everything that was ever committed.
     pub fn check_leader(&mut self, id: i32, key: Key) -> Run {
         let _unhindered = self.machine(id).unhindered();
-        let is_harmed = self.damage.is_harmed(id, key);
+        let (is_harmed, is_unaware) = (self.damage.is_harmed(id, key), self.damage.is_unaware(id, key));
         let World { machines, truth, .. } = self;
         let machine = &mut machines[id as usize - 1];
         let Some(process) = &mut machine.process else { return Ok(()) };
@@ -649,7 +649,7 @@ impl World {
             committed.begin(id, held, start, end, before)?;
         }
         ensure!(
-            end >= committed.end,
+            end >= committed.end || is_unaware,
             "{id} leads {} in epoch {} up to {end}, committed is everything below {}",
             committed.topic,
             view.leader_epoch,

@@ -533,8 +533,10 @@ impl Fetcher {
                         self.behind.insert(key);
                     }
                 }
-                Ok(Follow::Wait) if error == KafkaError::None => self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset)),
-Ok(Follow::Wait) => self.delay(key, error),
+                Ok(Follow::Wait) if error == KafkaError::None => {
+                    self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset))
+                }
+                Ok(Follow::Wait) => self.delay(key, error),
                 Ok(Follow::Repair) => {
                     self.look(key);
                     self.shared.runtime.spawn(Arc::clone(&self.shared).repair(replica, asked));

@@ -4,12 +4,14 @@
 
 use super::super::machine::LOG_DIR;
 use super::super::network::Key;
+use super::super::replicas::min_isr;
 use super::super::world::World;
 use super::super::{Load, Run};
 use super::RETENTION_MS;
 use super::files::{self, SegmentFile};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_core::log_dirs::checkpoints::{self, RECOVERY_POINT, REPLICATION_OFFSET};
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::Path;
@@ -35,6 +37,8 @@ pub enum Harm {
     FlippedBit,
     ZeroedPage,
     LostAbortIndexes,
+    /// The end of a log goes together with everything that tells of it. Only its followers can notice.
+    CutWithoutTrace,
     /// A bit flips under a running process.
     Rot,
     ClockAhead,
@@ -66,6 +70,7 @@ impl World {
             Harm::ClockAhead => return self.expire_by_wrong_clock(id),
             Harm::HungDisk => self.hang_disk(id),
             Harm::NewDisk | Harm::RestoredDisk if !self.may_lose_writes(id) => {}
+            Harm::CutWithoutTrace => self.truth.held_by(id).into_iter().try_for_each(|key| self.cut_log(id, key))?,
             Harm::NewDisk => self.replace_disk(id)?,
             Harm::RestoredDisk => self.restore_disk(id)?,
             _ => {
@@ -221,6 +226,35 @@ impl World {
         }
         self.count_as_harmed(id, key);
         self.did(id, what, &segment.path);
+        Ok(())
+    }
+
+    /// Leaves the oldest records, if each of the other replicas knows that more is committed and the partition needs one of them.
+    fn cut_log(&mut self, id: i32, key: Key) -> Run {
+        let (disk, log_dir) = (self.machine(id).disk.clone(), Path::new(LOG_DIR));
+        let committed = &self.truth.partitions[&key];
+        let name = (committed.topic.clone(), key.1);
+        let paths = files::paths(&disk, &name.0, "");
+        let base_of = |path: &Path| path.file_stem()?.to_str()?.parse::<i64>().ok();
+        let mut bases = files::paths(&disk, &name.0, ".log").into_iter().filter_map(|path| base_of(&path));
+        let Some(end) = bases.find(|base| *base > committed.deleted_to) else { return Ok(()) };
+        let knows_more = |other: &i32| {
+            let marks = checkpoints::read(&self.machines[*other as usize - 1].disk, log_dir, REPLICATION_OFFSET);
+            !self.damage.is_harmed(*other, key) && marks.is_ok_and(|marks| marks.get(&name).is_some_and(|at| *at > end))
+        };
+        let are_all_wary = committed.registration.replicas.iter().filter(|other| **other != id).all(knows_more);
+        if !are_all_wary || min_isr(self.truth.image(), &name.0) < 2 || !self.is_whole_elsewhere(id, key) {
+            return Ok(());
+        }
+        for path in paths.iter().filter(|path| base_of(path).is_some_and(|base| base >= end)) {
+            disk.remove_file(path)?;
+        }
+        for checkpoint in [RECOVERY_POINT, REPLICATION_OFFSET] {
+            checkpoints::retain(&disk, log_dir, checkpoint, |of| *of != name)?;
+        }
+        self.count_as_harmed(id, key);
+        self.damage.unaware.insert((id, key));
+        self.did(id, "log cut without a trace", &files::dir_of_topic(&name.0));
         Ok(())
     }
 

@@ -44,6 +44,7 @@ pub const EVERYTHING: &[&str] = &[
     "healed",
     "last segment lost",
     "middle segment lost",
+    "log cut without a trace",
     "page zeroed",
     "partition directory lost",
     "segment emptied",
@@ -58,6 +59,8 @@ pub struct Damage {
     harmed: BTreeSet<(i32, Key)>,
     /// Those whose bytes changed under a process, which may have checked them before.
     rotten: BTreeSet<(i32, Key)>,
+    /// Those that have lost their end and cannot know it. They may lead, as long as nobody follows them.
+    unaware: BTreeSet<(i32, Key)>,
     /// When each replica has lately had an answer that did not move it.
     fruitless: BTreeMap<(i32, Key), Vec<u64>>,
     /// Machines that do not start.
@@ -71,6 +74,10 @@ impl Damage {
 
     pub fn is_rotten(&self, id: i32, key: Key) -> bool {
         self.rotten.contains(&(id, key))
+    }
+
+    pub fn is_unaware(&self, id: i32, key: Key) -> bool {
+        self.unaware.contains(&(id, key))
     }
 
     pub fn keeps_down(&self, id: i32) -> bool {
@@ -101,14 +108,18 @@ impl World {
         self.run_for(600, 600)?;
 
         let count = if self.rng.one_in(3) { 1 } else { 2 };
-        let victims: Vec<(i32, Harm)> = brokers[..count].iter().map(|id| (*id, self.any_harm())).collect();
-        let stops_all = self.rng.one_in(2);
+        let mut victims: Vec<(i32, Harm)> = brokers[..count].iter().map(|id| (*id, self.any_harm())).collect();
+        let (mut stops_all, mut cleanly_in) = (self.rng.one_in(2), [1, 2, u64::MAX][self.rng.below(3) as usize]);
+        if self.rng.one_in(10) {
+            // Only after clean stops does a replica lead without a look at the others' logs.
+            (victims, stops_all, cleanly_in) = (vec![(brokers[0], Harm::CutWithoutTrace)], true, 1);
+        }
         let mut stopped = self.shuffled_brokers();
         stopped.retain(|id| {
             let harm = victims.iter().find(|(victim, _)| victim == id).map(|(_, harm)| harm);
             harm.map_or(stops_all, |harm| harm.needs_stop())
         });
-        self.stop_all(&stopped)?;
+        self.stop_all(&stopped, cleanly_in)?;
         for (id, harm) in victims {
             self.harm(id, harm)?;
         }
@@ -132,9 +143,9 @@ impl World {
         Ok(())
     }
 
-    /// Stops machines in this order, at once or with pauses, and keeps them down.
-    fn stop_all(&mut self, ids: &[i32]) -> Run {
-        let (is_at_once, cleanly_in) = (self.rng.one_in(2), [1, 2, u64::MAX][self.rng.below(3) as usize]);
+    /// Stops machines in this order, at once or with pauses, and keeps them down. One of `cleanly_in` stops is clean.
+    fn stop_all(&mut self, ids: &[i32], cleanly_in: u64) -> Run {
+        let is_at_once = self.rng.one_in(2);
         for &id in ids {
             self.damage.kept_down.insert(id);
             if self.rng.one_in(cleanly_in) {

@@ -19,7 +19,7 @@ use crate::time::Instant;
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_core::log::TimestampAndOffset;
-use ottla_core::partition::{ReadBound};
+use ottla_core::partition::ReadBound;
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use ottla_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
