@@ -879,6 +879,13 @@ fn a_node_does_not_start_without_its_metadata_or_without_any_log_directory() {
 
 #[test]
 fn who_asks_for_a_damaged_batch_is_told_and_nobody_else_notices() {
+    // Its length, its leader epoch, and a value.
+    for place in [8, 12, 500] {
+        damage_the_second_batch_at(place);
+    }
+}
+
+fn damage_the_second_batch_at(place: usize) {
     const CORRUPT_MESSAGE: i16 = 2;
     let mut world = World::new();
     let mut client = world.connect();
@@ -894,9 +901,8 @@ fn who_asks_for_a_damaged_batch_is_told_and_nobody_else_notices() {
     let (dir, log) = world.place(&topic, 0);
     let segment = log.join("00000000000000000000.log");
     let mut bytes = std::fs::read(&segment).unwrap();
-    // The length of the second one.
-    let second = bytes.len() / 4 + 8;
-    bytes[second..second + 4].fill(0xff);
+    let second = bytes.len() / 4 + place;
+    bytes[second..second + 4].fill(0x7f);
     std::fs::write(&segment, bytes).unwrap();
     for life in 0..2 {
         world.start(&[]);

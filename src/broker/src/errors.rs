@@ -49,7 +49,7 @@ pub fn read(error: &ReadError) -> KafkaError {
         ReadError::OutOfRange { .. } => KafkaError::OffsetOutOfRange,
         ReadError::Remote(_) => KafkaError::OffsetMovedToTieredStorage,
         ReadError::Storage(_) => KafkaError::KafkaStorageError,
-        ReadError::Corrupt { .. } => KafkaError::CorruptMessage,
+        ReadError::Corrupt { .. } | ReadError::Lost { .. } => KafkaError::CorruptMessage,
     }
 }
 

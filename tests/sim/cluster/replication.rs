@@ -628,7 +628,7 @@ impl World {
                 Ok(plan) => records = plan.read_all()?,
                 Err(ReadError::OutOfRange { .. }) => return Ok(Err(KafkaError::OffsetOutOfRange)),
                 Err(error) => {
-                    let is_corrupt = matches!(error, ReadError::Corrupt { .. });
+                    let is_corrupt = matches!(error, ReadError::Corrupt { .. } | ReadError::Lost { .. });
                     let read = self.unless_damaged(id, key, Err::<(), _>(error));
                     self.unless_refused(id, key, read)?;
                     return Ok(Err(if is_corrupt {

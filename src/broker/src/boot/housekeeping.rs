@@ -43,7 +43,10 @@ pub async fn run(node: Arc<Node>) {
     let initial = millis(logs.initial_task_delay_ms);
     let expiry_check = millis(logs.producer_id_expiration_check_interval_ms);
     tokio::join!(
-        every(initial, millis(logs.retention_check_interval_ms), &node, |node| node.replicas.enforce_retention()),
+        every(initial, millis(logs.retention_check_interval_ms), &node, |node| {
+            node.replicas.enforce_retention();
+            node.replicas.scrub_if_due();
+        }),
         every(expiry_check, expiry_check, &node, |node| node.replicas.remove_expired_producers()),
         flushes(millis(logs.flush_scheduler_interval_ms), &node),
         after_writes(millis(logs.recovery_point_checkpoint_interval_ms), &node, |node| {

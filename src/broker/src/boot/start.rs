@@ -301,6 +301,7 @@ fn spawn_background_tasks(
     control.spawn(crate::replica::cleaner::run(Arc::clone(&node.replicas)));
     control.spawn(crate::replica::moves::run(Arc::clone(&node.replicas)));
     data.spawn(crate::replica::log_starts::run(Arc::clone(node)));
+    control.spawn(crate::replica::scrub::run(Arc::clone(&node.replicas)));
     control.spawn(housekeeping::probes(Arc::clone(node), wired.notices.clone()));
     control.spawn(housekeeping::watch_metadata_disk(Arc::clone(node), wired.metadata_source.is_disk_full()));
     control.spawn(crate::replica::isr::run(node.id, Arc::clone(&node.replicas), Arc::clone(&node.controller)));

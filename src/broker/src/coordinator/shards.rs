@@ -671,12 +671,12 @@ impl<K: Kind> Shards<K> {
             Err(error) => {
                 let passes = error.passes();
                 let unread = match error {
-                    LoadError::Read(offset, error) => Some((offset, error)),
-                    LoadError::Batch(offset, _) => replica.view().log.verify(offset).err().map(|error| (offset, error)),
+                    LoadError::Read(_, error) => Some(error),
+                    LoadError::Batch(offset, _) => replica.view().log.verify(offset).err(),
                     LoadError::Record(..) => None,
                 };
-                if let Some((offset, error)) = unread {
-                    replica.report_read(offset, error);
+                if let Some(error) = unread {
+                    replica.report_read(error);
                 }
                 if !passes {
                     return self.serve(replica, number, None);

@@ -65,11 +65,14 @@ impl RemoteLogManager {
         let key =
             SegmentKey { topic: Arc::clone(&replica.topic), topic_id: replica.topic_id, partition: replica.index, id };
         let (node_id, wall_ms) = (self.node_id, self.clock.now().wall_ms);
-        // Indexes are read.
+        let (replicas, replica) = (Arc::clone(&self.replicas), Arc::clone(replica));
+        // Indexes are read, and old records are checked.
         let find = move || {
             let next = TieredLog { log: &view.log, remote: &remote }.next_copy(&config, wall_ms)?;
             let Some(local) = next.filter(|_| view.is_leader) else { return Ok(None) };
-            let data = view.log.data_of(&local)?;
+            let data = view.log.data_of(&local);
+            replicas.note_findings(&replica);
+            let data = data?;
             let content = (local.max_timestamp()?, data.txn_index.is_empty());
             let segment = RemoteSegment::starting(key, &local, content, &view.log.epochs, (node_id, wall_ms));
             Ok(segment.map(|segment| (view.leader_epoch, segment, data)))
@@ -85,10 +88,10 @@ impl RemoteLogManager {
         let (log, start) = (Arc::clone(&replica.view().log), segment.offsets.start);
         let check = move || {
             let damage = log.closed_segments(start).next().map(|closed| log.first_damage(&closed)).transpose()?;
-            Result::Ok(damage.flatten().and_then(|offset| Some((offset, log.verify(offset).err()?))))
+            Result::Ok(damage.flatten().and_then(|offset| log.verify(offset).err()))
         };
-        let Some((offset, error)) = tokio::task::spawn_blocking(check).await?? else { return Ok(()) };
-        self.replicas.report_read(replica, offset, &error);
+        let Some(error) = tokio::task::spawn_blocking(check).await?? else { return Ok(()) };
+        self.replicas.report_read(replica, &error);
         Err(error.into())
     }
 

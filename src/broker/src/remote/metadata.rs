@@ -281,7 +281,7 @@ impl RemoteLogMetadata {
             let log = Arc::clone(&replica.view().log);
             let read = move || Ok(log.read(offset, READ_BYTES as u32, log.high_watermark, true)?.read_all()?);
             let read = tokio::task::spawn_blocking(read).await.map_err(|_| KafkaError::UnknownServerError)?;
-            return read.map_err(|error| self.replicas.report_read(&replica, offset, &error));
+            return read.map_err(|error| self.replicas.report_read(&replica, &error));
         }
         let partition = FetchPartition::default().with_partition(index).with_current_leader_epoch(leader.1);
         let partition = partition.with_fetch_offset(offset).with_partition_max_bytes(READ_BYTES);

@@ -61,9 +61,8 @@ impl RemoteLogManager {
                 }
             }
         }
-        let start = log.local_start_offset;
         let found = tokio::task::spawn_blocking(move || log.offset_for_timestamp(timestamp)).await?;
-        Ok(found.map_err(|error| self.replicas.report_read(replica, start, &error)))
+        Ok(found.map_err(|error| self.replicas.report_read(replica, &error)))
     }
 
     async fn search_in(&self, replica: &Replica, whole: &Part, timestamp: i64) -> Result<Option<TimestampAndOffset>> {

@@ -23,6 +23,7 @@ use super::effects::EffectRunner;
 use super::local::{LocalReplicas, TopicReplicas};
 use super::moves::Moves;
 use super::replica::Replica;
+use super::scrub::ScrubState;
 use super::throttles::Throttles;
 use crate::telemetry::metrics::Metrics;
 use ottla_base::clock::Clock;
@@ -108,6 +109,7 @@ pub struct ReplicaManager {
     pub(super) rng: Mutex<Rng>,
     pub(super) cleaner: CleanerState,
     pub(super) moves: Moves,
+    pub(super) scrub: ScrubState,
     throttles: Throttles,
     /// Logs found at start, until metadata claims them.
     found: Mutex<BTreeMap<(String, i32), KnownLog>>,
@@ -175,6 +177,7 @@ impl ReplicaManager {
             defaults: RwLock::new(parts.config.topic_defaults.clone()),
             cleaner: CleanerState::new(&parts.config, found.cleaned, uncleaned),
             moves: Moves::new(&parts.config, found.futures),
+            scrub: ScrubState::default(),
             throttles,
             config: parts.config,
             cache: Arc::new(TailCache::new(parts.tail_cache_bytes)),

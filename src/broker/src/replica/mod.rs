@@ -7,7 +7,8 @@
 //! [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch from
 //! their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync),
 //! [`validation`] (what producers send), [`space`] (which appends a disk has room for), [`log_starts`] (followers
-//! that have none), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them).
+//! that have none), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them),
+//! [`scrub`] (checks of logs).
 //!
 //! Who runs it: connections append and read on the data runtime; roles change on the metadata publisher's thread;
 //! syncs and removals run on the blocking pool.
@@ -28,6 +29,7 @@ pub mod moves;
 pub mod producer_bound;
 #[allow(clippy::module_inception)]
 pub mod replica;
+pub mod scrub;
 pub mod space;
 pub mod throttles;
 pub mod validation;

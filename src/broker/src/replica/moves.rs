@@ -254,9 +254,12 @@ fn carry_out(manager: &Arc<ReplicaManager>, this: &Arc<Move>) {
         let passes = match &error {
             MoveError::Target(error) => error.passes(),
             // It may be its end that was seen; what the disk says is for those to judge who serve from it.
-            MoveError::Source(error) => !matches!(error, ReadError::Corrupt { .. }),
+            MoveError::Source(error) => !matches!(error, ReadError::Corrupt { .. } | ReadError::Lost { .. }),
             MoveError::Refused(_) => false,
         };
+        if let (false, MoveError::Source(error)) = (passes, &error) {
+            manager.report_read(&this.replica, error);
+        }
         if !passes {
             tracing::error!("The replica {name} does not move to {}: {error}", this.path.display());
         } else if !this.is_held_up.swap(true, Ordering::AcqRel) {

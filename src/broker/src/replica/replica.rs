@@ -758,12 +758,12 @@ impl Replica {
         self.actor.with(|state| state.partition.log().is_current(token))
     }
 
-    /// A coordinator could not read its log at `offset`.
-    pub fn report_read(self: &Arc<Self>, offset: i64, error: ReadError) {
+    /// A coordinator could not read its log.
+    pub fn report_read(self: &Arc<Self>, error: ReadError) {
         let replica = Arc::clone(self);
         self.actor.with(|state| {
             state.effects.later(move |manager| {
-                manager.report_read(&replica, offset, &error);
+                manager.report_read(&replica, &error);
             });
         });
     }

@@ -55,7 +55,7 @@ impl Reading<'_> {
         };
         let taken = self.read(partition, next, replica, view);
         run_effects(self.node, handle, state, self.settings);
-        let taken = taken.map_err(|error| self.node.replicas.report_read(replica, next, &error))?;
+        let taken = taken.map_err(|error| self.node.replicas.report_read(replica, &error))?;
         self.wanted.max_records -= taken.acquired.iter().map(|it| it.offsets.count()).sum::<i64>();
         self.max_bytes = self.max_bytes.saturating_sub(taken.records.size);
         self.is_first &= taken.acquired.is_empty();

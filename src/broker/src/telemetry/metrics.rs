@@ -168,6 +168,12 @@ pub struct Metrics {
     /// A leader lacked committed records: the follower asked for another leader, or kept them aside.
     pub truncations_refused: Meter,
     pub truncations_set_aside: Meter,
+    /// Bytes of logs that were checked, before a first read or in the background.
+    pub log_bytes_checked: Meter,
+    /// Ranges of offsets that were found missing or damaged in a local log.
+    pub log_losses_found: Meter,
+    /// Wrong indexes that a check has found and rebuilt.
+    pub log_indexes_rebuilt: Meter,
     /// Share sessions that ended with their connection.
     pub share_session_evictions: Meter,
     /// Records that members of share groups have accepted, released, rejected and renewed.

@@ -43,7 +43,9 @@ impl LoadError {
     pub fn passes(&self) -> bool {
         match self {
             LoadError::Read(_, ReadError::Storage(_) | ReadError::OutOfRange { .. } | ReadError::Remote(_)) => true,
-            LoadError::Read(_, ReadError::Corrupt { .. }) | LoadError::Batch(..) | LoadError::Record(..) => false,
+            LoadError::Read(_, ReadError::Corrupt { .. } | ReadError::Lost { .. })
+            | LoadError::Batch(..)
+            | LoadError::Record(..) => false,
         }
     }
 }

@@ -2,8 +2,10 @@
 //!
 //! A `.txnindex` has no checksum, and a segment without aborts has none, so only the batches can tell that one is lost
 //! or wrong. That costs a walk over their headers. Compaction pays it before it removes anything. A start pays it for
-//! the log's last few KiB, which consumers that had caught up read next, and for all of the log if those disagree.
+//! the log's last few KiB, which consumers that had caught up read next, and for all of the log if those disagree. The
+//! first read_committed reader of old transactional batches pays it for those, unless the background pass has.
 
+use super::check::SegmentCheck;
 use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::{TXN_INDEX_SUFFIX, file_name};
 use super::producers::EndTxnMarker;
@@ -17,6 +19,8 @@ use std::sync::Arc;
 
 /// How much of the log's end a start compares.
 const NEWEST_BYTES: u64 = 32 << 10;
+/// How much is compared for a reader at a time.
+const WINDOW_BYTES: u64 = 16 << 20;
 
 /// What the index of a segment has to say of the markers within `offsets`, and does not.
 #[derive(Debug)]
@@ -24,6 +28,90 @@ pub(super) struct Correction {
     segment: Arc<Segment>,
     offsets: Range<i64>,
     entries: Vec<AbortedTxn>,
+}
+
+impl Correction {
+    /// Corrects the entries in memory.
+    fn apply(self) -> Result<(), StorageError> {
+        let Correction { segment, offsets, entries } = self;
+        let path = segment.files.path(&file_name(segment.base_offset, TXN_INDEX_SUFFIX));
+        tracing::warn!("{} is missing or damaged; it is rebuilt from the log", path.display());
+        segment.files.findings.count_rebuilt_index();
+        segment.with_indexes(|indexes, files| {
+            let mut all = indexes.txn.entries(files)?.to_vec();
+            all.retain(|txn| !offsets.contains(&txn.last_offset));
+            all.extend(entries);
+            all.sort_by_key(|txn| txn.last_offset);
+            indexes.txn.replace(all);
+            Ok(())
+        })
+    }
+}
+
+/// What [`compare`] has found.
+#[derive(Debug, Default)]
+pub(super) struct Compared {
+    pub corrections: Vec<Correction>,
+    /// From the first batch of a transaction whose marker may have been in a missing segment, to the end of that loss.
+    undecided: Option<Range<i64>>,
+}
+
+impl LogSnapshot {
+    /// Makes sure that the indexes are right for the old transactional batches among `offsets` that checks have met.
+    pub(super) fn check_old_aborts(&self, offsets: Range<i64>) -> Result<(), ReadError> {
+        self.unchecked_aborts(offsets).try_for_each(|(check, offsets)| self.check_aborts(&check, offsets).map(drop))
+    }
+
+    /// What [`Self::check_old_aborts`] has to do.
+    pub(super) fn unchecked_aborts(&self, offsets: Range<i64>) -> impl Iterator<Item = (SegmentCheck<'_>, Range<i64>)> {
+        self.segment_checks(offsets.clone()).filter_map(move |check| {
+            let checked = check.segment.checked();
+            let (start, end) =
+                (offsets.start.max(checked.transactional.start), offsets.end.min(checked.transactional.end));
+            let start =
+                checked.aborts.first_from(start).filter(|known| known.start <= start).map_or(start, |it| it.end);
+            (start < end).then_some((check, start..end))
+        })
+    }
+
+    /// Compares the indexes for `offsets` of one segment and a window behind them, and corrects them in memory. Returns up
+    /// to where they are right then.
+    pub(super) fn check_aborts(&self, check: &SegmentCheck<'_>, offsets: Range<i64>) -> Result<i64, ReadError> {
+        let position = check.segment.position_of(offsets.start, check.size)?.unwrap_or(check.size);
+        let ahead = check.segment.offset_at_or_after(position + WINDOW_BYTES).ok().flatten();
+        let end = ahead.unwrap_or(check.bound).min(check.bound).max(offsets.end);
+        // A wrong entry of a later marker may claim these offsets.
+        let until = self.indexed_aborts(offsets.start, end)?.iter().map(|txn| txn.last_offset + 1).fold(end, i64::max);
+        let from = |start| compare(self, start, until, |_| Ok::<(), ReadError>(()));
+        let Compared { corrections, undecided } = from((check.index(), position))?;
+        if !corrections.is_empty() {
+            self.correct_in_memory(check, corrections)?;
+            // Some of these transactions may have begun earlier.
+            self.correct_in_memory(check, from((check.index().saturating_sub(1), 0))?.corrections)?;
+        }
+        let end = undecided.as_ref().map_or(end, |undecided| undecided.start.min(end));
+        let mut checked = check.segment.checked();
+        if checked.is_shown_by(self.generation) {
+            checked.aborts.add(offsets.start..end);
+        }
+        drop(checked);
+        undecided.filter(|_| end < offsets.end).map_or(Ok(end), |undecided| Err(self.lost_error(undecided)))
+    }
+
+    fn correct_in_memory(&self, check: &SegmentCheck<'_>, corrections: Vec<Correction>) -> Result<(), StorageError> {
+        for correction in corrections {
+            let segment = Arc::clone(&correction.segment);
+            // The lock keeps a truncation out.
+            let mut checked = segment.checked();
+            if !checked.is_shown_by(self.generation) {
+                return Err(check.outdated());
+            }
+            correction.apply()?;
+            checked.has_corrected_aborts = true;
+            segment.files.findings.set_pending();
+        }
+        Ok(())
+    }
 }
 
 impl Log {
@@ -41,7 +129,8 @@ impl Log {
             self.note_change(Some(file_name(segment.base_offset, TXN_INDEX_SUFFIX)));
         }
         let log = self.snapshot();
-        let from = |start| compare(&log, start, end, |_| Ok::<(), ReadError>(())).map_err(log_error_of_read);
+        let compared = |start| compare(&log, start, end, |_| Ok::<(), ReadError>(())).map_err(log_error_of_read);
+        let from = |start| compared(start).map(|compared| compared.corrections);
         if is_beyond_end || !from(newest_part(&log)?)?.is_empty() {
             self.correct_aborts(from((0, 0))?)?;
         }
@@ -50,22 +139,10 @@ impl Log {
 
     /// Precondition: the log was not truncated since it was compared. On a full disk the entries stay in memory.
     pub(super) fn correct_aborts(&mut self, corrections: Vec<Correction>) -> Result<(), StorageError> {
-        for Correction { segment, offsets, entries } in corrections {
-            let name = file_name(segment.base_offset, TXN_INDEX_SUFFIX);
-            tracing::warn!("{} is missing or damaged; it is rebuilt from the log", self.files.path(&name).display());
-            self.note_change(Some(name));
-            let written = segment.with_indexes(|indexes, files| {
-                let mut all = indexes.txn.entries(files)?.to_vec();
-                all.retain(|txn| !offsets.contains(&txn.last_offset));
-                all.extend(entries);
-                all.sort_by_key(|txn| txn.last_offset);
-                indexes.txn.replace(all);
-                indexes.txn.write_out(files)
-            });
-            match written {
-                Err(error) if !error.is_disk_full() => return Err(error),
-                _ => {}
-            }
+        for correction in corrections {
+            let segment = Arc::clone(&correction.segment);
+            correction.apply()?;
+            self.write_aborts(&segment)?;
         }
         Ok(())
     }
@@ -84,58 +161,89 @@ fn newest_part(log: &LogSnapshot) -> Result<(usize, u64), StorageError> {
 }
 
 /// Walks from a segment (its index in the log) and a position in it up to `until`, and on until the transactions that
-/// began below that have ended. A segment with damage is not judged. `on_batch` is told each batch's size.
+/// began below that have ended. Markers that lie in damage are not judged. `on_batch` is told each batch's size.
 pub(super) fn compare<E: From<ReadError>>(
     log: &LogSnapshot,
     (first, mut position): (usize, u64),
     until: i64,
     mut on_batch: impl FnMut(usize) -> Result<(), E>,
-) -> Result<Vec<Correction>, E> {
-    let (mut corrections, mut met) = (Vec::new(), Met::default());
-    for (index, segment) in log.segments.iter().enumerate().skip(first) {
-        let indexed = segment.aborted().map_err(ReadError::from)?;
-        let by_marker: BTreeMap<i64, &AbortedTxn> = indexed.iter().map(|txn| (txn.last_offset, txn)).collect();
-        let mut scan = segment.scan(position, log.size_of(index))?;
-        let mut start = (std::mem::take(&mut position) == 0).then_some(i64::MIN);
-        // The active segment's index may be ahead of the view.
-        let mut end = if index + 1 == log.segments.len() { log.log_end_offset } else { i64::MAX };
-        let (mut entries, mut is_damaged, mut is_done) = (Vec::new(), false, false);
-        let mut possible = segment.base_offset..log.segments.get(index + 1).map_or(end, |next| next.base_offset);
-        while !is_done {
-            let (header, marker) = match scan.next_with_marker() {
-                Ok(Some(found)) => found,
-                Ok(None) => break,
-                Err(ReadError::Corrupt { .. }) => {
-                    (is_damaged, met) = (true, Met::default());
-                    continue;
-                }
-                Err(error) => return Err(error.into()),
-            };
-            on_batch(header.size_in_bytes())?;
-            // No CRC covers the offset.
-            is_damaged |= !possible.contains(&header.base_offset);
-            possible.start = header.next_offset();
-            start.get_or_insert(header.base_offset);
-            if header.base_offset >= until && met.firsts.first().is_none_or(|first| *first >= until) {
-                (end, is_done) = (header.base_offset, true);
-            } else if header.is_control() {
-                let marker = EndTxnMarker::read(&header, marker.get(RECORDS_OFFSET..).unwrap_or(&[])).ok().flatten();
-                let entry = by_marker.get(&header.base_offset).copied();
-                entries.extend(marker.and_then(|marker| met.on_marker(&header, marker, entry)));
-            } else if header.is_transactional() && !met.open.contains_key(&header.producer_id) {
-                met.open.insert(header.producer_id, header.base_offset);
-                met.firsts.insert(header.base_offset);
-            }
-        }
-        let offsets = start.unwrap_or(end)..end;
-        if !is_damaged && !indexed.iter().filter(|txn| offsets.contains(&txn.last_offset)).eq(&entries) {
-            corrections.push(Correction { segment: Arc::clone(segment), offsets, entries });
-        }
-        if is_done {
-            break;
+) -> Result<Compared, E> {
+    let (mut compared, mut met) = (Compared::default(), Met::default());
+    for check in (first..log.segments.len()).map(|index| log.segment_check(index)) {
+        let position = std::mem::take(&mut position);
+        let end_offset = if check.size == 0 && log.lost.overlaps(check.segment.base_offset..check.bound) {
+            Some(check.segment.base_offset)
+        } else {
+            compare_segment(log, &check, (position, until), &mut met, &mut compared.corrections, &mut on_batch)?
+        };
+        let Some(end_offset) = end_offset else { break };
+        if let Some(lost) = log.first_lost(end_offset..check.bound) {
+            let first_open = std::mem::take(&mut met).firsts.first().copied();
+            compared.undecided = compared.undecided.or(first_open.map(|first| first..lost.end));
         }
     }
-    Ok(corrections)
+    Ok(compared)
+}
+
+/// One segment of [`compare`]. Returns where its batches end, or `None` if the walk is over.
+fn compare_segment<E: From<ReadError>>(
+    log: &LogSnapshot,
+    check: &SegmentCheck<'_>,
+    (position, until): (u64, i64),
+    met: &mut Met,
+    corrections: &mut Vec<Correction>,
+    on_batch: &mut impl FnMut(usize) -> Result<(), E>,
+) -> Result<Option<i64>, E> {
+    let segment = &log.segments[check.index()];
+    let indexed = segment.aborted().map_err(ReadError::from)?;
+    let by_marker: BTreeMap<i64, &AbortedTxn> = indexed.iter().map(|txn| (txn.last_offset, txn)).collect();
+    let mut scan = segment.scan(position, check.size)?;
+    let mut possible = segment.base_offset..check.bound;
+    // The batches since the start, or since the last damage.
+    let (mut start, mut entries, mut is_in_order) = ((position == 0).then_some(i64::MIN), Vec::new(), true);
+    let mut judge = |start: Option<i64>, end: i64, entries: Vec<AbortedTxn>| {
+        let offsets = start.unwrap_or(end)..end;
+        if !indexed.iter().filter(|txn| offsets.contains(&txn.last_offset)).eq(&entries) {
+            corrections.push(Correction { segment: Arc::clone(segment), offsets, entries });
+        }
+    };
+    let done_at = loop {
+        let (header, marker) = match scan.next_with_marker() {
+            Ok(Some(found)) => found,
+            Ok(None) => break None,
+            Err(ReadError::Corrupt { .. }) => {
+                let (start, entries) = (start.take(), std::mem::take(&mut entries));
+                if is_in_order {
+                    judge(start, possible.start, entries);
+                }
+                *met = Met::default();
+                continue;
+            }
+            Err(error) => return Err(error.into()),
+        };
+        on_batch(header.size_in_bytes())?;
+        // No CRC covers the offset.
+        is_in_order &= possible.contains(&header.base_offset);
+        possible.start = header.next_offset();
+        start.get_or_insert(header.base_offset);
+        if header.base_offset >= until && met.firsts.first().is_none_or(|first| *first >= until) {
+            break Some(header.base_offset);
+        } else if header.is_control() {
+            let marker = EndTxnMarker::read(&header, marker.get(RECORDS_OFFSET..).unwrap_or(&[])).ok().flatten();
+            let entry = by_marker.get(&header.base_offset).copied();
+            entries.extend(marker.and_then(|marker| met.on_marker(&header, marker, entry)));
+        } else if header.is_transactional() && !met.open.contains_key(&header.producer_id) {
+            met.open.insert(header.producer_id, header.base_offset);
+            met.firsts.insert(header.base_offset);
+        }
+    };
+    // The active segment's index may be ahead of the view, and that of a short file knows of markers that are lost.
+    let end = if check.is_closed() { i64::MAX } else { check.bound };
+    let end = log.first_lost(possible.clone()).map_or(end, |lost| lost.start);
+    if is_in_order {
+        judge(start, done_at.unwrap_or(end), entries);
+    }
+    Ok(done_at.is_none().then_some(possible.start))
 }
 
 /// The transactions of which a walk has met batches. They may have begun earlier than it can tell.

@@ -13,6 +13,7 @@
 //!
 //! Invariants
 //! - Only sealed segments below the last stable offset are touched; offsets, sequences and epochs stay as they were.
+//! - A log with lost offsets is not cleaned.
 //! - While a [`Cleaning`] lives, no segment is deleted; a truncation, a close or a deletion of the log aborts it.
 //!
 //! - Messages of magic 0 and 1 come out as batches of magic 2, as from Kafka 4.
@@ -94,6 +95,8 @@ impl From<ReadError> for CleanError {
     fn from(error: ReadError) -> CleanError {
         match error {
             ReadError::Storage(error) => CleanError::Storage(error),
+            // It can be cleaned once it is repaired.
+            ReadError::Lost { .. } => CleanError::Aborted,
             other => CleanError::Uncleanable(other.to_string()),
         }
     }
@@ -154,8 +157,8 @@ impl Candidate {
         let first_uncleanable_offset = sealed_from(log, uncleanable).next().map_or(active, |s| s.base_offset);
         let bytes = |segments: &[Arc<Segment>]| segments.iter().map(|s| s.size()).sum();
         let clean_bytes = bytes(between(log, -1, first_dirty_offset));
-        let cleanable_bytes =
-            bytes(between(log, first_dirty_offset.min(first_uncleanable_offset), first_uncleanable_offset));
+        let cleanable = between(log, first_dirty_offset.min(first_uncleanable_offset), first_uncleanable_offset);
+        let cleanable_bytes = if log.lost.is_empty() { bytes(cleanable) } else { 0 };
         Ok(Candidate {
             first_dirty_offset,
             first_uncleanable_offset,
@@ -272,7 +275,8 @@ pub struct Cleaning {
 }
 
 impl Log {
-    /// Begins to clean what `candidate` says. `None` if somebody is at it, it is paused, or the log is offline.
+    /// Begins to clean what `candidate` says. `None` if somebody is at it, it is paused, or the log is offline or has lost
+    /// offsets.
     pub fn begin_cleaning(
         &mut self,
         candidate: Candidate,
@@ -280,7 +284,8 @@ impl Log {
         seed: u64,
         now: Now,
     ) -> Result<Option<Cleaning>, StorageError> {
-        if self.is_offline() || self.cleaning_paused || self.cleaning.strong_count() > 0 {
+        self.note_findings()?;
+        if self.is_offline() || !self.lost.is_empty() || self.cleaning_paused || self.cleaning.strong_count() > 0 {
             return Ok(None);
         }
         let flush = match candidate.first_uncleanable_offset {
@@ -369,6 +374,7 @@ impl Log {
             }
             Ok(())
         });
+        let renamed = renamed.and_then(|()| self.unlist(0..0));
         // Half a replacement: only a restart can tell what is there, and it completes it.
         self.offline |= renamed.is_err();
         renamed?;
@@ -417,6 +423,7 @@ impl Cleaning {
                 request.run().map_err(|source| of_sync(StorageError::Io { path: self.files.dir(), source }))
             }
             Stage::Map => {
+                self.check_old_batches(pace)?;
                 self.build_map(pace)?;
                 let corrections = self.compare_aborts(pace)?;
                 if !corrections.is_empty() {
@@ -459,6 +466,8 @@ impl Cleaning {
             // Nothing has been written yet.
             Stage::Write => Stage::Write,
             Stage::Written(new) => {
+                let last = self.groups.front().and_then(|group| group.last()).unwrap_or(&new);
+                log.unlist(new.base_offset..last.base_offset + 1)?;
                 if let Err(error) = new.rename_files(SWAP_SUFFIX) {
                     // The next start would put a .swap file in the place of what the log holds by then.
                     log.offline |= new.remove_files().is_err();
@@ -501,13 +510,19 @@ impl Cleaning {
         self.files.storage.sync_dir(&dir).map_err(|source| StorageError::Io { path: dir, source })
     }
 
+    /// A cleaned segment counts as checked, so a damaged offset or epoch must not get into one.
+    fn check_old_batches(&self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
+        let offsets = self.log.local_start_offset..self.candidate.first_uncleanable_offset;
+        self.log.check_segments(offsets, |bytes| if pace(bytes) { self.check() } else { Err(CleanError::Aborted) })
+    }
+
     /// `buildOffsetMap`.
     fn build_map(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
         let (start, end) = (self.candidate.first_dirty_offset, self.candidate.first_uncleanable_offset);
         let log = self.log.clone();
         let dirty = between(&log, start, end);
         let mut transactions = Transactions::default();
-        transactions.add_aborted(log.aborted_transactions(start, end)?);
+        transactions.add_aborted(log.indexed_aborts(start, end)?);
         for (index, segment) in dirty.iter().enumerate() {
             let next = dirty.get(index + 1).map_or(end, |s| s.base_offset);
             if self.map_segment(segment, start, &mut transactions, pace)? {
@@ -523,7 +538,7 @@ impl Cleaning {
     /// would let an aborted record replace a committed one; a wrong one would remove committed records.
     fn compare_aborts(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<Vec<Correction>, CleanError> {
         let (start, end) = (self.candidate.first_dirty_offset, self.candidate.first_uncleanable_offset);
-        let indexed = self.log.aborted_transactions(0, end)?;
+        let indexed = self.log.indexed_aborts(0, end)?;
         if std::mem::replace(&mut self.has_compared_aborts, true) || (indexed.is_empty() && !self.has_met_transaction) {
             return Ok(Vec::new());
         }
@@ -538,6 +553,7 @@ impl Cleaning {
             }
             self.check()
         })
+        .map(|compared| compared.corrections)
     }
 
     /// Puts a segment's keys into the map. True when it is full.
@@ -548,7 +564,7 @@ impl Cleaning {
         transactions: &mut Transactions,
         pace: &mut dyn FnMut(usize) -> bool,
     ) -> Result<bool, CleanError> {
-        let mut batches = Batches::open(segment, start, self.guard.clone())?;
+        let mut batches = Batches::open(&self.log, segment, start, self.guard.clone())?;
         while let Some((header, batch)) = batches.next(pace)? {
             self.stats.map_bytes_read += batch.len() as u64;
             self.has_met_transaction |= header.is_transactional();
@@ -640,7 +656,7 @@ impl Cleaning {
                 Some(next) => next.base_offset,
                 None => segment.read_next_offset()?,
             };
-            self.transactions.add_aborted(self.log.aborted_transactions(segment.base_offset, upper)?);
+            self.transactions.add_aborted(self.log.indexed_aborts(segment.base_offset, upper)?);
             tracing::debug!("{}: cleaning segment {} into {}", self.label, segment.base_offset, new.base_offset);
             self.clean_into(segment, &mut writer, pace)?;
         }
@@ -672,7 +688,7 @@ impl Cleaning {
             now_ms: self.now_ms,
             delete_retention_ms: self.config.delete_retention_ms,
         };
-        let mut batches = Batches::open(segment, segment.base_offset, self.guard.clone())?;
+        let mut batches = Batches::open(&self.log, segment, segment.base_offset, self.guard.clone())?;
         while let Some((header, batch)) = batches.next(pace)? {
             self.stats.bytes_read += batch.len() as u64;
             let corrupt = |reason: String| uncleanable(segment, &header, &reason);
@@ -717,6 +733,7 @@ fn uncleanable(segment: &Segment, header: &BatchHeader, reason: &str) -> CleanEr
 
 /// The batches of a segment, their CRC checked.
 struct Batches<'a> {
+    log: &'a LogSnapshot,
     segment: &'a Segment,
     reader: BatchReader,
     guard: Arc<Guard>,
@@ -725,14 +742,19 @@ struct Batches<'a> {
 
 impl<'a> Batches<'a> {
     /// From the batch on that reaches `start`.
-    fn open(segment: &'a Segment, start: i64, guard: Arc<Guard>) -> Result<Batches<'a>, CleanError> {
+    fn open(
+        log: &'a LogSnapshot,
+        segment: &'a Segment,
+        start: i64,
+        guard: Arc<Guard>,
+    ) -> Result<Batches<'a>, CleanError> {
         let size = segment.size();
         let position = match start {
             start if start <= segment.base_offset => 0,
             start => segment.locate(start, size)?.map_or(size, |batch| batch.position),
         };
         let file = segment.log_file().map_err(|e| segment.error(e))?;
-        Ok(Batches { segment, reader: BatchReader::from(file, size, position), guard, since_pace: 0 })
+        Ok(Batches { log, segment, reader: BatchReader::from(file, size, position), guard, since_pace: 0 })
     }
 
     fn next(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<Option<(BatchHeader, &[u8])>, CleanError> {
@@ -746,8 +768,10 @@ impl<'a> Batches<'a> {
         match self.reader.next().map_err(|e| self.segment.error(e))? {
             Next::End => Ok(None),
             Next::Bad(reason) => {
-                let path = self.segment.files.path(&self.segment.log_name());
-                Err(CleanError::Uncleanable(format!("{}: {reason}", path.display())))
+                let error = self.segment.corrupt(self.reader.position(), reason);
+                self.log.examine(&error);
+                self.log.refuse_lost(self.log.local_start_offset..self.log.log_end_offset)?;
+                Err(error.into())
             }
             Next::Batch(found) => {
                 self.since_pace += found.header.size_in_bytes();

@@ -10,6 +10,7 @@ impl Log {
     pub fn seal(&mut self) -> Result<(), StorageError> {
         self.check_online()?;
         self.abort_cleaning();
+        self.retry_manifest();
         // An epoch that nothing was written in is not worth a file.
         if self.epochs_unwritten && self.recovery_point < self.log_end_offset {
             self.write_epochs()?;

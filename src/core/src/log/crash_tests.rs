@@ -273,6 +273,7 @@ impl World {
     fn check(&mut self, log: &mut Log, power_cut: bool) {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let got = read_everything(log);
+        super::loss_tests::assert_nothing_is_lost(log);
         // 1. Content.
         if !power_cut && !self.model.unsure {
             let mut wanted: Vec<Vec<Written>> = self.model.in_flight.clone();
@@ -587,7 +588,10 @@ fn a_flipped_bit_below_the_recovery_point_is_reported_and_above_it_cuts() {
     let mut log = open(&world, end);
     assert_eq!(log.log_end_offset(), end, "nothing is cut");
     let read = log.snapshot().read(middle.base, 1, end, true);
-    assert!(matches!(read, Err(ReadError::Corrupt { position: at, .. }) if at == position), "{read:?}");
+    assert!(
+        matches!(&read, Err(ReadError::Lost { offsets, .. }) if *offsets == (middle.base..middle.last + 1)),
+        "{read:?}"
+    );
     drop(log);
     assert_eq!(open(&world, 0).log_end_offset(), middle.base);
 }

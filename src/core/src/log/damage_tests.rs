@@ -132,11 +132,11 @@ fn damage_costs_the_batch_that_it_is_in_and_nothing_else() {
                     }
                 }
                 let found = read(&mut log, damaged.base);
-                let is_told = match &found {
-                    Ok(bytes) => verify_stored_crc(bytes).is_err(),
-                    Err(error) => matches!(error, ReadError::Corrupt { .. }),
-                };
-                assert!(is_told, "{case}: {found:?}");
+                let lost = damaged.base..damaged.last + 1;
+                assert!(
+                    matches!(&found, Err(ReadError::Lost { offsets, .. }) if *offsets == lost),
+                    "{case}: {found:?}"
+                );
                 assert_eq!(append(&mut log, batch(1, 5, 1_700_000_000_500)), end, "{case}");
                 end += 1;
                 log.tail.clear();
@@ -174,9 +174,9 @@ fn damage_beside_damage_costs_the_batches_that_it_is_in() {
     assert!(lost.is_empty(), "{lost:#?}");
 }
 
-/// It lies outside the CRC, so the batch is whole.
+/// It lies outside the CRC, so only the batches around it tell.
 #[test]
-fn a_damaged_leader_epoch_costs_nothing_that_was_flushed() {
+fn a_damaged_leader_epoch_costs_only_its_batch() {
     let (disk, batches) = closed_log();
     for (epoch, crashed_at) in [(0x7f, None), (0x7f, Some(CLEAN_END)), (0, Some(CLEAN_END))] {
         let disk = disk.fork();
@@ -186,8 +186,8 @@ fn a_damaged_leader_epoch_costs_nothing_that_was_flushed() {
         let mut log = open(&disk, crashed_at);
         assert_eq!(log.log_end_offset(), CLEAN_END, "{epoch} {crashed_at:?}");
         assert_eq!(log.latest_epoch(), Some(EPOCH), "{epoch} {crashed_at:?}");
-        for held in &batches {
-            read(&mut log, held.base).unwrap();
+        for other in &batches {
+            assert_eq!(read(&mut log, other.base).is_err(), other.base == held.base, "{epoch} {crashed_at:?}");
         }
     }
 }

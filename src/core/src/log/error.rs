@@ -4,6 +4,7 @@ use super::MAX_OFFSET;
 use crate::invariant::Violation;
 use ottla_base::storage::Failure;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use thiserror::Error;
 
@@ -205,7 +206,10 @@ impl ReadError {
     pub fn storage(&self) -> Option<&StorageError> {
         match self {
             ReadError::Storage(error) => Some(error),
-            ReadError::OutOfRange { .. } | ReadError::Remote(_) | ReadError::Corrupt { .. } => None,
+            ReadError::OutOfRange { .. }
+            | ReadError::Remote(_)
+            | ReadError::Corrupt { .. }
+            | ReadError::Lost { .. } => None,
         }
     }
 }
@@ -314,6 +318,13 @@ pub enum ReadError {
         position: u64,
         /// What is wrong.
         reason: String,
+    },
+    /// This replica should have these offsets, and cannot serve them until it is repaired.
+    #[error("offsets {} to {} of {dir} are missing or damaged", offsets.start, offsets.end - 1)]
+    Lost {
+        /// The partition's directory.
+        dir: String,
+        offsets: Range<i64>,
     },
 }
 

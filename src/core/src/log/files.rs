@@ -1,6 +1,7 @@
 //! Names of the files of one partition (`LogFileUtils`) and where they are.
 
 use super::error::StorageError;
+use super::findings::Findings;
 use ottla_base::storage::{File, OpenMode, Storage};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -41,11 +42,12 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) struct LogFiles {
     pub storage: Arc<dyn Storage>,
     dir: RwLock<PathBuf>,
+    pub(super) findings: Findings,
 }
 
 impl LogFiles {
     pub fn new(storage: Arc<dyn Storage>, dir: PathBuf) -> LogFiles {
-        LogFiles { storage, dir: RwLock::new(dir) }
+        LogFiles { storage, dir: RwLock::new(dir), findings: Findings::default() }
     }
 
     pub fn dir(&self) -> PathBuf {

@@ -5,20 +5,22 @@
 //! is stepped over, and costs the batch that it is in. Above, a bad batch is a write that was torn, and ends the log; whole batches
 //! behind it are set aside first ([`super::damage`]).
 
+use super::checked::Checked;
 use super::damage::copy_aside;
 use super::error::{LogError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, PARTITION_METADATA,
-    SNAPSHOT_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, offset_of_name, remove_if_exists,
+    SNAPSHOT_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_of_name, remove_if_exists,
     rename_if_exists,
 };
+use super::missing::Suspicion;
 use super::producers::{ProducerStateManager, snapshot_offsets};
 use super::replay::{epochs_of_batches, restore_producer_state};
 use super::segment::{Segment, SegmentEnd, SegmentFiles};
 use super::tail::TailCache;
 use super::{Active, EpochCache, Log, LogConfig, MAX_OFFSET};
 use ottla_base::clock::Now;
-use ottla_base::ids::Uuid;
+use ottla_base::ids::{METADATA_TOPIC_ID, Uuid};
 use ottla_base::rng::Rng;
 use ottla_base::storage::{DirEntry, File, Link, OpenMode, Storage};
 use ottla_record::batch::{BatchHeader, RECORD_BATCH_OVERHEAD};
@@ -96,6 +98,7 @@ impl Log {
             gave_up: false,
             recovered: None,
             unsynced: Vec::new(),
+            suspicion: Suspicion::default(),
         };
         let loaded = loader.load()?;
         let (removed, unsynced) = (std::mem::take(&mut loader.removed), std::mem::take(&mut loader.unsynced));
@@ -116,6 +119,7 @@ impl Log {
             end_at_last_retention: -1,
             epochs: Arc::new(loaded.epochs),
             lost: Arc::default(),
+            manifest: None,
             producers: loaded.producers,
             tail: Arc::default(),
             cache: params.cache.clone(),
@@ -145,6 +149,11 @@ impl Log {
         log.load_topic_id(params.topic_id, loaded.has_partition_metadata)?;
         if loaded.epochs_changed {
             log.write_epochs_if_room()?;
+        }
+        if loader.is_watched() {
+            log.judge(loader.suspicion, params.log_start_offset)?;
+        } else {
+            log.segments.iter().for_each(|segment| *segment.checked() = Checked::new(0));
         }
         if params.clean_shutdown {
             log.check_newest_aborts()?;
@@ -191,9 +200,15 @@ pub(super) struct Loader<'a> {
     pub(super) recovered: Option<(i64, SegmentEnd)>,
     /// Files that the next flush has to sync whatever it is for: those that an earlier process may not have.
     pub(super) unsynced: Vec<String>,
+    pub(super) suspicion: Suspicion,
 }
 
 impl Loader<'_> {
+    /// Whether the log keeps account of lost offsets. For the metadata log its quorum does that.
+    pub(super) fn is_watched(&self) -> bool {
+        self.params.topic_id != Some(METADATA_TOPIC_ID)
+    }
+
     pub(super) fn io(&self, name: &str, source: io::Error) -> LogError {
         LogError::Storage(self.files.error(name, source))
     }
@@ -216,7 +231,7 @@ impl Loader<'_> {
         }
     }
 
-    fn remove(&self, name: &str) -> Result<(), LogError> {
+    pub(super) fn remove(&self, name: &str) -> Result<(), LogError> {
         remove_if_exists(self.files.storage.as_ref(), &self.files.path(name)).map_err(|e| self.io(name, e))
     }
 
@@ -224,6 +239,8 @@ impl Loader<'_> {
         let mut entries = self.list()?;
         // A new directory, or files that come and go while it is loaded.
         let mut dir_changed = entries.is_empty() || !self.params.clean_shutdown;
+        self.read_manifest(&mut entries)?;
+        self.finish_deletions(&mut entries)?;
         if self.clear_leftovers(&entries)? {
             entries = self.list()?;
             dir_changed = true;
@@ -253,6 +270,7 @@ impl Loader<'_> {
         let (mut epochs, mut epochs_changed) = self.load_epochs(has(LEADER_EPOCH_CHECKPOINT), &segments)?;
         let mut producers = ProducerStateManager::new(snapshot_offsets(names()), self.params.producer_id_expiration_ms);
 
+        self.suspect_by_epochs(&segments, &epochs);
         let before = epochs.clone();
         self.recover(&mut segments, &mut epochs, &mut producers)?;
         let known = segments.len();
@@ -323,7 +341,7 @@ impl Loader<'_> {
 
     /// The log's end. Where the last segment ends with damage that is not to be cut, the offsets in it stay taken, and what is appended
     /// comes into a segment of its own.
-    fn end_of(&self, last: &Segment, segments: &mut Vec<Arc<Segment>>) -> Result<i64, LogError> {
+    fn end_of(&mut self, last: &Segment, segments: &mut Vec<Arc<Segment>>) -> Result<i64, LogError> {
         let mut end = match self.recovered.filter(|(base, _)| *base == last.base_offset) {
             // Every batch was looked at: better than what headers say of each other.
             Some((_, end)) => end,
@@ -357,6 +375,7 @@ impl Loader<'_> {
             "Found invalid messages at the end of log segment {}; the log goes on at offset {next_offset}",
             self.files.path(&last.log_name()).display()
         );
+        self.suspicion.add(end.next_offset..next_offset);
         segments.push(Arc::new(Segment::create(self.files.clone(), next_offset, self.now.wall_ms)?));
         Ok(next_offset)
     }
@@ -436,7 +455,7 @@ impl Loader<'_> {
         Ok(changed)
     }
 
-    fn find_segments(&self, entries: &[DirEntry]) -> Result<Vec<Arc<Segment>>, LogError> {
+    fn find_segments(&mut self, entries: &[DirEntry]) -> Result<Vec<Arc<Segment>>, LogError> {
         let mut found: BTreeMap<i64, (Option<(u64, i64)>, SegmentFiles)> = BTreeMap::new();
         for entry in entries {
             let Some(offset) = offset_of_name(&entry.name) else { continue };
@@ -451,7 +470,7 @@ impl Loader<'_> {
                 found.entry(offset).or_insert_with(slot).1.index_len = Some(entry.len);
             }
         }
-        let mut segments = Vec::new();
+        let (mut segments, mut orphans) = (Vec::new(), Vec::new());
         for (offset, (log, mut files)) in found {
             match log {
                 Some((len, modified_ms)) => {
@@ -460,13 +479,10 @@ impl Loader<'_> {
                     files.modified_ms = modified_ms;
                     segments.push(Arc::new(Segment::new(self.files.clone(), offset, files)));
                 }
-                None => {
-                    for suffix in [INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
-                        self.remove(&file_name(offset, suffix))?;
-                    }
-                }
+                None => orphans.push((offset, files.index_len.max(files.time_index_len) > Some(0))),
             }
         }
+        self.suspect(&segments, &orphans)?;
         Ok(segments)
     }
 

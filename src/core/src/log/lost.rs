@@ -1,8 +1,9 @@
 //! Offsets that a log should hold and cannot serve: their segment is missing or short, or their bytes are damaged.
 //!
 //! Readers get an error for a lost offset, never the batch behind it. The log start offset does not move because of a loss.
+//! The log's owner keeps them, and the [manifest](super::manifest) remembers them for the next start.
 
-use super::Log;
+use super::{Log, StorageError};
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -78,20 +79,45 @@ impl Log {
 
     /// Notes that the log cannot serve `offsets`. False if that was known.
     pub fn note_lost(&mut self, offsets: Range<i64>) -> bool {
+        self.note_lost_because(offsets, "they cannot be read")
+    }
+
+    pub(super) fn note_lost_because(&mut self, offsets: Range<i64>, cause: &str) -> bool {
         let offsets = offsets.start.max(self.log_start_offset)..offsets.end.min(self.log_end_offset);
-        self.change_lost(|lost| lost.add(offsets))
-    }
-
-    /// Notes that `offsets` are not lost: they are deleted, cut off, or the leader has no records there either.
-    pub fn forget_lost(&mut self, offsets: Range<i64>) {
-        if self.lost.overlaps(offsets.clone()) {
-            self.change_lost(|lost| lost.remove(offsets));
+        if !self.change_lost(|lost| lost.add(offsets.clone())) {
+            return false;
         }
+        let (label, first, last) = (&self.label, offsets.start, offsets.end - 1);
+        tracing::error!("[UnifiedLog partition={label}] Offsets {first} to {last} are lost on this replica: {cause}");
+        self.files.findings.count_loss();
+        // Compaction would turn the loss into a legal gap.
+        self.abort_cleaning();
+        true
     }
 
-    /// Other segments are about to take the place of those at `offsets`.
-    pub(super) fn before_repair(&mut self, _offsets: Range<i64>) -> Result<(), super::StorageError> {
-        Ok(())
+    /// Notes that `offsets` are not lost: they are deleted, cut off, or the leader has no records there either. Damaged
+    /// bytes among them are still not served.
+    pub fn forget_lost(&mut self, offsets: Range<i64>) {
+        if !self.lost.overlaps(offsets.clone()) {
+            return;
+        }
+        for segment in self.segments.iter() {
+            segment.checked().damage.retain(|it| !it.bytes.is_empty() || !offsets.contains(&it.offsets.start));
+        }
+        self.change_lost(|lost| lost.remove(offsets));
+    }
+
+    /// Precedes the replacement of the segments that have `offsets`: the next opening judges these by the files alone.
+    /// What is lost among them stays lost if it then lies in damage or between two segments.
+    pub(super) fn before_repair(&mut self, offsets: Range<i64>) -> Result<(), StorageError> {
+        self.abort_cleaning();
+        self.unlist(offsets)
+    }
+
+    /// Where a truncation to `offset` has to cut. A log must not end with lost offsets: the next append would hide them in a
+    /// gap within a segment.
+    pub(super) fn end_without_loss(&self, offset: i64) -> i64 {
+        self.lost.first_from(offset - 1).map_or(offset, |lost| lost.start.min(offset))
     }
 
     fn change_lost(&mut self, change: impl FnOnce(&mut LostOffsets)) -> bool {
@@ -101,6 +127,7 @@ impl Log {
         if has_changed {
             self.lost = Arc::new(lost);
             self.snapshot = None;
+            self.update_manifest();
         }
         has_changed
     }

@@ -8,6 +8,8 @@
 //! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
 //! - Damage: `reader` and `walk` (stepping over it), `damage` (where a log goes on behind it), `damaged_markers` and
 //!   `abort_check` (transactions whose marker or index entry is damaged), [`repair`] (with another replica's batches).
+//! - Finding loss: `lost` (the offsets), `manifest` and `missing` (at a start), `checked` and `check` (before a first read),
+//!   `scrub` (in the background), `findings` (from there to the owner).
 //! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote storage).
 //!
 //! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the
@@ -26,6 +28,8 @@
 
 mod abort_check;
 pub mod append;
+mod check;
+mod checked;
 pub mod cleaner;
 mod close;
 pub mod config;
@@ -34,6 +38,7 @@ mod damaged_markers;
 pub mod epochs;
 pub mod error;
 mod files;
+mod findings;
 mod flush;
 mod index;
 mod index_check;
@@ -41,6 +46,8 @@ mod invariants;
 mod last_batches;
 pub mod load;
 mod lost;
+mod manifest;
+mod missing;
 pub mod moving;
 pub mod producers;
 mod reader;
@@ -49,6 +56,7 @@ pub mod repair;
 mod replay;
 mod retention;
 mod roll;
+mod scrub;
 mod segment;
 pub mod snapshot;
 mod tail;
@@ -66,6 +74,8 @@ mod damage_tests;
 #[cfg(test)]
 mod interop_tests;
 #[cfg(test)]
+mod loss_tests;
+#[cfg(test)]
 mod moving_tests;
 #[cfg(test)]
 mod overflow_tests;
@@ -79,10 +89,12 @@ pub use config::LogConfig;
 pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
 pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
 pub use files::{file_name, offset_of_name};
+pub use findings::CheckCounts;
 pub use flush::{FlushRequest, FlushToken};
 pub use load::OpenParams;
 pub use lost::LostOffsets;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
+pub use scrub::{Scrub, ScrubScope};
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
 pub use tail::TailCache;
 pub use tiering::{ClosedSegment, SegmentData};
@@ -161,6 +173,8 @@ pub struct Log {
     end_at_last_retention: i64,
     epochs: Arc<EpochCache>,
     lost: Arc<LostOffsets>,
+    /// `None` in the metadata log, whose quorum keeps its own account.
+    manifest: Option<manifest::Manifest>,
     producers: ProducerStateManager,
     tail: Arc<Tail>,
     cache: Arc<TailCache>,
@@ -316,6 +330,7 @@ impl Log {
             last_stable_offset: self.last_stable_offset(),
             epochs: self.epochs.clone(),
             lost: self.lost.clone(),
+            generation: self.generation,
         });
         self.snapshot = Some(snapshot.clone());
         snapshot

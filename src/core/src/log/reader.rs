@@ -25,6 +25,7 @@ pub(super) struct BatchReader {
     current: u64,
     buffer: Vec<u8>,
     buffer_start: u64,
+    read_bytes: usize,
 }
 
 const READ_BYTES: usize = 1 << 20;
@@ -32,7 +33,12 @@ const READ_BYTES: usize = 1 << 20;
 impl BatchReader {
     /// Reads from `position`, where a batch starts.
     pub(super) fn from(file: Arc<dyn File>, size: u64, position: u64) -> BatchReader {
-        BatchReader { file, size, position, current: 0, buffer: Vec::new(), buffer_start: 0 }
+        BatchReader { file, size, position, current: 0, buffer: Vec::new(), buffer_start: 0, read_bytes: READ_BYTES }
+    }
+
+    /// Reads so many bytes at a time, unless a batch is larger.
+    pub(super) fn read_at_once(&mut self, bytes: usize) {
+        self.read_bytes = bytes;
     }
 
     /// Where the next batch is read, or the current one starts.
@@ -69,7 +75,7 @@ impl BatchReader {
         if at.saturating_add(len) <= self.buffer.len() {
             return Ok(());
         }
-        self.buffer.resize(len.max(READ_BYTES.min(left)), 0);
+        self.buffer.resize(len.max(self.read_bytes.min(left)), 0);
         self.buffer_start = self.position;
         self.file.read_exact_at(&mut self.buffer, self.position)
     }

@@ -140,7 +140,7 @@ impl Loader<'_> {
     }
 
     /// Whether what is missing or wrong at `next_offset` had been on the medium.
-    fn was_flushed(&self, next_offset: i64) -> bool {
+    pub(super) fn was_flushed(&self, next_offset: i64) -> bool {
         self.params.clean_shutdown || (self.knows_recovery_point() && next_offset < self.params.recovery_point)
     }
 
@@ -225,6 +225,7 @@ impl Loader<'_> {
                     let position = walk.reader.position();
                     if walk.step_over()? {
                         aborts.damage.push(position);
+                        self.suspicion.add(next_offset..next_offset + 1);
                         tracing::error!(
                             "Found invalid messages in log segment {} at byte offset {position}: {reason}. Offset {next_offset} \
                              cannot be read; the log goes on at byte offset {}",
@@ -244,6 +245,7 @@ impl Loader<'_> {
                         break Some(reason);
                     }
                     aborts.damage.push(position);
+                    self.suspicion.add(next_offset..next_offset + 1);
                     tracing::error!(
                         "Found invalid messages in log segment {} at byte offset {position}: {reason}",
                         path.display()

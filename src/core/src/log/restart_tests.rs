@@ -286,6 +286,7 @@ impl Answers {
     fn check(&self, node: &mut Node, case: &str) {
         self.check_producers(node, case);
         assert_eq!(node.read_committed(self.log_start_offset), self.committed, "{case}");
+        super::loss_tests::assert_nothing_is_lost(&mut node.log);
     }
 
     fn check_leader_epochs(&self, node: &Node, case: &str) {

@@ -58,6 +58,7 @@ impl Log {
             self.release_idle();
         }
         self.end_at_last_retention = self.log_end_offset;
+        self.retry_manifest();
         self.check_after_change();
         deleted
     }
@@ -176,6 +177,7 @@ impl Log {
         if new_start > self.log_start_offset && !is_copied {
             self.increment_log_start_offset(new_start)?;
         }
+        self.forget_lost(0..new_start);
         // The log start offset does not say that these are gone, so after a power cut they would be taken for whole.
         let must_stay_away = is_copied && self.flushed_end_offset < new_start;
         self.recovery_point = self.recovery_point.max(new_start);
@@ -196,6 +198,7 @@ impl Log {
     /// Renames the files of `removed` to `*.deleted`, and asks for their removal after `file.delete.delay.ms`. The
     /// caller has taken the segments out of the log.
     pub(super) fn delete_segments(&mut self, removed: &[Arc<Segment>], now: Now) -> Result<(), StorageError> {
+        self.write_manifest()?;
         let mut paths = Vec::new();
         for segment in removed {
             paths.extend(segment.rename_files(DELETED_SUFFIX)?);

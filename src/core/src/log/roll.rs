@@ -100,6 +100,7 @@ impl Log {
             self.note_change(Some(file_name(old.base_offset, suffix)));
         }
         self.start_active(now);
+        self.update_manifest();
         self.producers.set_map_end_offset(base);
         let snapshot = self.producers.take_snapshot(&self.files);
         match snapshot.map_err(|e| self.files.error("producer snapshot", e)) {

@@ -3,6 +3,7 @@
 //! Shared by the log's owner, who writes, and by readers. Files are opened when they are needed and can be closed at
 //! any time; a reader that holds a handle goes on reading. The owner alone changes sizes.
 
+use super::checked::Checked;
 use super::damage::{header_at, next_whole_batch, whole_batch_at};
 use super::damaged_markers::may_be_marker;
 use super::error::{ReadError, StorageError};
@@ -20,7 +21,7 @@ use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// A timestamp and the last offset of the batch that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +62,7 @@ pub(crate) struct Segment {
     ahead_ms: AtomicI64,
     log: Mutex<LogFile>,
     indexes: Mutex<Indexes>,
+    checked: Mutex<Checked>,
 }
 
 #[derive(Debug)]
@@ -89,6 +91,7 @@ impl Segment {
             modified_ms: AtomicI64::new(found.modified_ms),
             ahead_ms: AtomicI64::new(0),
             log: Mutex::new(LogFile { open: None, suffix: "" }),
+            checked: Mutex::new(Checked::new(found.log_len)),
             indexes: Mutex::new(Indexes {
                 offset: IndexFile::new(file_name(base_offset, INDEX_SUFFIX), found.index_len),
                 time: IndexFile::new(file_name(base_offset, TIME_INDEX_SUFFIX), found.time_index_len),
@@ -226,9 +229,18 @@ impl Segment {
         Ok(file)
     }
 
+    /// What is known of its bytes. It is locked before the indexes, and never during a read of the log file.
+    pub(super) fn checked(&self) -> MutexGuard<'_, Checked> {
+        lock(&self.checked)
+    }
+
+    pub fn close_log_file(&self) {
+        lock(&self.log).open = None;
+    }
+
     /// Closes every file that is open. Pending index entries stay in memory.
     pub fn close_files(&self) {
-        lock(&self.log).open = None;
+        self.close_log_file();
         let mut indexes = lock(&self.indexes);
         indexes.offset.close();
         indexes.time.close();
@@ -340,7 +352,11 @@ impl Segment {
     }
 
     /// As [`Self::locate`], for certain.
-    fn locate_by_batches(&self, offset: i64, (start, limit): (u64, u64)) -> Result<Option<BatchPosition>, ReadError> {
+    pub fn locate_by_batches(
+        &self,
+        offset: i64,
+        (start, limit): (u64, u64),
+    ) -> Result<Option<BatchPosition>, ReadError> {
         let file = self.log_file().map_err(|e| self.error(e))?;
         let first = whole_batch_at(file.as_ref(), start, limit, self.base_offset).map_err(|e| self.error(e))?;
         let (start, next_offset) = match first.filter(|first| start > 0 && first.base_offset <= offset) {

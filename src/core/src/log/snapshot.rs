@@ -1,18 +1,21 @@
 //! What readers see of a log: an immutable view that its owner publishes after each change. Reading takes no lock of
 //! the writer; a view stays usable (files and all) after segments of it were deleted.
 //!
-//! A read yields a *plan*: bytes that are in memory, or a range of a file, to be sent by whoever answers.
+//! A read yields a *plan*: bytes that are in memory, or a range of a file, to be sent by whoever answers. A plan has no
+//! unchecked bytes ([`super::check`]), and ends before a lost offset.
 
+use super::check::SegmentCheck;
 use super::epochs::{EpochCache, OffsetAndEpoch};
 use super::error::{ReadError, StorageError};
 use super::lost::LostOffsets;
-use super::segment::Segment;
+use super::segment::{BatchPosition, Segment};
 use super::tail::Tail;
 use super::txn_index::AbortedTxn;
 use bytes::{Bytes, BytesMut};
 use ottla_base::storage::File;
 use ottla_record::batch::{BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordStream, legacy, verify_stored_crc};
 use smallvec::SmallVec;
+use std::ops::Range;
 use std::sync::Arc;
 
 const HEADER_BYTES: u64 = ottla_record::batch::RECORD_BATCH_OVERHEAD as u64;
@@ -39,6 +42,8 @@ pub struct LogSnapshot {
     pub epochs: Arc<EpochCache>,
     /// Offsets that cannot be read until they are repaired.
     pub lost: Arc<LostOffsets>,
+    /// Changes with each truncation.
+    pub(super) generation: u64,
 }
 
 /// A piece of a fetch.
@@ -128,10 +133,36 @@ pub struct TimestampAndOffset {
     pub leader_epoch: Option<i32>,
 }
 
+/// What a read does at bytes that have not been checked yet.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unchecked {
+    Check,
+    GiveUp,
+}
+
+/// The arguments of [`LogSnapshot::read`].
+#[derive(Clone, Copy)]
+struct Wanted {
+    offset: i64,
+    max_bytes: u32,
+    upper_bound: i64,
+    min_one_message: bool,
+}
+
+/// What a read has found in one segment.
+#[allow(clippy::large_enum_variant)] // A box would cost each read an allocation.
+enum Planned {
+    Plan(FetchPlan),
+    /// All its batches lie below the offset.
+    Nothing,
+    Unchecked,
+}
+
 impl LogSnapshot {
     /// Plans a read of at most `max_bytes` from the batch that holds `fetch_offset` on, of batches that start below
     /// `upper_bound`. With `min_one_message` the first batch is returned whole however large it is. An offset at or
-    /// above `upper_bound`, but not past the log's end, gives an empty plan.
+    /// above `upper_bound`, but not past the log's end, gives an empty plan. The first read of bytes that this process has
+    /// not written checks them, and may wait for the disk.
     pub fn read(
         &self,
         fetch_offset: i64,
@@ -139,43 +170,134 @@ impl LogSnapshot {
         upper_bound: i64,
         min_one_message: bool,
     ) -> Result<FetchPlan, ReadError> {
-        if fetch_offset < self.log_start_offset || fetch_offset > self.log_end_offset {
+        let wanted = Wanted { offset: fetch_offset, max_bytes, upper_bound, min_one_message };
+        Ok(self.plan(wanted, Unchecked::Check)?.unwrap_or_default())
+    }
+
+    /// As [`Self::read`], for a data worker. `None` if [`Self::check_read`] has to run first.
+    pub fn try_read(
+        &self,
+        fetch_offset: i64,
+        max_bytes: u32,
+        upper_bound: i64,
+        min_one_message: bool,
+    ) -> Result<Option<FetchPlan>, ReadError> {
+        self.plan(Wanted { offset: fetch_offset, max_bytes, upper_bound, min_one_message }, Unchecked::GiveUp)
+    }
+
+    /// Checks what a read would serve, and for a read_committed reader its aborted transactions. Returns the read's size.
+    pub fn check_read(&self, offset: i64, max_bytes: u32, bound: i64, is_committed: bool) -> Result<u64, ReadError> {
+        let plan = self.read(offset, max_bytes, bound, true)?;
+        if is_committed && plan.size > 0 {
+            self.check_old_aborts(offset..self.upper_bound_of(&plan).min(bound))?;
+        }
+        Ok(plan.size)
+    }
+
+    /// Whether [`Self::check_read`] has anything to do.
+    pub fn needs_check(&self, offset: i64, max_bytes: u32, bound: i64, is_committed: bool) -> bool {
+        let is_old = self.segment_checks(offset..offset + 1).any(|it| it.segment.checked().old_end() > 0);
+        let has_unchecked_aborts = |plan: FetchPlan| {
+            is_committed && self.unchecked_aborts(offset..self.upper_bound_of(&plan).min(bound)).next().is_some()
+        };
+        is_old && self.try_read(offset, max_bytes, bound, true).is_ok_and(|plan| plan.is_none_or(has_unchecked_aborts))
+    }
+
+    fn plan(&self, wanted: Wanted, unchecked: Unchecked) -> Result<Option<FetchPlan>, ReadError> {
+        let Wanted { offset, max_bytes, min_one_message, .. } = wanted;
+        if offset < self.log_start_offset || offset > self.log_end_offset {
             return Err(ReadError::OutOfRange {
-                offset: fetch_offset,
+                offset,
                 log_start_offset: self.log_start_offset,
                 log_end_offset: self.log_end_offset,
             });
         }
-        if fetch_offset < self.local_start_offset {
-            return Err(ReadError::Remote(fetch_offset));
+        if offset < self.local_start_offset {
+            return Err(ReadError::Remote(offset));
         }
-        let upper_bound = upper_bound.min(self.log_end_offset);
-        if fetch_offset >= upper_bound {
-            return Ok(FetchPlan { base_offset: fetch_offset, ..FetchPlan::default() });
+        let mut plan = FetchPlan { base_offset: offset, ..FetchPlan::default() };
+        let upper_bound = wanted.upper_bound.min(self.log_end_offset);
+        if offset >= upper_bound {
+            return Ok(Some(plan));
         }
-        if let Some(plan) = self.read_tail(fetch_offset, max_bytes, upper_bound, min_one_message) {
-            return Ok(plan);
-        }
-        let first = self.segments.partition_point(|s| s.base_offset <= fetch_offset).saturating_sub(1);
-        for index in first..self.segments.len() {
-            let Some(segment) = self.segments.get(index) else { break };
-            if segment.base_offset >= upper_bound && index > first {
+        let lost = self.lost.first_from(offset).filter(|lost| lost.start < upper_bound);
+        let upper_bound = lost.as_ref().map_or(upper_bound, |lost| lost.start);
+        if offset < upper_bound {
+            if let Some(plan) = self.read_tail(offset, max_bytes, upper_bound, min_one_message) {
+                return Ok(Some(plan));
+            }
+            for check in self.segment_checks(offset..upper_bound) {
+                match self.plan_segment(&check, Wanted { upper_bound, ..wanted }, unchecked)? {
+                    Planned::Nothing => continue,
+                    Planned::Unchecked => return Ok(None),
+                    Planned::Plan(found) => plan = found,
+                }
                 break;
             }
-            let size = self.size_of(index);
-            let Some(batch) = segment.locate(fetch_offset, size)? else { continue };
-            // A damaged offset may look like one behind a gap. None can be where the next segment begins, or the log ends.
-            let next = self.segments.get(index + 1).map_or(self.log_end_offset, |next| next.base_offset);
-            if batch.header.base_offset >= next {
-                return Err(segment.corrupt(batch.position, format!("offset {}", batch.header.base_offset)));
-            }
-            let end = self.position_of_bound(index, upper_bound, size)?;
-            let first_size = batch.header.size_in_bytes() as u64;
-            let wanted = if min_one_message { u64::from(max_bytes).max(first_size) } else { u64::from(max_bytes) };
-            let len = wanted.min(end.saturating_sub(batch.position));
-            return self.file_plan(segment, batch.header.base_offset, batch.position, len, wanted < first_size);
         }
-        Ok(FetchPlan { base_offset: fetch_offset, ..FetchPlan::default() })
+        // Nothing but a gap lies before the loss. An empty plan would look like the log's end.
+        let lost = lost.filter(|_| plan.size == 0 && !plan.first_entry_incomplete);
+        lost.map_or(Ok(Some(plan)), |lost| Err(self.lost_error(lost)))
+    }
+
+    fn plan_segment(
+        &self,
+        check: &SegmentCheck<'_>,
+        wanted: Wanted,
+        unchecked: Unchecked,
+    ) -> Result<Planned, ReadError> {
+        let (segment, size, offset) = (check.segment, check.size, wanted.offset);
+        let refuse_lost = |end: i64| {
+            let lost = segment.checked().lost_in(offset..end.min(wanted.upper_bound));
+            lost.map_or(Ok(()), |lost| Err(self.lost_error(lost)))
+        };
+        let is_checked = |bytes: Range<u64>| match unchecked {
+            Unchecked::Check => check.check(bytes).map(|()| true),
+            Unchecked::GiveUp => Ok(check.is_checked(&bytes)),
+        };
+        refuse_lost(offset + 1)?;
+        let mut located = if size == 0 { Ok(None) } else { segment.locate(offset, size) };
+        let mut passed = 0;
+        loop {
+            let batch = match located {
+                Ok(Some(batch)) => batch,
+                // The file may be short.
+                Ok(None) if !is_checked(size.saturating_sub(1)..size)? => return Ok(Planned::Unchecked),
+                Ok(None) => return refuse_lost(check.bound).map(|()| Planned::Nothing),
+                Err(ReadError::Corrupt { position, .. }) if !is_checked(position..position + 1)? => {
+                    return Ok(Planned::Unchecked);
+                }
+                Err(error) => return refuse_lost(check.bound).and(Err(error)),
+            };
+            let BatchPosition { header, position } = batch;
+            let (first_size, max_bytes) = (header.size_in_bytes() as u64, u64::from(wanted.max_bytes));
+            let allowed = if wanted.min_one_message { max_bytes.max(first_size) } else { max_bytes };
+            let len =
+                allowed.min(self.position_of_bound(check.index(), wanted.upper_bound, size)?.saturating_sub(position));
+            // A damaged offset may make a batch look as if it lay behind the bound.
+            if !is_checked(position..position + len.max(allowed.min(1)))? {
+                return Ok(Planned::Unchecked);
+            }
+            refuse_lost(header.base_offset.max(offset).saturating_add(1))?;
+            let damage = segment.checked().damage_from(position);
+            match damage {
+                // A damaged batch has claimed the offset of a later one.
+                Some(damage) if damage.start <= position && damage.end > passed => {
+                    passed = damage.end;
+                    located = segment.locate_by_batches(offset, (passed, size));
+                }
+                // A damaged offset may look like one behind a gap. None can be where the next segment begins, or the log ends.
+                _ if header.base_offset >= check.bound || damage.as_ref().is_some_and(|it| it.start <= position) => {
+                    return Err(segment.corrupt(position, format!("offset {}", header.base_offset)));
+                }
+                _ => {
+                    let len = damage.map_or(len, |damage| len.min(damage.start - position));
+                    return self
+                        .file_plan(segment, header.base_offset, position, len, allowed < first_size)
+                        .map(Planned::Plan);
+                }
+            }
+        }
     }
 
     /// The whole batches that `plan` begins with, until they have `count` offsets from `from` on. Only their headers are read.
@@ -332,8 +454,20 @@ impl LogSnapshot {
         self.segments.len()
     }
 
-    /// Transactions that were aborted and overlap `[from, to)`.
+    /// Transactions that were aborted and overlap `[from, to)`, for a reader who has read these offsets. The first call for
+    /// transactions that this process has not written compares the indexes with the markers, and may wait for the disk.
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Result<Vec<AbortedTxn>, ReadError> {
+        self.check_old_aborts(from..to)?;
+        self.indexed_aborts(from, to)
+    }
+
+    /// As [`Self::aborted_transactions`], for a data worker. `None` if [`Self::check_read`] has to run first.
+    pub fn try_aborted_transactions(&self, from: i64, to: i64) -> Result<Option<Vec<AbortedTxn>>, ReadError> {
+        self.unchecked_aborts(from..to).next().is_none().then(|| self.indexed_aborts(from, to)).transpose()
+    }
+
+    /// The same as the indexes have it.
+    pub(super) fn indexed_aborts(&self, from: i64, to: i64) -> Result<Vec<AbortedTxn>, ReadError> {
         let first = self.segments.partition_point(|s| s.base_offset <= from).saturating_sub(1);
         let mut out = Vec::new();
         for segment in self.segments.iter().skip(first) {
@@ -383,22 +517,38 @@ impl LogSnapshot {
 
     /// The first record at or after `timestamp` (ListOffsets with a time). `None` when there is none.
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, ReadError> {
-        for (index, segment) in self.segments.iter().enumerate() {
+        let mut found = None;
+        for check in (0..self.segments.len()).map(|index| self.segment_check(index)) {
             // A segment without batches would be taken for one of the time at which its file was made.
-            let size = self.size_of(index);
-            if size == 0 || segment.largest_timestamp()? < timestamp {
+            if check.size == 0 || check.segment.largest_timestamp()? < timestamp {
                 continue;
             }
-            let start = segment.position_for_timestamp(timestamp, self.log_start_offset)?;
-            return self.find_record(
-                segment,
+            let start = check.segment.position_for_timestamp(timestamp, self.log_start_offset)?;
+            found = self.find_record(
+                &check,
                 start,
-                size,
                 |header| header.max_timestamp >= timestamp,
                 |offset, time| time >= timestamp && offset >= self.log_start_offset,
-            );
+            )?;
+            if found.is_none() {
+                // The index has promised such a record.
+                self.refuse_lost(check.segment.base_offset.max(self.log_start_offset)..check.bound)?;
+            }
+            break;
         }
-        Ok(None)
+        self.refuse_loss_before(found.map_or(self.log_end_offset, |found| found.offset))?;
+        Ok(found)
+    }
+
+    /// Fails if no record lies between a lost offset and `offset`: the record that a search wants may be a lost one.
+    fn refuse_loss_before(&self, offset: i64) -> Result<(), ReadError> {
+        let (mut from, mut last) = (self.local_start_offset, None);
+        while let Some(lost) = self.first_lost(from..offset).filter(|_| from < offset) {
+            (from, last) = (lost.end, Some(lost));
+        }
+        let Some(lost) = last else { return Ok(()) };
+        let has_record = from < offset && self.read(from, 1, offset, true)?.size > 0;
+        if has_record { Ok(()) } else { Err(self.lost_error(lost)) }
     }
 
     /// The first record with the largest timestamp (ListOffsets -3). `None` for a log without timestamps.
@@ -411,25 +561,36 @@ impl LogSnapshot {
             }
         }
         let Some((index, timestamp, offset)) = best else { return Ok(None) };
-        let (Some(segment), size) = (self.segments.get(index), self.size_of(index)) else { return Ok(None) };
-        if size == 0 {
-            return Ok(None);
+        let check = self.segment_check(index);
+        let mut found = None;
+        if check.size > 0 {
+            let start = check.segment.position_of(offset, check.size)?.unwrap_or(0);
+            found = self.find_record(&check, start, |h| h.max_timestamp == timestamp, |_, time| time == timestamp)?;
         }
-        let start = segment.position_of(offset, size)?.unwrap_or(0);
-        self.find_record(segment, start, size, |h| h.max_timestamp == timestamp, |_, time| time == timestamp)
+        if found.is_none() {
+            self.refuse_lost(offset.max(self.log_start_offset)..check.bound)?;
+        }
+        // The newest records may be lost.
+        self.refuse_loss_before(self.log_end_offset)?;
+        Ok(found)
     }
 
     fn find_record(
         &self,
-        segment: &Segment,
+        check: &SegmentCheck<'_>,
         start: u64,
-        size: u64,
         batch_matches: impl Fn(&BatchHeader) -> bool,
         record_matches: impl Fn(i64, i64) -> bool,
     ) -> Result<Option<TimestampAndOffset>, ReadError> {
-        let mut scan = segment.scan(start, size)?;
+        let segment = check.segment;
+        let mut scan = segment.scan(start, check.size)?;
         while let Some(batch) = scan.next_whole()? {
             if !batch_matches(&batch.header) {
+                continue;
+            }
+            // Also the batches that were passed: a damaged timestamp may have hidden one.
+            check.check(start..batch.position + 1)?;
+            if segment.checked().damage_from(batch.position).is_some_and(|damage| damage.start <= batch.position) {
                 continue;
             }
             let mut bytes = vec![0; batch.header.size_in_bytes()];
@@ -440,6 +601,7 @@ impl LogSnapshot {
                 return Ok(Some(found));
             }
         }
+        check.check(start..check.size)?;
         Ok(None)
     }
 }

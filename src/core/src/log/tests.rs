@@ -569,6 +569,7 @@ fn leftovers_of_compaction_and_deletion_are_cleared_as_kafka_does() {
     for entry in std::fs::read_dir(log.dir()).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         let plain = [".swap", ".cleaned", ".deleted"].iter().all(|suffix| !name.ends_with(suffix));
+        let plain = plain || name == manifest::MANIFEST;
         assert!(plain && name != file_name(999, ".index") && name != file_name(bases[1], ".txnindex"), "{name}");
     }
 }

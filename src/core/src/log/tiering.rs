@@ -52,12 +52,17 @@ impl Log {
     /// First offset that may be read from the segments.
     pub fn local_start_offset(&self) -> i64 {
         let first = self.segments.first().filter(|_| self.config.tiering.is_some());
-        self.log_start_offset.max(first.map_or(0, |first| first.base_offset.min(self.log_end_offset)))
+        // A segment that was lost before it was copied is not in remote storage.
+        let first = first.map_or(0, |first| self.end_without_loss(first.base_offset).min(self.log_end_offset));
+        self.log_start_offset.max(first)
     }
 
     /// Remote storage has all from the local start up to `offset`, and that is recorded.
     pub fn set_copied_end(&mut self, offset: i64) {
         self.copied_end = offset;
+        if let Some(first) = self.segments.first() {
+            self.forget_lost(0..offset.min(first.base_offset));
+        }
     }
 
     /// Puts epochs in front of those that are known: their checkpoint was lost, and the local batches do not go back as far.
@@ -127,13 +132,16 @@ impl Log {
 }
 
 impl LogSnapshot {
-    /// Those that reach beyond `offset`, in order.
+    /// Those that reach beyond `offset`, in order, up to the first lost offset.
     pub fn closed_segments(&self, offset: i64) -> impl Iterator<Item = ClosedSegment> {
         let first = self.segments.partition_point(|s| s.base_offset <= offset).saturating_sub(1);
-        self.segments[first..].windows(2).map(|pair| ClosedSegment {
-            segment: Arc::clone(&pair[0]),
-            offsets: pair[0].base_offset..pair[1].base_offset,
-            size: pair[0].size(),
+        let lost_from = self.lost.first_from(offset).map_or(i64::MAX, |lost| lost.start);
+        self.segments[first..].windows(2).take_while(move |pair| pair[1].base_offset <= lost_from).map(|pair| {
+            ClosedSegment {
+                segment: Arc::clone(&pair[0]),
+                offsets: pair[0].base_offset..pair[1].base_offset,
+                size: pair[0].size(),
+            }
         })
     }
 
@@ -149,7 +157,7 @@ impl LogSnapshot {
         while next < closed.offsets.end {
             let plan = match self.read(next, CHUNK_BYTES, closed.offsets.end, true) {
                 Ok(plan) if plan.size == 0 => break,
-                Err(ReadError::Corrupt { .. }) => return Ok(Some(next)),
+                Err(ReadError::Corrupt { .. } | ReadError::Lost { .. }) => return Ok(Some(next)),
                 plan => plan?,
             };
             let (bytes, first) = (plan.read_all()?, next);
@@ -166,8 +174,11 @@ impl LogSnapshot {
         Ok(None)
     }
 
-    /// Reads the indexes of a closed segment, and opens its records. It may block.
+    /// Reads the indexes of a closed segment, and opens its records. It checks what this process has not written, and may block.
     pub fn data_of(&self, closed: &ClosedSegment) -> Result<SegmentData, ReadError> {
+        let offsets = closed.offsets.start.max(self.log_start_offset)..closed.offsets.end;
+        self.check_segments(offsets.clone(), |_| Ok::<(), ReadError>(()))?;
+        self.check_old_aborts(offsets)?;
         let segment = &closed.segment;
         let (offsets, times) =
             segment.with_indexes(|indexes, files| Ok((indexes.offset.all(files)?, indexes.time.all(files)?)))?;

@@ -29,6 +29,8 @@ impl Log {
             }
             return Ok(false);
         }
+        self.note_damage();
+        let offset = self.end_without_loss(offset);
         tracing::info!("[UnifiedLog partition={}] Truncating to offset {offset}", self.label);
         if self.segments.first().is_none_or(|s| s.base_offset > offset) {
             self.truncate_fully_and_start_at(offset, None, now)?;
@@ -99,6 +101,7 @@ impl Log {
             self.producers.invalidate();
         }
         self.lower_recovery_point(offset);
+        segment.checked().cut(cut, self.generation);
         self.delete_segments(&removed, now)?;
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, segment.base_offset, offset))?;
         let file = segment.log_file().map_err(|e| segment.error(e))?;
@@ -188,6 +191,7 @@ impl Log {
     ) -> Result<(), LogError> {
         self.tail.clear();
         let mut removed = Arc::unwrap_or_clone(std::mem::take(&mut self.segments));
+        self.forget_lost(0..i64::MAX);
         if self.config.tiering.is_some() {
             // What a stop leaves must not look as if its beginning were in remote storage.
             removed.reverse();
@@ -215,7 +219,6 @@ impl Log {
         self.cut_unsynced = false;
         self.start_active(now);
         self.log_end_offset = offset;
-        self.forget_lost(0..i64::MAX);
         self.log_start_offset = log_start_offset.unwrap_or(offset);
         self.lower_recovery_point(offset);
         // Nothing is left that could be flushed.

@@ -4,6 +4,7 @@
 //! Errors are reported from any thread. Replicas go offline on the blocking pool, so the caller does not wait.
 
 use super::ReplicaManager;
+use crate::errors;
 use crate::replica::directories::Outcome;
 use crate::replica::replica::Replica;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
@@ -20,36 +21,36 @@ impl ReplicaManager {
             Outcome::AsBefore | Outcome::BecameFull => {}
             Outcome::ReplicaFailed => {
                 let (replica, text) = (Arc::clone(replica), error.to_string());
-                self.effects.later(move |manager| manager.fail_alone(&replica, &text, false));
+                self.effects.later(move |manager| manager.fail_alone(&replica, &text));
             }
             Outcome::WentOffline => self.effects.later(move |manager| manager.stop_serving(directory)),
         }
     }
 
-    /// Reports a failed read at `offset`, and returns the error for the client.
+    /// Reports a failed read, and returns the error for a consumer.
     ///
     /// A read may fail only because retention or compaction has just removed its files. So it counts only if the disk
-    /// itself has failed, or if a second look finds the damaged bytes again. Damaged bytes fail only the reads that ask
-    /// for them, unless another replica is in sync: then that one is to lead.
-    pub fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, error: &ReadError) -> KafkaError {
+    /// itself has failed, or if a second look finds the damage again. Then its offsets are lost, and the replica stays in
+    /// service. A consumer is told to try again if another replica can serve them.
+    pub fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, error: &ReadError) -> KafkaError {
         match error {
-            ReadError::OutOfRange { .. } => return KafkaError::OffsetOutOfRange,
-            ReadError::Remote(_) => return KafkaError::OffsetMovedToTieredStorage,
             ReadError::Storage(error) if error.damage() == Damage::Directory => self.report(replica, error),
-            ReadError::Storage(_) => {}
-            ReadError::Corrupt { .. } => {
-                let log = &replica.view().log;
-                if let Err(error @ ReadError::Corrupt { .. }) = log.verify(offset) {
-                    if !is_led_with_others(replica) {
-                        tracing::error!(topic = %replica.topic, partition = replica.index, offset, %error, "damaged records are not served");
-                        return KafkaError::CorruptMessage;
-                    }
-                    let replica = Arc::clone(replica);
-                    self.effects.later(move |manager| manager.give_up_leadership(&replica, &error));
-                }
+            ReadError::Storage(error) if error.damage() == Damage::Log => {
+                self.examine(replica, error.duplicate().into())
             }
+            ReadError::Corrupt { path, position, reason } => {
+                let (path, position, reason) = (path.clone(), *position, reason.clone());
+                self.examine(replica, ReadError::Corrupt { path, position, reason });
+            }
+            ReadError::Lost { dir, offsets } if replica.view().log.has_findings() => {
+                self.examine(replica, ReadError::Lost { dir: dir.clone(), offsets: offsets.clone() });
+            }
+            ReadError::OutOfRange { .. } | ReadError::Remote(_) | ReadError::Storage(_) | ReadError::Lost { .. } => {}
         }
-        KafkaError::KafkaStorageError
+        match errors::read(error) {
+            KafkaError::CorruptMessage if !is_only_one_in_sync(replica) => KafkaError::KafkaStorageError,
+            error => error,
+        }
     }
 
     /// Reports a failed read of a file in a log directory that its replica has moved out of.
@@ -79,14 +80,9 @@ impl ReplicaManager {
 
     /// Takes a replica out of service, for the life of this process: its disk cannot be trusted.
     pub fn fail(&self, replica: &Replica, error: &dyn std::fmt::Display) {
-        self.give_up(replica, error, false);
-    }
-
-    /// As [`ReplicaManager::fail`]; `clean` if the log was closed cleanly before.
-    fn give_up(&self, replica: &Replica, error: &dyn std::fmt::Display, clean: bool) {
         tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the replica goes offline");
         let (topic, directory) = (Arc::clone(&replica.topic), self.directories.index_of(replica.directory()));
-        let failed = replica.with_partition(|partition, _| FailedLog::open(topic, partition.log(), directory, clean));
+        let failed = replica.with_partition(|partition, _| FailedLog::open(topic, partition.log(), directory, false));
         replica.fail();
         let key = (replica.topic_id, replica.index);
         let mut replicas = self.replicas.write();
@@ -103,23 +99,13 @@ impl ReplicaManager {
 
     /// As [`ReplicaManager::fail`], while the rest of the log directory stays in service. Heartbeats report whole
     /// directories only. So the replica is assigned to the lost directory, and the controller elects another leader.
-    fn fail_alone(&self, replica: &Replica, error: &dyn std::fmt::Display, clean: bool) {
+    fn fail_alone(&self, replica: &Replica, error: &dyn std::fmt::Display) {
         let key = (replica.topic_id, replica.index);
         let has_followers = replica.has_followers();
-        self.give_up(replica, error, clean);
+        self.fail(replica, error);
         // The key is absent if another replica has taken this one's place.
         if has_followers && self.failed.read().contains_key(&key) {
             self.queue_assignment(key, DIRECTORY_LOST);
-        }
-    }
-
-    /// Leaves a partition with damaged records to the other replicas that are in sync. The disk works, so the log is
-    /// closed cleanly.
-    fn give_up_leadership(&self, replica: &Arc<Replica>, error: &ReadError) {
-        let is_served = self.get(replica.topic_id, replica.index).is_some_and(|served| Arc::ptr_eq(&served, replica));
-        if is_served && is_led_with_others(replica) {
-            let closed = replica.retire(|partition, now| partition.log_mut().close_clean(now));
-            self.fail_alone(replica, error, closed.is_ok());
         }
     }
 
@@ -151,7 +137,7 @@ impl ReplicaManager {
     }
 }
 
-/// Whether this replica leads and another one is in sync.
-fn is_led_with_others(replica: &Replica) -> bool {
-    replica.with_partition(|partition, _| partition.isr().len()) > 1
+/// Whether this replica leads, and no other one is in sync.
+fn is_only_one_in_sync(replica: &Replica) -> bool {
+    replica.with_partition(|partition, _| partition.isr().len()) == 1
 }

@@ -95,6 +95,7 @@ impl ReplicaManager {
             self.assign(change, replica.directory());
         }
         self.resume_move(&replica);
+        self.scrub_soon(&replica);
         Some(replica)
     }
 

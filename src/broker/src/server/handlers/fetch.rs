@@ -7,6 +7,8 @@
 //! - Records are empty, never null.
 //! - Records in remote storage are waited for up to `remote.fetch.max.wait.ms`, unless other partitions have enough. What has not come by
 //!   then is answered empty, without an error. A follower is told OFFSET_MOVED_TO_TIERED_STORAGE.
+//! - Records that this process has not written are checked before they are first served. At a lost offset a follower gets
+//!   CORRUPT_MESSAGE. A consumer gets KAFKA_STORAGE_ERROR if another replica is in sync, else CORRUPT_MESSAGE.
 //! - A throttled replica that is not in sync gets no records while the leader's replication quota is exceeded.
 //! - A replica id that is not among a partition's replicas is NOT_LEADER_OR_FOLLOWER: nobody becomes a follower by
 //!   saying so (CVE-2018-1288). A follower needs CLUSTER_ACTION.
@@ -15,6 +17,7 @@
 //! - 5: log start offset. 7: sessions (KIP-227). 9: leader epoch. 11: preferred read replica. 12: diverging epoch.
 //!   13: topic ids. 15: replica state. 16: endpoints of current leaders.
 
+mod check;
 mod encode;
 mod metadata;
 mod read;
@@ -125,11 +128,17 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let mut reads = Reads::default();
     reads.pass(&context, &params, &mut opened);
     let deadline = time::Instant::now() + params.max_wait;
+    if reads.awaits_check {
+        Box::pin(check::check(&context, &params, &mut opened, &mut reads)).await;
+    }
     while !reads.respond_now && !reads.awaits_store && reads.bytes < params.min_bytes && time::Instant::now() < deadline
     {
         let waited = wait(node, &params, &mut opened, &mut reads, deadline).await;
         if waited != Waited::Needlessly {
             reads.pass(&context, &params, &mut opened);
+        }
+        if reads.awaits_check {
+            Box::pin(check::check(&context, &params, &mut opened, &mut reads)).await;
         }
         if waited != Waited::ForRecords {
             break;

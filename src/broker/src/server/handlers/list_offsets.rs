@@ -11,7 +11,6 @@
 //! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
 
 use super::typed_api;
-use crate::errors;
 use crate::remote::Search;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
@@ -188,9 +187,5 @@ fn look_up(
         MAX_TIMESTAMP => view.log.max_timestamp_offset(),
         timestamp => view.log.offset_for_timestamp(timestamp),
     };
-    let found = found.map_err(|error| {
-        node.replicas.report_read(&replica, view.log.log_start_offset, &error);
-        errors::read(&error)
-    });
-    shown.of(found?)
+    shown.of(found.map_err(|error| node.replicas.report_read(&replica, &error))?)
 }

@@ -5,6 +5,7 @@
 
 use super::encode::Partition;
 use super::{Opened, Params, served};
+use crate::errors;
 use crate::remote::Source;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
@@ -16,6 +17,7 @@ use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::{FetchPartition, PartitionRequest, Wanted, Watch};
 use ottla_core::log::{FetchPlan, ReadError};
 use ottla_core::partition::{FollowerFetch, PartitionView, ReadBound};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
@@ -32,6 +34,10 @@ pub(super) struct Reads {
     pub respond_now: bool,
     /// Whether some partition's records are being loaded from remote storage.
     pub awaits_store: bool,
+    /// Whether some partition's records have to be checked.
+    pub awaits_check: bool,
+    /// By position: why the check of a partition's records has failed. The next pass answers with that.
+    pub failed_checks: BTreeMap<usize, ReadError>,
 }
 
 /// One partition as it was read.
@@ -53,6 +59,8 @@ pub(super) enum Found {
     Remote,
     /// The same, and they are not at hand yet.
     Pending,
+    /// Local records that have to be checked first.
+    Unchecked,
     /// An error, a throttle, or advice to go elsewhere.
     Other,
 }
@@ -76,7 +84,7 @@ impl Reads {
         self.all.resize_with(opened.partitions.len(), || None);
         self.order = opened.order();
         self.bytes = 0;
-        (self.respond_now, self.awaits_store) = (false, false);
+        (self.respond_now, self.awaits_store, self.awaits_check) = (false, false, false);
         // In Kafka's order: what was read, ids that are unknown, partitions that are unknown or denied.
         let mut unknown_ids = Vec::new();
         let mut unknown_partitions = Vec::new();
@@ -101,7 +109,10 @@ impl Reads {
                 return false;
             }
             let read = replica
-                .and_then(|replica| read_watched(context, params, replica, wanted, &opened.watch, allowance))
+                .and_then(|replica| match self.failed_checks.remove(&at) {
+                    Some(error) => Err(counted(&replica, unreadable(context, params, &replica, &error))),
+                    None => read_watched(context, params, replica, wanted, &opened.watch, allowance),
+                })
                 .unwrap_or_else(|error| {
                     Read::failed(failed(context, params, (&wanted.partition, wanted.request.fetch_offset), error))
                 });
@@ -111,6 +122,7 @@ impl Reads {
                 response.error != 0 || response.diverging_epoch.is_some() || response.preferred_read_replica >= 0;
             self.respond_now |= read.found == Found::Remote;
             self.awaits_store |= read.found == Found::Pending;
+            self.awaits_check |= read.found == Found::Unchecked;
             self.bytes += i64::try_from(size).unwrap_or(i64::MAX);
             allowance.min_one_message &= size == 0;
             allowance.bytes = allowance.bytes.saturating_sub(i32::try_from(size).unwrap_or(i32::MAX)).max(0);
@@ -211,13 +223,21 @@ fn read_watched(
     let view = replica.watch(watch, wanted.slot, params.bound);
     match read_one(context, params, &replica, view, &wanted.request, allowance) {
         Ok((response, found)) => Ok(Read { response, replica: Some(replica), found }),
-        Err(error) => {
-            if matches!(error, KafkaError::UnknownServerError | KafkaError::CorruptMessage) {
-                replica.meters.mark(TopicMeter::FailedFetchRequests, 1);
-            }
-            Err(error)
-        }
+        Err(error) => Err(counted(&replica, error)),
     }
+}
+
+fn counted(replica: &Replica, error: KafkaError) -> KafkaError {
+    if matches!(error, KafkaError::UnknownServerError | KafkaError::CorruptMessage) {
+        replica.meters.mark(TopicMeter::FailedFetchRequests, 1);
+    }
+    error
+}
+
+/// Reports a failed read, and returns the error for the reader. A follower is told of damage whoever else is in sync.
+fn unreadable(context: &RequestContext, params: &Params, replica: &Arc<Replica>, error: &ReadError) -> KafkaError {
+    let for_consumer = context.node().replicas.report_read(replica, error);
+    if params.replica_id >= 0 { errors::read(error) } else { for_consumer }
 }
 
 fn read_one(
@@ -237,7 +257,7 @@ fn read_one(
         return Err(KafkaError::NotLeaderOrFollower);
     }
     let is_throttled = from_follower && is_follower_throttled(context, params, replica, asked)?;
-    let failed = |error: ReadError| context.node().replicas.report_read(replica, asked.fetch_offset, &error);
+    let failed = |error: ReadError| unreadable(context, params, replica, &error);
     let mut out = Partition::error(replica.index, 0);
     // As it is where the records are read. A follower that is told of a later one than it gets records for gives the partition up.
     out.log_start_offset = view.log.log_start_offset;
@@ -267,15 +287,23 @@ fn read_one(
             is_committed,
         ) {
             Source::Local(offset) => {
-                let plan = view.log.read(offset, max_bytes, bound, min_one).map_err(failed)?;
+                let mut plan = view.log.try_read(offset, max_bytes, bound, min_one).map_err(failed)?;
+                if let Some(read) = plan.as_ref().filter(|it| is_committed && !it.first_entry_incomplete && it.size > 0)
+                {
+                    let end = view.log.upper_bound_of(read).min(bound);
+                    match view.log.try_aborted_transactions(offset, end).map_err(failed)? {
+                        Some(found) => aborted = found,
+                        None => plan = None,
+                    }
+                }
+                if !is_throttled && plan.is_none() {
+                    found = Found::Unchecked;
+                }
+                let plan = plan.unwrap_or_default();
                 if !is_throttled && (plan.first_entry_incomplete || plan.size > 0) {
                     found = Found::Records;
                 } else if !is_throttled && asked.fetch_offset >= bound {
                     found = Found::Settled;
-                }
-                if is_committed && !plan.first_entry_incomplete && plan.size > 0 {
-                    let end = view.log.upper_bound_of(&plan).min(bound);
-                    aborted = view.log.aborted_transactions(offset, end).map_err(failed)?;
                 }
                 plan
             }
@@ -377,8 +405,12 @@ fn failed(
     if error == KafkaError::CorruptMessage && params.replica_id >= 0 {
         // Kafka's followers ignore the field in an error. Ottla's learn from it where the log goes on.
         let replica = partition.topic.as_ref().and_then(|t| context.node().find_replica(t, partition.partition).ok());
-        let lost = replica.and_then(|replica| replica.view().log.lost.first_from(offset));
-        out.log_start_offset = lost.filter(|lost| lost.contains(&offset)).map_or(-1, |lost| lost.end);
+        // The offset may also lie in a gap before the loss.
+        if let Some(Err(ReadError::Lost { offsets, .. })) =
+            replica.map(|it| it.view().log.try_read(offset, 1, i64::MAX, true))
+        {
+            out.log_start_offset = offsets.end;
+        }
     }
     if error == KafkaError::NotLeaderOrFollower && params.replica_id < 0 {
         context.node().sends_on();

@@ -53,7 +53,7 @@ impl ServedFile {
             let replicas = &self.node.replicas;
             if self.replica.directory() == self.directory {
                 let error = StorageError::new(replicas.path_of(&self.replica), source);
-                replicas.report_read(&self.replica, 0, &ReadError::Storage(error));
+                replicas.report_read(&self.replica, &ReadError::Storage(error));
             } else {
                 replicas.report_read_elsewhere(self.directory, source);
             }
@@ -62,13 +62,19 @@ impl ServedFile {
     }
 }
 
+/// A plan lies within its file, so one that ends earlier has been cut.
+fn within_file(read: usize, buf: &[u8]) -> io::Result<usize> {
+    if read == 0 && !buf.is_empty() { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(read) }
+}
+
 impl File for ServedFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.told(self.file.read_at(buf, offset))
+        self.told(self.file.read_at(buf, offset).and_then(|read| within_file(read, buf)))
     }
 
     fn read_at_now(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
-        self.told(self.file.read_at_now(buf, offset))
+        let read = self.file.read_at_now(buf, offset);
+        self.told(read.and_then(|read| read.map(|read| within_file(read, buf)).transpose()))
     }
 
     fn write_vectored_at(&self, _: &[IoSlice<'_>], _: u64) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! The wait of a ShareFetch for records that nobody holds (`DelayedShareFetch`).
 
 use super::encode::Partition;
+use crate::node::Node;
 use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
 use crate::replica::waiter::{CancelOnDrop, FetchWaiter};
@@ -12,7 +13,7 @@ use crate::share::read::{Reading, Taken};
 use crate::telemetry::metrics::TopicMeter;
 use crate::time::{self, Instant};
 use ottla_core::errors::KafkaError;
-use ottla_core::partition::PartitionView;
+use ottla_core::partition::{PartitionView, ReadBound};
 use ottla_core::share_partition::sessions::{MemberKey, PartitionId};
 use ottla_core::share_partition::{AcquireRequest, Settings};
 use std::sync::Arc;
@@ -84,6 +85,7 @@ pub(super) async fn gather(
         let mut loads = node.remote.as_ref().filter(|_| seen.iter().any(is_remote)).map(|remote| remote.loads());
         let missing = asked.min_bytes.saturating_sub(seen.iter().map(|it| available(asked, it)).sum());
         if is_over || missing == 0 && seen.iter().any(|it| it.next.is_some()) {
+            check(node, asked, &sources, &seen).await;
             let mut taken = take(context, asked, &sources, &seen);
             let has_news = taken.iter().any(|(_, it)| !it.acquired.is_empty() || it.error != KafkaError::None);
             if is_over || has_news || asked.min_bytes == 0 {
@@ -140,6 +142,23 @@ fn available(asked: &Asked<'_>, Seen { view, next }: &Seen) -> u64 {
         }
         Some(next) => u64::from(next < bound),
         None => 0,
+    }
+}
+
+/// Checks old records on the blocking pool, or [`take`] would wait for the disk to do it. That meets an error again.
+async fn check(node: &Node, asked: &Asked<'_>, sources: &[Source], seen: &[Seen]) {
+    let max_bytes = u32::try_from(asked.max_bytes).unwrap_or(u32::MAX);
+    let is_committed = asked.settings.bound == ReadBound::LastStableOffset;
+    for (source, Seen { view, next }) in sources.iter().zip(seen) {
+        let bound = view.bound(asked.settings.bound);
+        if let Some(next) = next.filter(|next| view.log.needs_check(*next, max_bytes, bound, is_committed)) {
+            let (replicas, replica, view) = (Arc::clone(&node.replicas), Arc::clone(&source.replica), Arc::clone(view));
+            let checking = tokio::task::spawn_blocking(move || {
+                drop(view.log.check_read(next, max_bytes, bound, is_committed));
+                replicas.note_findings(&replica);
+            });
+            drop(checking.await);
+        }
     }
 }
 

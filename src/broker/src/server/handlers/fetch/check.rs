@@ -1,0 +1,48 @@
+//! A Fetch that has met records which this process has neither written nor checked waits for their check.
+//!
+//! The check reads the disk, so it runs on the blocking pool. A second read of the same records does not come here.
+
+use super::read::{Found, Reads};
+use super::{Opened, Params};
+use crate::server::context::RequestContext;
+use ottla_core::partition::ReadBound;
+use std::sync::Arc;
+
+/// A pass may meet other unchecked records than the one before. After so many, the response has what is ready.
+const ROUNDS_MAX: usize = 4;
+
+/// Checks the records that the last pass has met, and reads again.
+pub(super) async fn check(context: &RequestContext, params: &Params, opened: &mut Opened, reads: &mut Reads) {
+    for _ in 0..ROUNDS_MAX {
+        let unchecked = reads.iter().filter(|(_, read)| read.found == Found::Unchecked).filter_map(|(at, read)| {
+            let asked = &opened.partitions[at].request;
+            Some((at, read.replica.clone()?, asked.fetch_offset, asked.max_bytes.min(params.max_bytes)))
+        });
+        let (unchecked, replicas) = (Vec::from_iter(unchecked), Arc::clone(&context.node().replicas));
+        let (bound, mut room) = (params.bound, u64::try_from(params.max_bytes).unwrap_or(0));
+        let checking = tokio::task::spawn_blocking(move || {
+            let mut failed = Vec::new();
+            for (at, replica, offset, max_bytes) in unchecked {
+                let (view, max_bytes) = (replica.view(), u32::try_from(max_bytes).unwrap_or(0));
+                // What lies between may be empty in remote storage.
+                let offset = if view.log.is_remote(offset) { view.log.local_start_offset } else { offset };
+                match view.log.check_read(offset, max_bytes, view.bound(bound), bound == ReadBound::LastStableOffset) {
+                    Ok(bytes) => room = room.saturating_sub(bytes),
+                    Err(error) => failed.push((at, error)),
+                }
+                replicas.note_findings(&replica);
+                if room == 0 {
+                    break;
+                }
+            }
+            failed
+        });
+        let Ok(failed) = checking.await else { break };
+        reads.failed_checks.extend(failed);
+        reads.pass(context, params, opened);
+        if !reads.awaits_check {
+            return;
+        }
+    }
+    reads.respond_now = true;
+}

@@ -1,0 +1,373 @@
+//! Checks the batches of a segment before they are first served.
+//!
+//! Any reader runs it, through a view of the log. It reads the disk, so a data worker leaves it to the blocking pool.
+//!
+//! A CRC covers neither the base offset, the length nor the leader epoch of its batch. A wrong length fails the CRC. Offset
+//! and epoch are compared with the batches around, the bounds of the segment and the leader epoch cache.
+//!
+//! Invariant: a gap between offsets is not damage. Compaction leaves gaps, and followers copy them.
+
+use super::LogSnapshot;
+use super::checked::{Cursor, DamagedBytes};
+use super::epochs::EpochCache;
+use super::error::{ReadError, StorageError};
+use super::index::OffsetEntry;
+use super::reader::Next;
+use super::segment::{BatchPosition, Segment};
+use super::walk::Walk;
+use ottla_record::batch::{BatchHeader, NO_PARTITION_LEADER_EPOCH};
+use std::ops::Range;
+
+/// What a check reads at a time, and covers at least: a reader with small fetches does not need one for each.
+const PIECE_BYTES: usize = 256 << 10;
+
+/// What a walk does at something that looks wrong.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Doubt {
+    /// It gives up. It may have begun at a wrong index entry, or have believed a wrong offset.
+    GiveUp,
+    /// It finds out which bytes are damaged. It must begin at a place that is known to be right.
+    Resolve,
+}
+
+/// What a walk over batches has found.
+pub(super) struct Walked {
+    pub end: Cursor,
+    /// The whole batches, if they were asked for.
+    pub batches: Option<Vec<BatchPosition>>,
+    /// From the first to the last transactional batch.
+    pub transactional: Range<i64>,
+    damage: Vec<DamagedBytes>,
+}
+
+/// One segment of a view.
+#[derive(Clone, Copy)]
+pub(super) struct SegmentCheck<'a> {
+    log: &'a LogSnapshot,
+    index: usize,
+    pub segment: &'a Segment,
+    /// The bytes that can be read.
+    pub size: u64,
+    /// Where the next segment begins, or the log ends.
+    pub bound: i64,
+}
+
+impl LogSnapshot {
+    /// The segment at `index`, which must exist.
+    pub(super) fn segment_check(&self, index: usize) -> SegmentCheck<'_> {
+        let segment = &*self.segments[index];
+        let size = self.size_of(index).min(segment.checked().shrunk_to.unwrap_or(u64::MAX));
+        let bound = self.segments.get(index + 1).map_or(self.log_end_offset, |next| next.base_offset);
+        SegmentCheck { log: self, index, segment, size, bound }
+    }
+
+    /// The segments that have any of `offsets`.
+    pub(super) fn segment_checks(&self, offsets: Range<i64>) -> impl Iterator<Item = SegmentCheck<'_>> {
+        let first = self.segments.partition_point(|s| s.base_offset <= offsets.start).saturating_sub(1);
+        let end = self.segments.partition_point(|s| s.base_offset < offsets.end);
+        (first..end).map(|index| self.segment_check(index))
+    }
+
+    /// The first range that is lost among `offsets`, also one that the log's owner has not heard of yet.
+    pub(super) fn first_lost(&self, offsets: Range<i64>) -> Option<Range<i64>> {
+        let noted = self.lost.first_from(offsets.start).filter(|lost| lost.start < offsets.end);
+        let found = self.segment_checks(offsets.clone()).find_map(|it| it.segment.checked().lost_in(offsets.clone()));
+        noted.into_iter().chain(found).min_by_key(|lost| lost.start)
+    }
+
+    /// Fails if any of `offsets` is lost.
+    pub(super) fn refuse_lost(&self, offsets: Range<i64>) -> Result<(), ReadError> {
+        self.first_lost(offsets).map_or(Ok(()), |lost| Err(self.lost_error(lost)))
+    }
+
+    pub(super) fn lost_error(&self, offsets: Range<i64>) -> ReadError {
+        ReadError::Lost { dir: self.segments.first().map(|s| s.files.label()).unwrap_or_default(), offsets }
+    }
+
+    /// Checks all of the segments that have any of `offsets`, and fails if some of these are lost. `on_bytes` is told of the
+    /// progress.
+    pub(super) fn check_segments<E: From<ReadError>>(
+        &self,
+        offsets: Range<i64>,
+        mut on_bytes: impl FnMut(usize) -> Result<(), E>,
+    ) -> Result<(), E> {
+        for check in self.segment_checks(offsets.clone()) {
+            for start in (0..check.size).step_by(PIECE_BYTES) {
+                let bytes = start..check.size.min(start + PIECE_BYTES as u64);
+                if !check.is_checked(&bytes) {
+                    check.check(bytes).map_err(ReadError::from)?;
+                    on_bytes(PIECE_BYTES)?;
+                }
+            }
+        }
+        Ok(self.refuse_lost(offsets)?)
+    }
+}
+
+impl SegmentCheck<'_> {
+    pub fn index(&self) -> usize {
+        self.index
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.index + 1 < self.log.segments.len()
+    }
+
+    pub fn start(&self) -> Cursor {
+        Cursor { position: 0, next_offset: self.segment.base_offset, epoch: None }
+    }
+
+    pub fn is_checked(&self, bytes: &Range<u64>) -> bool {
+        self.segment.checked().covers(bytes)
+    }
+
+    /// Checks the batches that have any of `bytes`, as far as this process has neither written nor checked them.
+    pub fn check(&self, bytes: Range<u64>) -> Result<(), StorageError> {
+        let checked = self.segment.checked();
+        if checked.covers(&bytes) {
+            return Ok(());
+        }
+        let to = bytes.end.max(bytes.start + PIECE_BYTES as u64).min(checked.old_end());
+        let known = checked.end_of_span(bytes.start);
+        drop(checked);
+        match known {
+            Some(cursor) => self.check_from(cursor, to, false).map(drop),
+            None => self.check_again(bytes.start..to),
+        }
+    }
+
+    /// Checks the batches that have any of `bytes`, whatever is known of them.
+    pub fn check_again(&self, bytes: Range<u64>) -> Result<(), StorageError> {
+        // The batch at an index entry has no known predecessor, so the walk begins one entry earlier.
+        let entry_before = |position: u64| self.segment.batch_start_before(position).unwrap_or(0);
+        let start = entry_before(bytes.start);
+        let earlier = Cursor { position: entry_before(start.saturating_sub(1)), ..self.start() };
+        if let Some(walked) = self.walk(earlier, bytes.end, Doubt::GiveUp, false)? {
+            return self.record(if earlier.position == 0 { 0 } else { start }, &walked);
+        }
+        let known = self.segment.checked().cursor_before(bytes.start);
+        self.check_from(known.unwrap_or(self.start()), bytes.end, false).map(drop)
+    }
+
+    /// Checks from a place that is known to be right, up to the batch that has the byte before `to`.
+    pub fn check_from(&self, start: Cursor, to: u64, keeps_batches: bool) -> Result<Walked, StorageError> {
+        let walked = match self.walk(start, to, Doubt::GiveUp, keeps_batches)? {
+            Some(walked) => Some(walked),
+            None => self.walk(start, to, Doubt::Resolve, keeps_batches)?,
+        };
+        let walked = walked.ok_or_else(|| self.outdated())?;
+        self.record(start.position, &walked)?;
+        Ok(walked)
+    }
+
+    /// The error for a view from before a truncation. The reader tries again with a later one.
+    pub fn outdated(&self) -> StorageError {
+        self.segment.error(std::io::Error::new(std::io::ErrorKind::Interrupted, "the segment was cut meanwhile"))
+    }
+
+    fn record(&self, start: u64, walked: &Walked) -> Result<(), StorageError> {
+        let mut checked = self.segment.checked();
+        if !checked.is_shown_by(self.log.generation) {
+            drop(checked);
+            return Err(self.outdated());
+        }
+        let findings = &self.segment.files.findings;
+        findings.count_bytes(walked.end.position.saturating_sub(start));
+        if start < checked.old_end() {
+            checked.add_span(start, walked.end);
+            checked.transactional = hull(&checked.transactional, &walked.transactional);
+        }
+        for damage in &walked.damage {
+            if checked.add_damage(damage.clone()) {
+                findings.set_pending();
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if it has given up.
+    fn walk(&self, start: Cursor, to: u64, doubt: Doubt, keeps_batches: bool) -> Result<Option<Walked>, StorageError> {
+        let bytes = (start.position, self.size);
+        let mut walk = Walk::within(self.segment, bytes, u64::MAX, start.next_offset, Some(self.bound))?;
+        walk.reader.read_at_once(PIECE_BYTES);
+        let batches = keeps_batches.then(Vec::new);
+        let mut walked = Walked { end: start, batches, transactional: 0..0, damage: Vec::new() };
+        // Damage reaches up to the next batch that is whole and in its place.
+        let mut damage: Option<DamagedBytes> = None;
+        while walk.reader.position() < to || damage.is_some() {
+            let position = walk.reader.position();
+            let found = match walk.next()? {
+                Next::End => break,
+                Next::Bad(reason) => Err(reason),
+                Next::Batch(found) => self.fault(&mut walk, &found, walked.end.epoch, doubt)?.map_or(Ok(found), Err),
+            };
+            match found {
+                Ok(found) => {
+                    let header = &found.header;
+                    walked.damage.extend(damage.take().map(|it| it.ending_at(position, header.base_offset)));
+                    if header.is_transactional() {
+                        walked.transactional = hull(&walked.transactional, &(header.base_offset..header.next_offset()));
+                    }
+                    walked.batches.iter_mut().for_each(|batches| batches.push(found));
+                    walked.end.epoch = Some(header.partition_leader_epoch);
+                    walk.accept(header);
+                }
+                Err(_) if doubt == Doubt::GiveUp => return Ok(None),
+                Err(reason) => {
+                    let (bytes, offsets) = (position..position, walk.next_offset..walk.next_offset);
+                    damage.get_or_insert(DamagedBytes { bytes, offsets, reason });
+                    if !walk.step_over()? {
+                        walk.reader.go_to(self.size);
+                    }
+                }
+            }
+        }
+        (walked.end.position, walked.end.next_offset) = (walk.reader.position(), walk.next_offset);
+        if damage.is_none() && walk.reader.is_at_end() && self.is_short(walk.next_offset) {
+            let (bytes, offsets) = (self.size..self.size, walk.next_offset..walk.next_offset);
+            damage = Some(DamagedBytes { bytes, offsets, reason: "the file is shorter than its index".to_owned() });
+        }
+        walked.damage.extend(damage.map(|it| it.ending_at(self.size, self.bound)));
+        Ok(Some(walked))
+    }
+
+    /// Why a batch whose CRC is right must not be served.
+    fn fault(
+        &self,
+        walk: &mut Walk<'_>,
+        found: &BatchPosition,
+        epoch_before: Option<i32>,
+        doubt: Doubt,
+    ) -> Result<Option<String>, StorageError> {
+        let header = &found.header;
+        if header.base_offset >= self.bound {
+            return Ok(Some(format!("offset {} where {} was expected", header.base_offset, walk.next_offset)));
+        }
+        let next = walk.reader.peek().map_err(|e| self.segment.error(e))?;
+        // Most batches of a compacted log lie behind a gap. Witnesses are read only for those that reach too far.
+        let reach = next.map_or(self.bound, |next| next.base_offset.min(self.bound));
+        let is_in_order = header.base_offset >= walk.next_offset
+            && (header.base_offset..reach).contains(&header.last_offset())
+            && self.segment.can_hold(header.last_offset());
+        if !(is_in_order && doubt == Doubt::GiveUp)
+            && let Some(reason) = walk.misplaced(found)?
+        {
+            return Ok(Some(reason));
+        }
+        let epoch = header.partition_leader_epoch;
+        if epoch == NO_PARTITION_LEADER_EPOCH || epoch_before == Some(epoch) {
+            return Ok(None);
+        }
+        let is_last = found.position + header.size_in_bytes() as u64 >= self.size;
+        let before = match epoch_before {
+            None if found.position == 0 => self.last_batch_before().map(|batch| stamp(&batch)),
+            known => known.map(|epoch| (walk.next_offset - 1, epoch)),
+        };
+        let after = if is_last { self.first_batch_after() } else { next };
+        let is_wrong = is_epoch_wrong(&self.log.epochs, before, stamp(header), after.as_ref().map(stamp));
+        Ok(is_wrong.then(|| format!("leader epoch {epoch} at offset {}", header.base_offset)))
+    }
+
+    fn last_batch_before(&self) -> Option<BatchHeader> {
+        let segment = self.log.segments[..self.index].iter().rfind(|segment| segment.size() > 0)?;
+        Some(segment.read_end().ok()?.last?.header)
+    }
+
+    fn first_batch_after(&self) -> Option<BatchHeader> {
+        let index = (self.index + 1..self.log.segments.len()).find(|index| self.log.size_of(*index) > 0)?;
+        Some(self.log.segments[index].scan(0, self.log.size_of(index)).ok()?.next().ok()??.header)
+    }
+
+    /// Whether the offset index of a closed segment, whose batches end at `next_offset`, has an entry behind them. Both the
+    /// offset and the position must say so: one wrong bit in the index is not enough.
+    fn is_short(&self, next_offset: i64) -> bool {
+        if !self.is_closed() || next_offset >= self.bound {
+            return false;
+        }
+        let last = self.segment.with_indexes(|indexes, files| {
+            indexes.offset.entries().checked_sub(1).map(|last| indexes.offset.entry(files, last)).transpose()
+        });
+        last.ok().flatten().map(|entry| OffsetEntry::decode(&entry)).is_some_and(|entry| {
+            (next_offset..self.bound).contains(&(self.segment.base_offset + i64::from(entry.relative_offset)))
+                && u64::try_from(entry.position).is_ok_and(|position| position >= self.size)
+        })
+    }
+}
+
+impl DamagedBytes {
+    fn ending_at(self, position: u64, offset: i64) -> DamagedBytes {
+        let offsets = self.offsets.start..offset.max(self.offsets.start);
+        DamagedBytes { bytes: self.bytes.start..position, offsets, ..self }
+    }
+}
+
+/// The smallest range that has both.
+fn hull(a: &Range<i64>, b: &Range<i64>) -> Range<i64> {
+    match (a.is_empty(), b.is_empty()) {
+        (true, _) => b.clone(),
+        (_, true) => a.clone(),
+        _ => a.start.min(b.start)..a.end.max(b.end),
+    }
+}
+
+/// The last offset of a batch, and its leader epoch.
+type Stamp = (i64, i32);
+
+fn stamp(header: &BatchHeader) -> Stamp {
+    (header.last_offset(), header.partition_leader_epoch)
+}
+
+/// Whether the leader epoch of a batch is damaged. The cache alone does not decide: its file has no checksum either.
+fn is_epoch_wrong(cache: &EpochCache, before: Option<Stamp>, (offset, epoch): Stamp, after: Option<Stamp>) -> bool {
+    let [before, after] = [before, after].map(|stamp| stamp.filter(|(_, epoch)| *epoch >= 0));
+    let neighbours = || before.into_iter().chain(after);
+    if epoch < 0 || neighbours().any(|(_, other)| other == epoch) {
+        return epoch < 0;
+    }
+    let cached = cache.epoch_for_offset(offset);
+    if cached == Some(epoch) {
+        // The cache may have been rebuilt from this very batch.
+        return before.zip(after).is_some_and(|(before, after)| before.1 == after.1);
+    }
+    let is_out_of_order = before.is_some_and(|it| it.1 > epoch) || after.is_some_and(|it| it.1 < epoch);
+    let is_cache_borne_out = neighbours().all(|(offset, epoch)| cache.epoch_for_offset(offset) == Some(epoch));
+    let is_beyond_latest = before.is_some() && after.is_none() && cache.latest_epoch().is_some_and(|it| epoch > it);
+    is_out_of_order || (is_cache_borne_out && (is_beyond_latest || neighbours().any(|it| Some(it.1) == cached)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_epoch_is_wrong_only_if_more_than_the_cache_says_so() {
+        let mut cache = EpochCache::default();
+        cache.assign(2, 0);
+        cache.assign(6, 10);
+        // The offset of a batch; the epochs of the batch before, of itself and of the next one.
+        let cases = [
+            (5, Some(2), 3, Some(2), true),
+            (5, Some(2), 0, Some(2), true),
+            (0, None, 0, Some(2), true),
+            (9, Some(2), 3, Some(6), true),
+            (12, Some(6), 70, None, true),
+            (10, Some(2), 70, None, true),
+            (10, Some(2), -5, None, true),
+            (10, Some(2), 6, Some(6), false),
+            (10, Some(2), 6, None, false),
+            // The checkpoint has a wrong epoch, has a wrong offset, or lacks entries.
+            (10, Some(2), 7, Some(7), false),
+            (8, Some(2), 6, Some(6), false),
+            (15, Some(6), 7, Some(8), false),
+            (0, None, 4, None, false),
+        ];
+        for (offset, before, epoch, after, is_wrong) in cases {
+            let (before, after) = (before.map(|it| (offset - 1, it)), after.map(|it| (offset + 1, it)));
+            assert_eq!(
+                is_epoch_wrong(&cache, before, (offset, epoch), after),
+                is_wrong,
+                "{before:?} {epoch} {after:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,456 @@
+//! Logs that have lost segments or have damaged bytes: what is found, when, and that no reader passes over it.
+
+use super::cleaner::{Candidate, CleanerConfig};
+use super::manifest::MANIFEST;
+use super::tests::now;
+use super::*;
+use ottla_base::config::topic::Tiering;
+use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_record::batch::{BatchBuilder, stored_batches};
+use std::ops::Range;
+use std::path::Path;
+
+const DIR: &str = "/logs/topic-0";
+const TIME: i64 = 1_700_000_000_000;
+/// Of [`World::filled`], whose segments have ten batches of one record each.
+const END: i64 = 45;
+
+/// Has a background pass read all of `log`.
+fn scrub(log: &mut Log) -> CheckCounts {
+    let mut scrub = log.begin_scrub(ScrubScope::All);
+    while log.scrub_step(&mut scrub, 300).unwrap() {}
+    log.snapshot().take_check_counts()
+}
+
+pub(super) fn assert_nothing_is_lost(log: &mut Log) {
+    scrub(log);
+    assert!(log.lost().is_empty(), "{}", log.lost());
+}
+
+fn path(base: i64, suffix: &str) -> PathBuf {
+    Path::new(DIR).join(file_name(base, suffix))
+}
+
+fn plain() -> LogConfig {
+    LogConfig { index_interval_bytes: 100, retention_ms: -1, ..LogConfig::default() }
+}
+
+fn compacted() -> LogConfig {
+    LogConfig { compact: true, delete: false, ..plain() }
+}
+
+struct World {
+    disk: SimStorage,
+    log: Log,
+}
+
+impl World {
+    fn new(config: LogConfig) -> World {
+        let disk = SimStorage::new();
+        let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), config, OpenParams::default(), now(0)).unwrap();
+        World { disk, log }
+    }
+
+    fn filled(config: LogConfig) -> World {
+        let mut world = World::new(config);
+        for offset in 0..END {
+            world.put(&format!("key {offset:02}"));
+            if offset % 10 == 9 {
+                world.roll();
+            }
+        }
+        world
+    }
+
+    /// Compaction has left a gap at the end of the segments 0 and 10, and nothing of segment 20.
+    fn with_gaps() -> World {
+        let mut world = World::new(LogConfig { segment_bytes: 1000, ..compacted() });
+        for offset in 0..END {
+            world.put(&if offset % 10 < 6 && offset / 10 != 2 { format!("key {offset:02}") } else { "the key".into() });
+            if offset % 10 == 9 {
+                world.roll();
+            }
+        }
+        assert!(world.compact());
+        world
+    }
+
+    fn append(&mut self, builder: &BatchBuilder) -> i64 {
+        let batch = AppendBatch::new(&builder.build().unwrap()).unwrap();
+        let info = self.log.append_as_leader(&[batch], AppendOrigin::Coordinator, 3, now(1)).unwrap();
+        self.log.set_high_watermark(info.last_offset + 1);
+        info.first_offset
+    }
+
+    fn put(&mut self, key: &str) -> i64 {
+        let time = TIME + self.log.log_end_offset();
+        self.append(BatchBuilder::new(0).append_kv(time, Some(key.as_bytes()), Some(b"a value")))
+    }
+
+    fn put_transactional(&mut self, producer_id: i64) -> i64 {
+        let sequence = self.log.producer(producer_id).map_or(-1, |producer| producer.last_seq()) + 1;
+        let mut builder = BatchBuilder::new(0);
+        builder.producer(producer_id, 0, sequence).transactional(true).append_kv(TIME, None, Some(b"a value"));
+        self.append(&builder)
+    }
+
+    fn abort(&mut self, producer_id: i64) -> i64 {
+        let mut builder = BatchBuilder::new(0);
+        builder.producer(producer_id, 0, -1).transactional(true).control(true);
+        self.append(builder.append_kv(TIME, Some(&[0; 4]), Some(&[0; 6])))
+    }
+
+    fn roll(&mut self) {
+        self.log.roll(None, now(1)).unwrap();
+    }
+
+    /// False if the cleaner leaves the log alone.
+    fn compact(&mut self) -> bool {
+        let candidate = Candidate::of(&self.log.snapshot(), self.log.config(), None, now(2).wall_ms).unwrap();
+        let Some(mut cleaning) = self.log.begin_cleaning(candidate, CleanerConfig::default(), 7, now(2)).unwrap()
+        else {
+            return false;
+        };
+        loop {
+            match cleaning.work(&mut |_| true).and_then(|()| cleaning.advance(&mut self.log, now(2))) {
+                Ok(false) => {}
+                done => return done.is_ok(),
+            }
+        }
+    }
+
+    /// Flushes, stops, and starts from a copy of the disk that `harm` has changed.
+    fn restart(&mut self, clean_shutdown: bool, harm: impl FnOnce(&SimStorage)) -> World {
+        self.log.close_clean(now(3)).unwrap();
+        let disk = self.disk.fork();
+        harm(&disk);
+        let (recovery_point, log_start_offset) = (self.log.recovery_point(), self.log.log_start_offset());
+        let params = OpenParams { clean_shutdown, recovery_point, log_start_offset, ..OpenParams::default() };
+        let config = self.log.config().clone();
+        let mut log = Log::open(Arc::new(disk.clone()), Path::new(DIR), config, params, now(4)).unwrap();
+        log.set_high_watermark(log.log_end_offset());
+        World { disk, log }
+    }
+
+    fn batch_size(&self) -> u64 {
+        self.disk.read(&path(0, ".log")).unwrap().len() as u64 / 10
+    }
+
+    /// The offsets that a consumer gets from `at` on, and the lost ones at which it fails.
+    fn consume(&mut self, mut at: i64) -> (Vec<i64>, Option<Range<i64>>) {
+        let (log, mut got) = (self.log.snapshot(), Vec::new());
+        while at < log.log_end_offset {
+            let bytes = match log.read(at, 1 << 20, log.log_end_offset, true) {
+                Err(ReadError::Lost { offsets, .. }) => return (got, Some(offsets)),
+                plan => plan.unwrap().read_all().unwrap(),
+            };
+            assert!(!bytes.is_empty(), "at {at}");
+            got.extend(stored_batches(&bytes).map(|batch| batch.unwrap().0.base_offset));
+            at = got[got.len() - 1] + 1;
+        }
+        (got, None)
+    }
+
+    /// For a log of [`Self::filled`].
+    fn assert_loses(&mut self, lost: Range<i64>, case: &str) {
+        assert_eq!(self.consume(0), (Vec::from_iter(0..lost.start), Some(lost.clone())), "{case}");
+        assert_eq!(self.consume(lost.end), (Vec::from_iter(lost.end..END), None), "{case}");
+        self.log.note_findings().unwrap();
+        assert_eq!((self.log.log_start_offset(), self.log.lost().ranges()), (0, &[lost][..]), "{case}");
+    }
+}
+
+fn cut(disk: &SimStorage, base: i64, len: u64) {
+    disk.open(&path(base, ".log"), OpenMode::ReadWrite).unwrap().set_len(len).unwrap();
+}
+
+fn remove(disk: &SimStorage, base: i64, suffixes: &[&str]) {
+    for path in suffixes.iter().map(|suffix| path(base, suffix)).filter(|path| disk.exists(path)) {
+        disk.remove_file(&path).unwrap();
+    }
+}
+
+const ALL_FILES: &[&str] = &[".log", ".index", ".timeindex", ".txnindex", ".snapshot"];
+
+/// What Kafka and earlier releases do when they open a log.
+fn remove_manifest(disk: &SimStorage) {
+    disk.remove_file(&Path::new(DIR).join(MANIFEST)).unwrap();
+}
+
+#[test]
+fn a_start_finds_a_missing_or_short_segment_and_remembers_it_until_it_is_back() {
+    for (config, base, is_clean) in
+        [(plain(), 0, true), (plain(), 20, false), (compacted(), 0, false), (compacted(), 30, true)]
+    {
+        let mut whole = World::filled(config);
+        let (size, bytes) = (whole.batch_size(), whole.disk.read(&path(base, ".log")).unwrap());
+        for (len, lost_from) in [(None, 0), (Some(0), 0), (Some(9 * size), 9), (Some(4 * size + 30), 4)] {
+            let (lost, case) = (base + lost_from..base + 10, format!("segment {base}, {len:?} bytes"));
+            let mut world = whole.restart(is_clean, |disk| match len {
+                Some(len) => cut(disk, base, len),
+                None => remove(disk, base, ALL_FILES),
+            });
+            for _ in 0..2 {
+                assert_eq!(world.log.lost().ranges(), std::slice::from_ref(&lost), "{case}");
+                world.assert_loses(lost.clone(), &case);
+                world = world.restart(!is_clean, |_| {});
+            }
+            let mut world = world.restart(true, |disk| disk.write_atomically(&path(base, ".log"), &bytes).unwrap());
+            assert_nothing_is_lost(&mut world.log);
+            assert_eq!(world.consume(0), (Vec::from_iter(0..END), None), "{case}");
+        }
+    }
+}
+
+#[test]
+fn without_a_manifest_the_indexes_tell_of_a_loss() {
+    let mut whole = World::filled(compacted());
+    let size = whole.batch_size();
+    for (base, len, lost) in [(0, None, 0..10), (20, None, 20..30), (20, Some(0), 20..30), (20, Some(size), 21..30)] {
+        let mut world = whole.restart(true, |disk| {
+            remove_manifest(disk);
+            match len {
+                Some(len) => cut(disk, base, len),
+                None => remove(disk, base, &[".log"]),
+            }
+        });
+        world.assert_loses(lost.clone(), &format!("segment {base}, {len:?} bytes"));
+        assert_eq!(world.restart(true, |_| {}).log.lost().ranges(), [lost]);
+    }
+}
+
+#[test]
+fn the_gaps_of_compaction_are_no_loss() {
+    let mut whole = World::with_gaps();
+    let (kept, bytes) = (whole.consume(0), whole.disk.read(&path(10, ".log")).unwrap());
+    assert!(kept.0.len() < 30 && kept.1.is_none(), "{kept:?}");
+    let mut gone = whole.restart(true, |disk| remove(disk, 10, ALL_FILES));
+    assert_eq!(gone.consume(0), (Vec::from_iter(0..6), Some(10..20)));
+    assert_eq!(gone.consume(7), (Vec::new(), Some(10..20)), "from a gap before the loss");
+    let put_back = gone.restart(true, |disk| disk.write_atomically(&path(10, ".log"), &bytes).unwrap());
+    whole.log.set_config(plain());
+    for mut world in [put_back, whole.restart(true, |_| {}), whole.restart(false, remove_manifest)] {
+        assert_nothing_is_lost(&mut world.log);
+        assert_eq!(world.consume(0), kept);
+    }
+}
+
+#[test]
+fn no_stop_during_compaction_retention_or_truncation_looks_like_a_loss() {
+    let mut whole = World::with_gaps();
+    for offset in 0..20 {
+        whole.put(&format!("key {offset:02}"));
+    }
+    whole.roll();
+    let jobs: [fn(&mut World); 3] = [
+        |world| _ = world.compact(),
+        |world| drop(world.log.increment_log_start_offset(40).and_then(|_| world.log.delete_old_segments(now(5)))),
+        |world| drop(world.log.truncate_to(13, now(5))),
+    ];
+    for (job, recovery_point) in jobs.into_iter().zip([65, 65, 13]) {
+        for op in 0.. {
+            let mut world = whole.restart(true, |_| {});
+            world.log.close_clean(now(4)).unwrap();
+            world.disk.sync_all(Path::new("/")).unwrap();
+            world.disk.stop_at(world.disk.ops() + op);
+            job(&mut world);
+            let World { disk, log } = world;
+            let is_over = !disk.is_stopped();
+            drop(log);
+            let other = disk.fork();
+            disk.kill();
+            other.crash(&mut Rng::from_seed(op));
+            for disk in [disk, other] {
+                let params = OpenParams { clean_shutdown: false, recovery_point, ..OpenParams::default() };
+                let mut log = Log::open(Arc::new(disk), Path::new(DIR), compacted(), params, now(6)).unwrap();
+                scrub(&mut log);
+                assert!(log.lost().is_empty(), "operation {op} with {recovery_point}: {}", log.lost());
+            }
+            if is_over {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn no_wrong_bit_of_an_old_batch_is_served() {
+    let mut whole = World::filled(plain());
+    let size = whole.batch_size();
+    for offset in [0, 14, 19, 20, 42] {
+        for byte in (0..20).chain([26, 40, size - 1]) {
+            let (file, position) = (path(offset / 10 * 10, ".log"), (offset % 10) as u64 * size + byte);
+            let mut world = whole.restart(true, |disk| disk.flip_bit(&file, position, (offset % 3) as u8).unwrap());
+            world.assert_loses(offset..offset + 1, &format!("byte {byte} of batch {offset}"));
+        }
+    }
+}
+
+#[test]
+fn old_bytes_are_checked_once_and_own_ones_never() {
+    let mut world = World::filled(plain());
+    assert!(!world.log.snapshot().needs_check(0, 1 << 20, END, true));
+    let mut world = world.restart(true, |_| {});
+    world.put("key 45");
+    let log = world.log.snapshot();
+    assert!(log.try_read(12, 100, END, true).unwrap().is_none());
+    log.check_read(12, 100, END, false).unwrap();
+    assert!((1..=10 * world.batch_size()).contains(&log.take_check_counts().bytes));
+    assert!(
+        log.try_read(12, 100, END, true).unwrap().is_some() && log.try_read(END, 1, END + 1, true).unwrap().is_some()
+    );
+    assert_eq!(log.take_check_counts(), CheckCounts::default());
+}
+
+#[test]
+fn a_wrong_checkpoint_of_leader_epochs_costs_no_batch() {
+    let checkpoint = Path::new(DIR).join("leader-epoch-checkpoint");
+    let mut whole = World::filled(plain());
+    for text in ["0\n1\n7 0\n", "0\n2\n1 0\n3 20\n", "0\n2\n3 0\n4 44\n"] {
+        assert_nothing_is_lost(
+            &mut whole.restart(true, |disk| disk.write_atomically(&checkpoint, text.as_bytes()).unwrap()).log,
+        );
+    }
+}
+
+#[test]
+fn a_search_by_time_does_not_pass_over_lost_records() {
+    let log = World::filled(plain()).restart(true, |disk| remove(disk, 20, ALL_FILES)).log.snapshot();
+    let found = |offset: i64| log.offset_for_timestamp(TIME + offset).map(|found| found.unwrap().offset);
+    assert_eq!((found(19).unwrap(), found(31).unwrap()), (19, 31));
+    assert!(matches!(found(25), Err(ReadError::Lost { .. })));
+}
+
+#[test]
+fn the_background_pass_finds_rot_and_files_that_vanish_or_shrink() {
+    let harms: [(fn(&SimStorage, u64), Range<i64>); 3] = [
+        (|disk, size| disk.flip_bit(&path(10, ".log"), 3 * size + 70, 0).unwrap(), 13..14),
+        (|disk, _| remove(disk, 10, ALL_FILES), 10..20),
+        (|disk, size| cut(disk, 10, 4 * size + 5), 14..20),
+    ];
+    for (harm, lost) in harms {
+        let mut world = World::filled(plain());
+        world.log.close_clean(now(2)).unwrap();
+        harm(&world.disk, world.batch_size());
+        assert_eq!(scrub(&mut world.log).losses, 1);
+        world.assert_loses(lost.clone(), "in this process");
+        assert_eq!(world.restart(true, |_| {}).log.lost().ranges(), [lost]);
+    }
+}
+
+#[test]
+fn a_read_that_misses_its_file_leads_to_lost_offsets() {
+    let mut world = World::filled(plain());
+    world.log.close_clean(now(2)).unwrap();
+    remove(&world.disk, 10, &[".log"]);
+    let error = world.log.snapshot().read(12, 100, END, true).unwrap_err();
+    world.log.note_read_error(&error).unwrap();
+    world.assert_loses(10..20, "in this process");
+}
+
+#[test]
+fn the_background_pass_rebuilds_wrong_indexes() {
+    let mut whole = World::filled(plain());
+    assert_eq!(scrub(&mut whole.log).rebuilt_indexes, 0);
+    for file in [path(10, ".index"), path(10, ".timeindex")] {
+        let right = whole.disk.read(&file).unwrap();
+        for byte in 0..right.len() as u64 {
+            let mut world = whole.restart(true, |disk| disk.flip_bit(&file, byte, 2).unwrap());
+            assert_eq!(scrub(&mut world.log).rebuilt_indexes, 1, "byte {byte} of {file:?}");
+            assert_eq!(world.disk.read(&file).unwrap(), right, "byte {byte} of {file:?}");
+            assert!(world.log.lost().is_empty());
+        }
+    }
+}
+
+/// Offset 0 is plain. The transaction at 1 is aborted in the next segment, far from the log's end.
+fn with_an_abort() -> World {
+    let mut world = World::new(plain());
+    world.put("first");
+    world.put_transactional(7);
+    world.roll();
+    world.abort(7);
+    world.roll();
+    world.append(BatchBuilder::new(0).append_kv(TIME, None, Some(&vec![0; 40_000])));
+    world.put("last");
+    world
+}
+
+#[test]
+fn a_lost_index_of_aborts_is_rebuilt_for_its_first_reader_or_in_the_background() {
+    let mut whole = with_an_abort();
+    let (right, aborted) =
+        (whole.disk.read(&path(2, ".txnindex")).unwrap(), whole.log.snapshot().aborted_transactions(0, 2));
+    for has_reader in [true, false] {
+        let mut world = whole.restart(true, |disk| remove(disk, 2, &[".txnindex"]));
+        if has_reader {
+            let log = world.log.snapshot();
+            log.read(0, 1000, 5, true).unwrap();
+            assert_eq!(log.try_aborted_transactions(0, 2).unwrap(), None);
+            log.check_read(0, 1000, 5, true).unwrap();
+            assert_eq!(log.try_aborted_transactions(0, 2).unwrap().as_ref(), aborted.as_ref().ok());
+            world.log.note_findings().unwrap();
+        } else {
+            assert_eq!(scrub(&mut world.log).rebuilt_indexes, 1);
+        }
+        assert_eq!(world.disk.read(&path(2, ".txnindex")).unwrap(), right);
+    }
+}
+
+#[test]
+fn a_transaction_whose_marker_may_be_lost_is_not_shown_as_committed() {
+    let log = with_an_abort().restart(true, |disk| remove(disk, 2, ALL_FILES)).log.snapshot();
+    let checked = log.check_read(0, 1000, 5, true);
+    assert!(matches!(&checked, Err(ReadError::Lost { offsets, .. }) if *offsets == (1..3)), "{checked:?}");
+    assert!(log.check_read(0, 1000, 5, false).is_ok());
+}
+
+#[test]
+fn a_log_with_a_loss_is_not_compacted() {
+    let mut whole = World::filled(compacted());
+    let mut world = whole.restart(true, |disk| disk.flip_bit(&path(10, ".log"), 13, 0).unwrap());
+    assert!(!world.compact(), "the cleaner finds it");
+    assert!(!world.compact());
+    assert_eq!(world.log.lost().to_string(), "10 to 10");
+}
+
+#[test]
+fn deletion_and_truncation_end_a_loss() {
+    let mut gone = World::filled(plain()).restart(true, |disk| remove(disk, 20, ALL_FILES));
+    let mut world = gone.restart(true, |_| {});
+    world.log.increment_log_start_offset(25).unwrap();
+    assert_eq!(world.restart(true, |_| {}).log.lost().to_string(), "25 to 29");
+    world.log.set_config(LogConfig { retention_bytes: 1, ..plain() });
+    world.log.delete_old_segments(now(5)).unwrap();
+    assert_nothing_is_lost(&mut world.restart(true, |_| {}).log);
+
+    gone.log.truncate_to(25, now(5)).unwrap();
+    assert_eq!(gone.put("key 20"), 20, "the log does not end with lost offsets");
+    assert_nothing_is_lost(&mut gone.restart(true, |_| {}).log);
+}
+
+#[test]
+fn a_repair_is_judged_by_its_files_and_other_losses_stay() {
+    let mut whole = World::filled(plain());
+    let size = whole.batch_size() as usize;
+    let bytes = [10, 20].map(|base| whole.disk.read(&path(base, ".log")).unwrap()).concat();
+    let mut world = whole.restart(true, |disk| [0, 20].into_iter().for_each(|base| remove(disk, base, ALL_FILES)));
+    world.log.before_repair(10..30).unwrap();
+    assert_eq!(world.restart(true, |_| {}).log.lost().ranges(), [0..10, 20..30], "it has not come to the swap");
+    let with_gap = [&bytes[..size], &bytes[15 * size..]].concat();
+    let world = world.restart(true, |disk| disk.write_atomically(&path(10, ".log.swap"), &with_gap).unwrap());
+    assert_eq!(world.log.lost().to_string(), "0 to 9");
+}
+
+#[test]
+fn a_tiered_log_has_lost_a_first_segment_only_if_that_was_not_copied() {
+    let tiering =
+        Tiering { copies: true, local_retention_ms: -1, local_retention_bytes: -1, copy_lag_ms: 0, copy_lag_bytes: 0 };
+    let mut world = World::filled(LogConfig { tiering: Some(tiering), ..plain() });
+    let mut world = world.restart(true, |disk| remove(disk, 0, ALL_FILES));
+    world.log.set_copied_end(0);
+    world.assert_loses(0..10, "not copied");
+    assert_eq!(world.log.snapshot().closed_segments(0).count(), 0, "uploads do not pass over it");
+    world.log.set_copied_end(10);
+    assert!(world.log.lost().is_empty() && world.log.snapshot().is_remote(0));
+}

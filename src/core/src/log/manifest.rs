@@ -1,0 +1,189 @@
+//! The manifest of a log: a file in its directory that lists its closed segments and its lost offsets. With it a start
+//! finds missing and short segments without reading any ([`super::missing`]), also in a compacted log.
+//!
+//! The log's owner writes it. Its name ends with `.deleted`, so Kafka and earlier releases remove it when they open the
+//! log: it is never stale after they have had the directory.
+//!
+//! Invariants
+//! - A segment leaves the manifest before its file is removed, cut or replaced.
+//! - Each line has a checksum and is true by itself. A torn or missing file only tells less.
+
+use super::Log;
+use super::error::{Damage, StorageError};
+use super::files::remove_if_exists;
+use std::fmt::Write;
+use std::ops::Range;
+
+pub(super) const MANIFEST: &str = ".ottla-manifest.deleted";
+
+/// A segment file with `size` bytes, which has all the records that there are among `offsets`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ListedSegment {
+    pub base_offset: i64,
+    pub size: u64,
+    pub offsets: Range<i64>,
+}
+
+/// What the file says.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Listing {
+    /// The closed segments.
+    pub segments: Vec<ListedSegment>,
+    /// Segments as they were before a loss. If one is put back, a gap at its end is as legal as it was.
+    pub wanted: Vec<ListedSegment>,
+    pub lost: Vec<Range<i64>>,
+}
+
+impl Listing {
+    /// Leaves out the lines that are damaged.
+    pub fn parse(bytes: &[u8]) -> Listing {
+        let mut listing = Listing::default();
+        for line in bytes.split(|byte| *byte == b'\n').filter_map(|line| std::str::from_utf8(line).ok()) {
+            let Some((text, _)) = line.rsplit_once(' ').filter(|(text, crc)| *crc == checksum(text)) else { continue };
+            let Some((kind, numbers)) = text.split_once(' ') else { continue };
+            let numbers: Vec<i64> = numbers.split(' ').map_while(|n| n.parse().ok().filter(|n| *n >= 0)).collect();
+            match (kind, &numbers[..]) {
+                ("segment" | "wanted", &[start, end, base_offset, size]) => {
+                    let list = if kind == "segment" { &mut listing.segments } else { &mut listing.wanted };
+                    list.push(ListedSegment { base_offset, size: size.unsigned_abs(), offsets: start..end });
+                }
+                ("lost", &[start, end]) => listing.lost.push(start..end),
+                _ => {}
+            }
+        }
+        listing
+    }
+
+    fn encode(&self) -> String {
+        let line = |kind: &str, ListedSegment { base_offset, size, offsets }: &ListedSegment| {
+            format!("{kind} {} {} {base_offset} {size}", offsets.start, offsets.end)
+        };
+        let lost = self.lost.iter().map(|lost| format!("lost {} {}", lost.start, lost.end));
+        let wanted = self.wanted.iter().map(|segment| line("wanted", segment));
+        let mut out = String::new();
+        for text in lost.chain(wanted).chain(self.segments.iter().map(|segment| line("segment", segment))) {
+            // Writing to a String cannot fail.
+            let _ = writeln!(out, "{text} {}", checksum(&text));
+        }
+        out
+    }
+}
+
+fn checksum(text: &str) -> String {
+    format!("{:08x}", crc32c::crc32c(text.as_bytes()))
+}
+
+/// What the owner of a log keeps for its manifest.
+#[derive(Debug, Default)]
+pub(super) struct Manifest {
+    /// See [`Listing::wanted`].
+    pub wanted: Vec<ListedSegment>,
+    /// The segments with these offsets are being replaced.
+    pub unlisted: Range<i64>,
+    /// The CRC of the file; that of nothing if there is none.
+    pub written: u32,
+    /// The last write has failed.
+    pub is_behind: bool,
+}
+
+impl Log {
+    /// Brings the manifest up to date, before segments that it lists go or after a change. If it cannot be written it is
+    /// removed, which needs no disk space, and a later call writes it.
+    pub(super) fn write_manifest(&mut self) -> Result<(), StorageError> {
+        let Err(error) = self.replace_manifest() else { return Ok(()) };
+        if error.damage() == Damage::Directory {
+            return Err(error);
+        }
+        self.remove_manifest()
+    }
+
+    /// As [`Self::write_manifest`], after a change that leaves what the file says true.
+    pub(super) fn update_manifest(&mut self) {
+        if !self.offline
+            && let Err(error) = self.replace_manifest()
+            && !error.passes()
+        {
+            tracing::warn!("{}: cannot write the manifest: {error}", self.label);
+        }
+    }
+
+    /// Writes the manifest if the last attempt has failed.
+    pub(super) fn retry_manifest(&mut self) {
+        if self.manifest.as_ref().is_some_and(|manifest| manifest.is_behind) {
+            self.update_manifest();
+        }
+    }
+
+    /// Takes the segments with these offsets out of the manifest, and puts back those that were taken out before.
+    pub(super) fn unlist(&mut self, offsets: Range<i64>) -> Result<(), StorageError> {
+        if let Some(manifest) = &mut self.manifest {
+            manifest.unlisted = offsets;
+        }
+        self.write_manifest()
+    }
+
+    fn replace_manifest(&mut self) -> Result<(), StorageError> {
+        let Some(manifest) = &mut self.manifest else { return Ok(()) };
+        manifest.wanted.retain(|segment| self.lost.overlaps(segment.offsets.clone()));
+        let closed = self.segments.windows(2).map(|pair| ListedSegment {
+            base_offset: pair[0].base_offset,
+            size: pair[0].size(),
+            offsets: pair[0].base_offset..pair[1].base_offset,
+        });
+        let unlisted = &manifest.unlisted;
+        let is_listed = |it: &ListedSegment| it.offsets.start.max(unlisted.start) >= it.offsets.end.min(unlisted.end);
+        let (segments, wanted) = (closed.filter(is_listed).collect(), manifest.wanted.clone());
+        let text = Listing { segments, wanted, lost: self.lost.ranges().to_vec() }.encode();
+        let crc = crc32c::crc32c(text.as_bytes());
+        manifest.is_behind = crc != manifest.written;
+        if !manifest.is_behind {
+            return Ok(());
+        }
+        let written = if text.is_empty() {
+            self.remove_manifest()
+        } else if self.lost.is_empty() {
+            self.replace_file(MANIFEST, text.as_bytes())
+        } else {
+            // Nothing else may tell of a loss, so a power cut must leave the old content or the new one.
+            let path = self.files.path(MANIFEST);
+            self.files.storage.write_atomically(&path, text.as_bytes()).map_err(|e| StorageError::new(&path, e))
+        };
+        match (&written, &mut self.manifest) {
+            (Ok(()), Some(manifest)) => (manifest.written, manifest.is_behind) = (crc, false),
+            // What was written of it would take space that is scarce.
+            _ => drop(remove_if_exists(&*self.files.storage, &self.files.path(&format!("{MANIFEST}.tmp")))),
+        }
+        written
+    }
+
+    fn remove_manifest(&mut self) -> Result<(), StorageError> {
+        remove_if_exists(&*self.files.storage, &self.files.path(MANIFEST))
+            .map_err(|e| self.files.error(MANIFEST, e))?;
+        self.manifest.iter_mut().for_each(|manifest| manifest.written = 0);
+        self.note_change(None);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_manifest_says_less_and_nothing_wrong() {
+        let segment = |base_offset| ListedSegment { base_offset, size: 700, offsets: base_offset..base_offset + 10 };
+        let segments = vec![segment(0), segment(20)];
+        let whole = Listing { segments, wanted: vec![segment(10)], lost: vec![10..20, 25..26] };
+        let bytes = whole.encode().into_bytes();
+        assert_eq!(Listing::parse(&bytes), whole);
+        for at in 0..bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1;
+            for Listing { segments, wanted, lost } in [Listing::parse(&flipped), Listing::parse(&bytes[..at])] {
+                assert!(segments.iter().all(|it| whole.segments.contains(it)), "byte {at}");
+                assert!(wanted.iter().all(|it| whole.wanted.contains(it)), "byte {at}");
+                assert!(lost.iter().all(|it| whole.lost.contains(it)), "byte {at}");
+            }
+        }
+    }
+}
