@@ -275,6 +275,8 @@ def inside(home: Path) -> int:
     subprocess.run(["mount", "--bind", home / "hosts", "/etc/hosts"], check=True)
     subprocess.run([nodes.ottla_binary(), "tools", "--link", home / "bin"], check=True)
     (home / "bin" / "ottla").symlink_to(nodes.ottla_binary())
+    from . import lost_quorum  # It imports this module.
+
     report = summary.Report("recipes")
     for case in (
         a_cluster_is_restored_and_loses_a_node_for_good,
@@ -282,6 +284,8 @@ def inside(home: Path) -> int:
         a_copy_leaves_the_original_alone_and_can_be_restored,
         a_secured_node_takes_transactions_and_a_new_certificate,
         a_node_starts_again_and_again_on_a_disk_that_is_full,
+        lost_quorum.a_dynamic_quorum_is_recovered_from_one_controller,
+        lost_quorum.a_fixed_list_is_recovered_from_one_controller,
     ):
         try:
             case(home)

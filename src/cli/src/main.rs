@@ -4,12 +4,14 @@
 //! SIGTERM or SIGINT. `ottla config` takes the same configuration and prints it, and `ottla check` says whether a node of Kafka's can move to Ottla with it.
 //! `ottla format` and its like take the arguments
 //! of `kafka-storage`. `ottla cluster` runs several nodes for development, and `ottla run` a broker for the time of one command.
+//! `ottla recover-quorum` makes a quorum from the one controller that has kept its disk.
 //! Exit code 1, with one sentence on standard error, when a node cannot start or its configuration is not
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
 
 mod cluster;
 mod for_tests;
 mod logging;
+mod recover_quorum;
 mod run;
 mod schema_registry;
 mod scripts;
@@ -102,6 +104,8 @@ enum Command {
     Config(Configuration),
     /// Says whether Ottla can take the place of the Kafka node with this configuration. Writes nothing.
     Check(Configuration),
+    /// Makes a quorum from one stopped controller, when a majority of them has lost its disks.
+    RecoverQuorum(recover_quorum::RecoverArguments),
     /// Runs several nodes on this machine, for development.
     Cluster(cluster::ClusterArguments),
     /// Serves the schema registry of a broker in a process of its own, as a compose file's service does.
@@ -204,6 +208,7 @@ fn main() -> ExitCode {
         Some(Command::SchemaRegistry(given)) => schema_registry::run(&given),
         Some(Command::Run(given)) => run::run(&given),
         Some(Command::Cluster(given)) => cluster::run(given),
+        Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
         Some(Command::Config(configuration)) => print_config(&configuration.options()),
         Some(Command::Check(configuration)) => print_verdict(&configuration.options()),
         None => {

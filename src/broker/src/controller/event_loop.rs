@@ -203,6 +203,7 @@ impl EventLoop {
             Message::Peer(message) => self.core.step(message, now)?,
             Message::Unreachable(id) => self.core.unreachable(id),
             Message::Gone(id) => self.core.gone(id),
+            Message::Absent(id) => self.core.node().absent(id, now),
             Message::SnapshotSent(id) => self.core.snapshot_sent(id, true),
             Message::Synced(result) => self.core.synced(&result?, now)?,
             Message::SnapshotEncoded(encoded) => self.core.snapshot_encoded(encoded)?,

@@ -36,6 +36,8 @@ pub(super) enum Message {
     Unreachable(i32),
     /// The process of another controller has ended.
     Gone(i32),
+    /// A connection to another controller was refused, or its address does not exist.
+    Absent(i32),
     /// A snapshot was delivered to this voter.
     SnapshotSent(i32),
     /// The result of a sync that `syncer` has run.
@@ -58,6 +60,7 @@ impl std::fmt::Debug for Message {
             Message::Peer(message) => write!(f, "Peer({message:?})"),
             Message::Unreachable(id) => write!(f, "Unreachable({id})"),
             Message::Gone(id) => write!(f, "Gone({id})"),
+            Message::Absent(id) => write!(f, "Absent({id})"),
             Message::SnapshotSent(id) => write!(f, "SnapshotSent({id})"),
             Message::Synced(result) => write!(f, "Synced({result:?})"),
             Message::SnapshotEncoded(_) => f.write_str("SnapshotEncoded"),
@@ -172,6 +175,11 @@ impl ControllerInbox {
     /// Reports that the process of the controller `peer` has ended.
     pub fn gone(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::Gone(peer)));
+    }
+
+    /// Reports that the controller `peer` is not at its address.
+    pub fn absent(&self, peer: i32) {
+        let _ = self.sender.try_send(Box::new(Message::Absent(peer)));
     }
 
     /// Hands over the result of a sync. Blocks while the inbox is full, because this message must not be lost. False if

@@ -200,6 +200,12 @@ async fn ended(connection: &mut Option<Connection>) {
     }
 }
 
+/// Whether a failure to connect shows that nobody is there. A time-out does not, and neither does a failure of TLS or
+/// of the login.
+fn is_absence(error: &io::Error) -> bool {
+    error.kind() != io::ErrorKind::TimedOut && !error.get_ref().is_some_and(|cause| cause.is::<ottla_client::Error>())
+}
+
 /// Delivers messages in order, on one connection at a time, until the transport lets go of the peer.
 async fn deliver(
     (node_id, cluster_id): (i32, Arc<str>),
@@ -243,7 +249,10 @@ async fn deliver(
                     connection = Some(open);
                     backoff = RECONNECT_MIN;
                 }
-                Err(_) => {
+                Err(error) => {
+                    if is_absence(&error) {
+                        controller.absent(peer);
+                    }
                     next_try = Instant::now() + backoff;
                     backoff = (2 * backoff).min(RECONNECT_MAX);
                 }

@@ -276,16 +276,19 @@ impl ControllerCore {
     pub fn step(&mut self, message: PeerMessage, now: Now) -> Result<(), ControllerError> {
         let is_inherited =
             |snapshot: &PeerSnapshot| inheritance::end_offset_of(snapshot.index, snapshot.term).is_some();
-        if message.snapshot.as_ref().is_some_and(|snapshot| self.node.is_inheriting() || is_inherited(snapshot)) {
-            self.keep_inherited_state(now)?;
+        let is_of_other_history = |snapshot: &PeerSnapshot| {
+            self.node.is_inheriting() || is_inherited(snapshot) || self.node.is_behind_recovery(snapshot)
+        };
+        if message.snapshot.as_ref().is_some_and(is_of_other_history) {
+            self.keep_replaced_state(now)?;
         }
         self.node.step(message, now)?;
         self.follow_leadership(now)
     }
 
-    /// Keeps what this node's log adds up to, before a leader that has taken over from Apache Kafka replaces it. If the other voters were
-    /// started on the wrong directories, it may be the last copy.
-    fn keep_inherited_state(&mut self, now: Now) -> Result<(), ControllerError> {
+    /// Keeps what this node's log adds up to, before a leader that has taken over from Apache Kafka, or from a
+    /// survivor, replaces it. If the other voters were started on the wrong directories, it may be the last copy.
+    fn keep_replaced_state(&mut self, now: Now) -> Result<(), ControllerError> {
         let log = self.node.log();
         if log.start_offset() == log.end_offset() {
             return Ok(());

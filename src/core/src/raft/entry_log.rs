@@ -63,12 +63,16 @@ pub struct Marker {
     pub vote: Vote,
     /// Raft id of this voter.
     pub self_id: u64,
-    /// Drawn when a directory gets its first file: a voter that has lost its disk comes back as another one.
+    /// Drawn when a directory gets its first file: a voter that has lost its disk, or a part of it, goes on as another
+    /// one.
     pub incarnation: u64,
     /// This voter does not take part yet.
     pub joining: bool,
     /// All voters when the file was begun. Counts where the log does not name them.
     pub peers: Vec<Peer>,
+    /// The index of the snapshot with which a quorum was recovered from this directory; 0 for none. Earlier releases
+    /// ignore it.
+    pub recovered_index: u64,
 }
 
 /// What a file holds.
@@ -178,6 +182,16 @@ impl EntryLog {
             storage.remove_file(&path)?;
         }
         Ok(found)
+    }
+
+    /// What [`EntryLog::open`] would find. Nothing is changed.
+    pub fn read(storage: &dyn Storage, dir: &Path) -> io::Result<Option<Recovered>> {
+        for entry in storage.read_dir(dir)?.iter().rev().filter(|entry| entry.name.ends_with(SUFFIX)) {
+            if let Some((recovered, _)) = decode(&storage.read(&dir.join(&entry.name))?) {
+                return Ok(Some(recovered));
+            }
+        }
+        Ok(None)
     }
 
     /// Makes the first file of a directory. Nothing is synced: the first group of entries does it.
@@ -383,6 +397,9 @@ fn encode_marker(marker: &Marker, out: &mut BytesMut) -> Result<(), WireError> {
         out.put_i32(peer.node_id);
         out.put_uuid(peer.directory_id);
     }
+    if marker.recovered_index > 0 {
+        out.put_u64(marker.recovered_index);
+    }
     Ok(())
 }
 
@@ -469,10 +486,14 @@ fn decode_record(body: &[u8]) -> Result<Record, WireError> {
                 incarnation: if version > 1 { r.get_u64()? } else { 0 },
                 joining: version > 1 && r.get_bool()?,
                 peers: Vec::new(),
+                recovered_index: 0,
             };
             for _ in 0..r.get_len(CLASSIC)?.unwrap_or(0) {
                 let peer = Peer { raft_id: r.get_u64()?, node_id: r.get_i32()?, directory_id: r.get_uuid()? };
                 marker.peers.push(peer);
+            }
+            if r.remaining() > 0 {
+                marker.recovered_index = r.get_u64()?;
             }
             Ok(Record::Marker(marker))
         }
@@ -512,6 +533,7 @@ mod tests {
             incarnation: 77,
             joining: false,
             peers: vec![Peer { raft_id: 1, node_id: 0, directory_id: Uuid::from_u128(9) }],
+            recovered_index: 4,
         }
     }
 

@@ -70,22 +70,39 @@ impl Inspection {
         inheritance::index_of(SnapshotId { end_offset: self.next_offset(), epoch }).map(drop)
     }
 
-    fn read(storage: &dyn Storage, dir: &Path) -> Result<Inspection, RecoveryError> {
-        let entries = storage.read_dir(dir)?;
+    /// The state in front of the first batch in `dir` that cannot be read, and why it cannot.
+    pub(super) fn up_to_damage(
+        storage: &dyn Storage,
+        dir: &Path,
+    ) -> Result<(Replayed, Option<RecoveryError>), RecoveryError> {
         let mut found = Inspection::default();
+        match found.replay_directory(storage, dir) {
+            Ok(()) => Ok((found.replayed, None)),
+            Err(damage @ RecoveryError::Batch { .. }) => Ok((found.replayed, Some(damage))),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn read(storage: &dyn Storage, dir: &Path) -> Result<Inspection, RecoveryError> {
+        let mut found = Inspection::default();
+        found.replay_directory(storage, dir).map(|()| found)
+    }
+
+    fn replay_directory(&mut self, storage: &dyn Storage, dir: &Path) -> Result<(), RecoveryError> {
+        let entries = storage.read_dir(dir)?;
         if let Some(id) = entries.iter().filter_map(|entry| SnapshotId::parse(&entry.name)).max() {
             let name = id.file_name();
             let content = checkpoint::read(storage, dir, &name);
             let content = content.map_err(|error| RecoveryError::Checkpoint { name, error })?;
-            found.replayed = Replayed::of_checkpoint(id, &content)?;
+            self.replayed = Replayed::of_checkpoint(id, &content)?;
         }
         let base_of = |name: &str| name.strip_suffix(".log")?.parse::<i64>().ok();
         let segments: Vec<_> = entries.iter().filter_map(|entry| Some((base_of(&entry.name)?, &entry.name))).collect();
-        let first = segments.iter().rposition(|(base, _)| *base <= found.next_offset()).unwrap_or(0);
+        let first = segments.iter().rposition(|(base, _)| *base <= self.next_offset()).unwrap_or(0);
         for (_, name) in segments.iter().skip(first) {
-            found.replay_segment(&*storage.open(&dir.join(name), OpenMode::Read)?)?;
+            self.replay_segment(&*storage.open(&dir.join(name), OpenMode::Read)?)?;
         }
-        Ok(found)
+        Ok(())
     }
 
     fn next_offset(&self) -> i64 {

@@ -7,7 +7,7 @@
 //! (state in place of entries), [`node`] (one voter), [`format`] (what a new directory needs).
 //! For brokers without a controller: [`served_log`] (what controllers answer them), [`observer`]
 //! (their copy of the log), [`upkeep`] (the files beside it), [`following`] (which controller they ask).
-//! [`inspection`] reads a directory on which another process runs.
+//! [`inspection`] reads a directory on which another process runs. [`survivor`] makes a quorum from one stopped voter.
 //!
 //! Run by: the controller thread, which owns the [`node::RaftNode`]. It carries out its disk work inline, but for the entry log's syncs where
 //! there are other voters.
@@ -36,6 +36,7 @@ pub mod recovery;
 pub mod served_log;
 pub mod snapshot;
 pub mod store;
+pub mod survivor;
 #[cfg(test)]
 mod tests;
 pub mod upkeep;

@@ -3,15 +3,18 @@
 //! Owned by the controller thread. Synchronous: inputs are `campaign`, `tick`, `step`, `propose`; [`RaftNode::process`]
 //! carries out what they led to (writes, appends to the metadata log) and returns committed batches and messages to send. What has to be
 //! synced for it is in `syncs`. A disk error makes the node unusable for good. Messages in and out are in `messages`, what is known of
-//! others in `replica`, snapshots between them in `snapshots`, voters with an empty disk in `joining`, changes of the voters in
-//! `membership`, a start behind Apache Kafka's log in `inheriting`, an orderly stop in `stopping`. A node without a vote is one too: it follows.
+//! others in `replica`, snapshots between them in `snapshots`, a new quorum in `founding`, voters with an empty disk in
+//! `joining`, with an older one in `restored`, changes of the voters in `membership`, a start behind Apache Kafka's log
+//! in `inheriting`, an orderly stop in `stopping`. A node without a vote is one too: it follows.
 
+mod founding;
 mod inheriting;
 mod invariants;
 mod joining;
 mod membership;
 mod messages;
 mod replica;
+mod restored;
 mod snapshots;
 mod stopping;
 mod syncs;
@@ -29,6 +32,7 @@ use crate::raft::store::{Store, batch_of};
 use crate::raft::voters::{ControlState, Voter, VoterSet};
 use crate::raft::wire::PeerMessage;
 use bytes::Bytes;
+use founding::Founding;
 use membership::{Change, node_id};
 pub(super) use membership::{conf_state, raft_id};
 use ottla_base::clock::Now;
@@ -127,6 +131,10 @@ pub(crate) enum Bug {
     FoundNotSynced,
     /// A voter with an empty disk votes at once.
     VotesWithEmptyDisk,
+    /// A voter does not notice that its disk has gone back.
+    IgnoresRestoredDisk,
+    /// It notices, and votes at once.
+    VotesWithRestoredDisk,
     /// A new leader decides on what it has applied, before an entry of its term is.
     DecidesEarly,
     /// The entry log is cut above what the metadata log has on the medium.
@@ -272,6 +280,9 @@ pub struct RaftNode {
     joining: bool,
     /// An entry was applied that lets it in.
     admitted: bool,
+    /// This process has become another incarnation, which has not been let in yet.
+    has_new_incarnation: bool,
+    founding: Founding,
     /// The leader's state, which has replaced an inherited log, until `process` hands it out.
     inherited: Option<Received>,
     /// Terms that this process has led, as far as entries of them may not be applied.
@@ -331,6 +342,8 @@ impl RaftNode {
             applied: recovery.applied,
             joining: recovery.joining,
             admitted: false,
+            has_new_incarnation: false,
+            founding: Founding::default(),
             inherited: None,
             led_terms: Vec::new(),
             is_stopping: false,
@@ -460,6 +473,7 @@ impl RaftNode {
     /// Lets the ticks pass that are due.
     pub fn tick(&mut self, now: Now) -> Result<(), RaftError> {
         self.check()?;
+        self.resume_founding(now)?;
         let last = *self.last_tick_ms.get_or_insert(now.mono_ms);
         let due = now.mono_ms.saturating_sub(last) / self.params.heartbeat_ms.max(1);
         if due == 0 {
@@ -471,6 +485,7 @@ impl RaftNode {
             let elapsed = &mut self.raw.raft.election_elapsed;
             *elapsed =
                 elapsed.saturating_add(usize::try_from(due).unwrap_or(usize::MAX)).min(self.params.election_ticks);
+            self.warn_without_leader(now);
             return Ok(());
         }
         if self.is_alone() {
@@ -849,19 +864,6 @@ impl RaftNode {
         }
         if state.leader_epoch > 0 {
             self.storage.write_atomically(&path, state.to_file(self.kraft_version().min(1)).as_bytes())?;
-        }
-        Ok(())
-    }
-
-    /// A quorum that has had no leader yet misses none: instead of waiting for an election timeout, its voters try in turn.
-    fn maybe_found(&mut self) -> Result<(), RaftError> {
-        let turn = self.control.voters.iter().position(|voter| voter.id == self.identity.node_id);
-        let ticks = self.raw.raft.election_elapsed;
-        if self.raw.raft.term == 0
-            && self.is_voter()
-            && turn.is_some_and(|turn| ticks % self.control.voters.len() == turn)
-        {
-            self.raw.campaign()?;
         }
         Ok(())
     }

@@ -495,7 +495,7 @@ fn applied_index(found: &Recovered, end: SnapshotId) -> Result<Option<u64>, Reco
 }
 
 /// A raft log that begins behind the metadata log.
-fn seed(end: SnapshotId, term: u64, identity: Identity, voters: &VoterSet, incarnation: u64) -> Marker {
+pub(super) fn seed(end: SnapshotId, term: u64, identity: Identity, voters: &VoterSet, incarnation: u64) -> Marker {
     let peers: Vec<Peer> =
         voters.iter().map(|v| Peer { raft_id: raft_id(v.id), node_id: v.id, directory_id: v.directory_id }).collect();
     // Entries of an empty log begin at 1. Behind a log, its end offset serves as the index: any number does that all
@@ -511,5 +511,6 @@ fn seed(end: SnapshotId, term: u64, identity: Identity, voters: &VoterSet, incar
         incarnation,
         joining: false,
         peers,
+        recovered_index: 0,
     }
 }

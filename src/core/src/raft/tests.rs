@@ -2,6 +2,7 @@
 
 mod following;
 mod kafka;
+mod lost_disks;
 mod simulation;
 mod slow_disks;
 mod takeover;
@@ -576,6 +577,8 @@ impl Quorum {
             let receiver = usize::try_from(message.to - 1).ok().and_then(|at| self.cores.get_mut(at));
             if let Some(Some(core)) = receiver {
                 core.step(message, time).unwrap();
+            } else if let Some(sender) = &mut self.cores[message.from as usize - 1] {
+                sender.node().absent(message.to, time);
             }
         }
         for (index, slot) in self.cores.iter_mut().enumerate() {

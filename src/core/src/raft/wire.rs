@@ -63,6 +63,12 @@ impl MessageKind {
         KINDS.iter().find(|(_, known, _)| *known == number).map(|(kind, ..)| *kind)
     }
 
+    /// Whether it is one that a candidate or a leader sends.
+    pub(crate) fn is_request(self) -> bool {
+        use MessageKind::{Append, Heartbeat, RequestPreVote, RequestVote, Snapshot};
+        matches!(self, Append | Heartbeat | Snapshot | RequestVote | RequestPreVote)
+    }
+
     pub(crate) fn from_raft(kind: MessageType) -> Option<MessageKind> {
         KINDS.iter().find(|(.., known)| *known == kind).map(|(kind, ..)| *kind)
     }
@@ -126,13 +132,14 @@ pub struct PeerMessage {
     pub term: u64,
     /// Term of the entry at `index`.
     pub log_term: u64,
-    /// The entry before `entries`, or the last one that the sender has.
+    /// The entry before `entries`, or the last one that the sender has. In a heartbeat: the last one that the receiver
+    /// has acknowledged, or 0.
     pub index: u64,
     /// Committed up to here.
     pub commit: u64,
     /// Term of the entry at `commit`, in votes. In an AppendResponse, 1 asks for a snapshot.
     pub commit_term: u64,
-    /// A response says no.
+    /// A response says no. In a request: see [`PeerMessage::is_from_survivor`].
     pub reject: bool,
     /// Where the sender's log may agree with the receiver's. Where nothing is rejected: a checksum of what the sender has at `index`, of a
     /// candidate at `commit`; 0 when it does not say.
@@ -153,6 +160,12 @@ impl PeerMessage {
     /// Whether the sender rejects entries, and needs a snapshot instead.
     pub(crate) fn wants_snapshot(&self) -> bool {
         self.kind == MessageKind::AppendResponse && self.reject && self.commit_term == WANTS_SNAPSHOT
+    }
+
+    /// Whether an operator has declared the sender's log complete ([`super::survivor`]). Earlier releases do not read
+    /// this.
+    pub(crate) fn is_from_survivor(&self) -> bool {
+        self.kind.is_request() && self.reject && self.standing == Standing::Member
     }
 
     /// Appends the message to `out`.

@@ -14,9 +14,13 @@
 //! Of two voters that always were the voters, both have what is committed, so the one that has its disk lacks nothing: the other votes
 //! for it and acknowledges what it says at once. Without that they could never begin again.
 //!
+//! The same goes for the survivor that an operator has made a quorum from (`raft/survivor.rs`), until something behind
+//! its snapshot is committed: a joining voter votes for it, and is a Member as soon as it has that snapshot.
+//!
 //! That holds while fewer disks than a majority are lost, and none before its quorum has committed anything. A voter that has never
-//! followed anybody counts as one that has lost its disk: together with another one it founds a new quorum, and nothing on the two disks
-//! can tell. Those that have the former history then do not go on with the new one (`messages`).
+//! followed anybody counts as one that has lost its disk: together with another one it founds a new quorum, unless a
+//! voter with metadata answers (`founding`). Those that have the former history then do not go on with the new one
+//! (`messages`).
 
 use super::membership::{node_id, raft_id};
 use super::{Bug, RaftError, RaftNode};
@@ -37,7 +41,7 @@ impl RaftNode {
         }
     }
 
-    fn has_entries(&self) -> bool {
+    pub(super) fn has_entries(&self) -> bool {
         self.raw.raft.raft_log.last_index() > 0
     }
 
@@ -63,7 +67,7 @@ impl RaftNode {
         match message.kind {
             MessageKind::Append | MessageKind::Heartbeat | MessageKind::Snapshot => true,
             MessageKind::RequestVote | MessageKind::RequestPreVote if self.joining => {
-                self.is_of_two() && message.standing == Standing::Member
+                message.is_from_survivor() || (self.is_of_two() && message.standing == Standing::Member)
             }
             _ if self.joining => false,
             MessageKind::RequestVote | MessageKind::RequestPreVote => {
@@ -74,6 +78,23 @@ impl RaftNode {
             }
             _ => true,
         }
+    }
+
+    /// Whether the quorum was recovered from this voter, and has committed nothing since.
+    pub(super) fn is_survivor(&self) -> bool {
+        let index = self.raw.store().marker().recovered_index;
+        index > 0 && self.raw.raft.raft_log.committed == index
+    }
+
+    /// Lets this voter in once its log goes on from the survivor's snapshot: nothing that it has promised before counts
+    /// any more.
+    pub(super) fn follow_survivor(&mut self, message: &PeerMessage) {
+        self.admitted |= self.joining
+            && message.kind == MessageKind::Append
+            && message.is_from_survivor()
+            && message.term >= self.term()
+            && message.index > 0
+            && self.raw.raft.raft_log.match_term(message.index, message.log_term);
     }
 
     /// Proposes that a voter which is joining is let in. Again if it has passed that entry with a snapshot.
@@ -106,7 +127,7 @@ impl RaftNode {
             return Ok(());
         }
         tracing::info!("This voter has everything that is committed, and votes.");
-        self.joining = false;
+        (self.joining, self.has_new_incarnation) = (false, false);
         self.entry_log.joining(false)?;
         // Others are told next.
         self.entry_log.write()?;

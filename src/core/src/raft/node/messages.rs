@@ -29,12 +29,18 @@ impl RaftNode {
     pub fn step(&mut self, mut message: PeerMessage, now: Now) -> Result<(), RaftError> {
         self.check()?;
         let Some(from) = self.sender(&message) else {
+            if self.is_for_former_directory(&message) {
+                self.note_standing(&message, now);
+                self.join_if_older(&message)?;
+            }
             tracing::debug!("dropped a message of {} ({}), which is no voter", message.from, message.directory_id);
             return Ok(());
         };
         self.hear(from, &message, now);
+        self.note_standing(&message, now);
         self.join_if_older(&message)?;
-        if self.has_parted(from, &message) {
+        self.join_if_restored(&message).map_err(|error| self.fail(error))?;
+        if self.has_parted(from, &message) || self.is_early_pre_vote(&message, now) {
             return Ok(());
         }
         self.spare_snapshot(&mut message);
@@ -42,6 +48,7 @@ impl RaftNode {
             tracing::debug!("dropped a message that does not fit: {:?} from {}", message.kind, message.from);
             return Ok(());
         }
+        self.follow_survivor(&message);
         self.refuse_new_entries(&mut message);
         let Some(message) = self.mind_inheritance(from, message, now)? else { return Ok(()) };
         let term = self.term();
@@ -123,6 +130,12 @@ impl RaftNode {
         Some(self.raft_id_of(message.from, message.directory_id))
     }
 
+    /// Whether the sender knows this node with another directory than it has now.
+    fn is_for_former_directory(&self, message: &PeerMessage) -> bool {
+        let Identity { node_id, directory_id } = self.identity;
+        message.to == node_id && !message.to_directory.is_nil() && message.to_directory != directory_id
+    }
+
     /// Notes what another node says of itself.
     fn hear(&mut self, from: u64, message: &PeerMessage, now: Now) {
         if self.raw.raft.prs().get(from).is_none() {
@@ -144,7 +157,7 @@ impl RaftNode {
         {
             // Raft would hold it to what its former disk had.
             progress.snapshot_failure();
-            progress.matched = 0;
+            (progress.matched, progress.committed_index) = (0, 0);
             progress.become_probe();
         }
     }
@@ -346,9 +359,8 @@ impl RaftNode {
             metadata.set_conf_state(self.conf_state_of(&snapshot.data, from));
             out.mut_snapshot().data = snapshot.data;
         }
-        if message.kind == MessageKind::Heartbeat && out.commit > self.raw.raft.raft_log.last_index() {
-            // The leader takes something to be here that is not: then the rest may differ as well.
-            out.commit = 0;
+        if message.kind == MessageKind::Heartbeat {
+            out.commit = self.commit_of_heartbeat(&out);
         }
         out
     }
@@ -373,6 +385,9 @@ impl RaftNode {
         self.show_history(kind, &mut message);
         if matches!(kind, MessageKind::RequestVote | MessageKind::RequestPreVote) {
             self.ask_by_end_offset(&mut message);
+        }
+        if kind == MessageKind::Heartbeat {
+            self.show_acknowledged(&mut message);
         }
         if self.joining && !self.is_of_two() && kind == MessageKind::AppendResponse && !message.reject {
             message.index = message.index.min(self.raw.raft.raft_log.committed);
@@ -399,7 +414,7 @@ impl RaftNode {
             index: message.index,
             commit: message.commit,
             commit_term: message.commit_term,
-            reject: message.reject,
+            reject: message.reject || (kind.is_request() && self.is_survivor()),
             reject_hint: message.reject_hint,
             entries: message.entries.into(),
             snapshot,

@@ -4,6 +4,8 @@ use super::{RaftError, RaftNode};
 use crate::raft::checkpoint::{self, SnapshotId, Sync};
 use crate::raft::entry_log::{Marker, Vote};
 use crate::raft::snapshot::{self, Received};
+use crate::raft::survivor::INDEX_MARGIN;
+use crate::raft::wire::PeerSnapshot;
 use ottla_base::clock::Now;
 use raft::eraftpb::Snapshot;
 use raft::{Progress, ProgressState};
@@ -35,6 +37,12 @@ impl RaftNode {
         let metadata = out.mut_metadata();
         (metadata.index, metadata.term) = (index, term);
         store.offer(out);
+    }
+
+    /// Whether a snapshot is so far ahead that the quorum was recovered without this voter, which may have metadata
+    /// that it lacks.
+    pub fn is_behind_recovery(&self, snapshot: &PeerSnapshot) -> bool {
+        snapshot.index.saturating_sub(self.applied) > INDEX_MARGIN / 2
     }
 
     /// Replaces everything by what the leader has sent. Raft's file decides which of the two counts after a stop, so it comes

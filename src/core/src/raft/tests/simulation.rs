@@ -1,7 +1,7 @@
 //! Quorums of two, three and five voters on simulated disks, in one event loop, from a seed: messages are lost, late, doubled and
 //! out of order, links fail in one direction, machines stop in the middle of a write and lose what was not synced, disks are
-//! lost, and all the time somebody asks for something. In some of the quorums voters come and go: then a lost disk is replaced by a
-//! new one, which has to be let in, and who was removed loses its disk at once.
+//! lost or put back from a backup, and all the time somebody asks for something. In some of the quorums voters come and
+//! go: then a lost disk is replaced by a new one, which has to be let in, and who was removed loses its disk at once.
 //!
 //! After every event:
 //! - a term has one leader;
@@ -37,8 +37,14 @@ const ANSWER_MS: u64 = 1_000;
 /// How long the quorum may take to recover from it.
 const HEALING_MS: u64 = 6_000;
 
-const BUGS: [Bug; 5] =
-    [Bug::EntriesNotSynced, Bug::VotesWithEmptyDisk, Bug::DecidesEarly, Bug::LogNotFlushed, Bug::ForgetsVoters];
+const BUGS: [Bug; 6] = [
+    Bug::IgnoresRestoredDisk,
+    Bug::EntriesNotSynced,
+    Bug::VotesWithEmptyDisk,
+    Bug::DecidesEarly,
+    Bug::LogNotFlushed,
+    Bug::ForgetsVoters,
+];
 
 static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(schema);
 
@@ -105,6 +111,11 @@ struct Machine {
     disk_since: u64,
     /// It has been a member with this disk.
     is_whole: bool,
+    /// Its disk at an earlier time.
+    backup: Option<SimStorage>,
+    /// It runs on a backup, and has neither noticed that nor caught up.
+    is_unaware: bool,
+    term: u64,
 }
 
 /// What the quorum has committed, as its voters have shown it.
@@ -194,6 +205,9 @@ impl World {
                 checked: -1,
                 disk_since: 0,
                 is_whole: false,
+                backup: None,
+                is_unaware: false,
+                term: 0,
             });
             world.after(1, 100, Event::Start(id));
         }
@@ -530,9 +544,15 @@ impl World {
         let (standing, term, is_active) = (core.node().standing(), core.node().term(), core.is_active());
         let is_leader = core.node().is_leader();
         ensure!(core.node().parted_from().is_empty(), "voter {id} believes that its log has parted from another");
+        let written_ms = core.image().provenance().last_contained_log_time_ms;
         let machine = &mut self.machines[id as usize - 1];
-        (machine.end, machine.checked) = (last + 1, last);
-        let becomes_whole = !machine.is_whole && standing == Standing::Member && last > 20;
+        (machine.end, machine.checked, machine.term) = (last + 1, last, term);
+        if machine.is_unaware && (standing == Standing::Joining || written_ms > now(machine.disk_since).wall_ms) {
+            machine.is_unaware = false;
+            self.saw(if standing == Standing::Joining { "restored disk noticed" } else { "restored disk not noticed" });
+        }
+        let machine = self.machine(id);
+        let becomes_whole = !machine.is_whole && !machine.is_unaware && standing == Standing::Member && last > 20;
         machine.is_whole |= becomes_whole;
         if last + 1 > before {
             self.saw("snapshot installed");
@@ -552,6 +572,9 @@ impl World {
     // ---- the network ----
 
     fn send(&mut self, from: i32, message: &PeerMessage) {
+        if self.is_spared(message) {
+            return;
+        }
         let to = message.to;
         let life = self.machine(from).life;
         let is_snapshot = message.snapshot.is_some();
@@ -588,12 +611,24 @@ impl World {
         self.after(1, if is_late { 400 } else { 6 }, Event::Deliver(to, bytes, self.now));
     }
 
+    /// No rule can keep a voter from breaking a promise that it does not know it has forgotten. So until it notices, it
+    /// is kept out of elections, and away from leaders that have a successor.
+    fn is_spared(&self, message: &PeerMessage) -> bool {
+        let is_unaware = |id: i32| self.machines[id as usize - 1].is_unaware;
+        let asks_for_vote = matches!(message.kind, MessageKind::RequestVote | MessageKind::RequestPreVote);
+        let is_outdated = || self.machines.iter().any(|machine| machine.term > message.term);
+        (is_unaware(message.from) && asks_for_vote) || (is_unaware(message.to) && (asks_for_vote || is_outdated()))
+    }
+
     fn deliver(&mut self, to: i32, bytes: &Bytes, sent: u64) -> Run {
         // A connection ends with the disk at its end.
         if sent < self.machine(to).disk_since {
             return Ok(());
         }
         let message = PeerMessage::decode(bytes).map_err(|error| error.to_string())?;
+        if self.is_spared(&message) {
+            return Ok(());
+        }
         if self.is_printed {
             let PeerMessage { from, kind, term, index, log_term, commit, reject, .. } = &message;
             let entries: Vec<_> = message.entries.iter().map(|entry| (entry.index, entry.term)).collect();
@@ -686,7 +721,11 @@ impl World {
 
     fn fault(&mut self) {
         let (id, other) = (self.any(), self.any());
-        match self.rng.below(13) {
+        let machine = self.machine(other);
+        if machine.is_whole && machine.backup.is_none() {
+            machine.backup = Some(machine.disk.fork());
+        }
+        match self.rng.below(15) {
             0..=3 => {
                 let ops = self.rng.below(40);
                 let disk = &self.machine(id).disk;
@@ -715,7 +754,8 @@ impl World {
                 let is_power_cut = self.rng.one_in(2);
                 (1..=self.machines.len() as i32).for_each(|id| self.end(id, is_power_cut));
             }
-            _ => self.lose_disk(id),
+            12 => self.lose_disk(id),
+            _ => self.restore_disk(id),
         }
     }
 
@@ -741,10 +781,30 @@ impl World {
         machine.disk = SimStorage::new();
         machine.directory_id = directory_id.unwrap_or(machine.directory_id);
         machine.disk_since = at;
-        machine.is_whole = false;
+        (machine.is_whole, machine.is_unaware, machine.backup, machine.term) = (false, false, None, 0);
         (machine.end, machine.checked) = (0, -1);
         let voters = self.voters(self.machines.len() as i32);
         self.format(id, (!self.is_changing).then_some(&voters));
+        self.after(5, 300, Event::Start(id));
+    }
+
+    /// A voter comes back with an earlier disk, which counts as a lost one. Not where voters change: it might believe
+    /// itself the only one.
+    fn restore_disk(&mut self, id: i32) {
+        let others = (1..).zip(&self.machines).filter(|(other, machine)| *other != id && !machine.is_whole);
+        let is_allowed = !self.is_changing && others.count() < (self.machines.len() - 1) / 2;
+        let (at, mut rng) = (self.now, self.rng.fork());
+        let machine = self.machine(id);
+        let Some(disk) = machine.backup.as_ref().filter(|_| is_allowed).map(SimStorage::fork) else { return };
+        if rng.one_in(2) {
+            disk.crash(&mut rng);
+        } else {
+            disk.kill();
+        }
+        (machine.core, machine.disk, machine.disk_since) = (None, disk, at);
+        (machine.is_whole, machine.is_unaware) = (false, true);
+        (machine.end, machine.checked, machine.term) = (0, -1, 0);
+        self.note("gets an earlier disk", id);
         self.after(5, 300, Event::Start(id));
     }
 
@@ -941,6 +1001,8 @@ fn a_quorum_keeps_what_it_answered_whatever_happens_and_recovers() {
         "process killed",
         "request answered",
         "request refused",
+        "restored disk noticed",
+        "restored disk not noticed",
         "snapshot installed",
         "snapshot sent",
         "stopped in a write",

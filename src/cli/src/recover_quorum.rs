@@ -1,0 +1,208 @@
+//! `ottla recover-quorum`: says what a stopped node has of the metadata, and on request makes a quorum from it. What is
+//! done to the directory is in [`ottla_core::raft::survivor`].
+//!
+//! Invariant: the metadata directory is locked throughout, and without [`CONFIRMATION`] nothing in it changes.
+
+use chrono::DateTime;
+use clap::Args;
+use ottla_base::clock::{self, Clock, SystemClock};
+use ottla_base::config::BrokerConfig;
+use ottla_base::ids::uuid_to_text;
+use ottla_base::rng::Rng;
+use ottla_base::storage::lock::{DirLock, LockError};
+use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_broker::boot::Options;
+use ottla_core::log_dirs::MetaPropertiesEnsemble;
+use ottla_core::raft::recovery::Identity;
+use ottla_core::raft::survivor::Survivor;
+use ottla_core::raft::voters::{ControlState, Voter, VoterSet};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+const CONFIRMATION: &str = "--accept-metadata-loss";
+/// What a command in the next steps begins with.
+const COMMAND: &str = "\n     ";
+
+const WHAT_MAY_BE_LOST: &str = "\
+What the other controllers committed after that is lost: changes of topics, replicas, configurations, ACLs and users.
+  - The logs of topics and replicas that this metadata lacks are kept as *-stray directories.
+  - Older values apply again. A retention that was raised since goes back, and deletes records. Removed ACLs return.
+  - Another node, also a broker, may have more. Run this on each, and choose the highest epoch, then end offset.";
+
+#[derive(Debug, Args)]
+pub struct RecoverArguments {
+    /// The server.properties of the stopped node.
+    properties: Option<PathBuf>,
+
+    /// Sets one configuration key; wins over the environment and the file.
+    #[arg(long = "override", value_name = "KEY=VALUE")]
+    overrides: Vec<String>,
+
+    /// Recovers, and gives up the metadata that only the other controllers had. Without it, nothing is changed.
+    #[arg(long)]
+    accept_metadata_loss: bool,
+}
+
+/// The stopped node.
+struct Node {
+    config: BrokerConfig,
+    cluster_id: String,
+    identity: Identity,
+    survivor: Survivor,
+    quorum: ControlState,
+    _lock: DirLock,
+}
+
+pub fn run(given: RecoverArguments) -> ExitCode {
+    let RecoverArguments { properties, overrides, accept_metadata_loss } = given;
+    let options = Options { properties, overrides, environment: crate::environment(), ..Options::default() };
+    let storage: Arc<dyn Storage> = Arc::new(DiskStorage::new(SyncMode::Durable));
+    let result = Node::open(&options, &*storage).and_then(|node| {
+        say(&format!("{}\n\n{WHAT_MAY_BE_LOST}\n", node.findings()));
+        if accept_metadata_loss {
+            return node.recover(&storage);
+        }
+        say(&match node.new_voters() {
+            Ok(_) => format!(
+                "Nothing was changed. Only if a majority of the controllers is lost for good: stop all nodes, and run \
+                 this again with {CONFIRMATION}."
+            ),
+            Err(reason) => format!("Nothing was changed, and {reason}."),
+        });
+        Ok(())
+    });
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(reason) => {
+            eprintln!("ottla: {reason}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// A reader that has gone must not interrupt the recovery.
+fn say(text: &str) {
+    let _ = writeln!(io::stdout(), "{text}");
+}
+
+impl Node {
+    fn open(options: &Options, storage: &dyn Storage) -> Result<Node, String> {
+        let config = ottla_broker::boot::configuration(options).map_err(|error| error.to_string())?;
+        let (name, node_id) = (&config.metadata_log_dir, config.node_id);
+        let dir = Path::new(name);
+        let ensemble = MetaPropertiesEnsemble::load(storage, &[], dir);
+        ensemble.verify(None, node_id).map_err(|error| format!("{name}: {error}"))?;
+        let (Some(cluster_id), Some(directory_id)) = (ensemble.cluster_id(), ensemble.directory_id(dir)) else {
+            return Err(format!("the meta.properties of {name} has no cluster.id or no directory.id"));
+        };
+        let lock = DirLock::acquire(dir).map_err(|error| match error {
+            LockError::Held { .. } => format!("{name} is in use: stop node {node_id} first"),
+            LockError::Io { .. } => error.to_string(),
+        })?;
+        let survivor = Survivor::read(storage, dir).map_err(|error| format!("{name} cannot be read: {error}"))?;
+        let survivor =
+            survivor.ok_or_else(|| format!("{name} has no metadata: run this on a node that has kept its disk"))?;
+        let quorum = survivor.quorum(&VoterSet::of_ids(config.quorum.voters.iter().map(|voter| voter.node_id)));
+        let (cluster_id, identity) = (cluster_id.to_owned(), Identity { node_id, directory_id });
+        Ok(Node { config, cluster_id, identity, survivor, quorum, _lock: lock })
+    }
+
+    fn is_dynamic(&self) -> bool {
+        self.quorum.kraft_version >= 1
+    }
+
+    fn findings(&self) -> String {
+        let (image, last) = (self.survivor.image(), self.survivor.image().provenance());
+        let time = DateTime::from_timestamp_millis(last.last_contained_log_time_ms).map(clock::local);
+        let voter = |voter: &Voter| match self.is_dynamic() {
+            true => format!("{} ({})", voter.id, uuid_to_text(voter.directory_id)),
+            false => voter.id.to_string(),
+        };
+        let voters: Vec<String> = self.quorum.voters.iter().map(voter).collect();
+        [
+            format!(
+                "node {} of cluster {}, in {}",
+                self.identity.node_id, self.cluster_id, self.config.metadata_log_dir
+            ),
+            format!("epoch: {}", last.last_contained_epoch),
+            format!("end offset: {}", last.last_contained_offset + 1),
+            format!("records that may not have been committed, and are kept: {}", self.survivor.records_in_doubt),
+            format!("last record: {}", time.map_or("unknown".to_owned(), |time| time.format("%F %T %:z").to_string())),
+            format!("voters ({}): {}", if self.is_dynamic() { "dynamic" } else { "fixed list" }, voters.join(", ")),
+            format!("topics: {}, brokers: {}", image.topic_count(), image.brokers().count()),
+        ]
+        .join("\n")
+    }
+
+    /// The voters after a recovery, or why there can be none from this node.
+    fn new_voters(&self) -> Result<VoterSet, String> {
+        let id = self.identity.node_id;
+        if !self.config.roles.controller {
+            return Err(format!(
+                "node {id} is no controller. To recover from its metadata, put a copy of its __cluster_metadata-0 in \
+                 the place of a stopped controller's, and run this command there"
+            ));
+        }
+        if self.is_dynamic() {
+            // The voter is amended when it first leads.
+            let listeners = self.config.advertised_controller_listeners.iter();
+            let endpoints: Vec<_> =
+                listeners.map(|e| (e.listener.clone(), e.host.clone().unwrap_or_default(), e.port)).collect();
+            return Ok(VoterSet::new([self.identity.voter(&endpoints)]));
+        }
+        match self.quorum.voters.get(id) {
+            Some(_) => Ok(self.quorum.voters.clone()),
+            None => Err(format!("the quorum has a fixed list, but controller.quorum.voters does not name node {id}")),
+        }
+    }
+
+    fn recover(&self, storage: &Arc<dyn Storage>) -> Result<(), String> {
+        let (voters, rng) = (self.new_voters()?, &mut Rng::from_entropy());
+        let copy = self.survivor.keep_copy(&**storage, rng);
+        let copy =
+            copy.map_err(|error| format!("no copy of the metadata can be kept, so nothing was changed: {error}"))?;
+        say(&format!("A copy of the metadata is in {}", copy.display()));
+        let recovered = self.survivor.recover(storage, self.identity, &voters, rng, SystemClock::new().now());
+        let id = recovered.map_err(|error| format!("{error}. Remove the cause, and run this command again"))?;
+        say(&format!("The quorum is recovered. It goes on at offset {} in epoch {}.\n", id.end_offset, id.epoch));
+        say(&self.next_steps());
+        Ok(())
+    }
+
+    fn next_steps(&self) -> String {
+        let (id, cluster_id) = (self.identity.node_id, &self.cluster_id);
+        let (option, first) = match self.is_dynamic() {
+            true => (" --no-initial-controllers", "It is the only voter, and leads at once."),
+            false => ("", "It leads when a majority of the list runs, with this version of Ottla."),
+        };
+        let mut steps = Vec::new();
+        if self.is_dynamic() && !self.config.quorum.voters.is_empty() {
+            // An empty controller would take the list for the quorum.
+            steps.push(
+                "In each server.properties, replace controller.quorum.voters with controller.quorum.bootstrap.servers."
+                    .to_owned(),
+            );
+        }
+        steps.push(format!("Start node {id}. {first}"));
+        steps.push(format!(
+            "On each other controller, move __cluster_metadata-0 out of the log directories if it is there, and run:\
+             {COMMAND}ottla format -c server.properties -t {cluster_id} --ignore-formatted{option}\
+             {COMMAND}ottla server.properties"
+        ));
+        steps.push("Start the brokers as they are. A partition gets a leader when its replicas are back.".to_owned());
+        if self.is_dynamic() {
+            let own = self.config.advertised_controller_listeners.first();
+            let address = own.and_then(|e| Some(format!("{}:{}", e.host.as_ref()?, e.port)));
+            steps.push(format!(
+                "On each other controller, one after the other, once it has caught up:\
+                 {COMMAND}ottla kafka-metadata-quorum --bootstrap-controller {} --command-config server.properties \
+                 add-controller",
+                address.as_deref().unwrap_or("HOST:PORT")
+            ));
+        }
+        let steps: Vec<String> = (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect();
+        format!("Next:\n{}\nNever start another controller with its former __cluster_metadata-0.", steps.join("\n"))
+    }
+}

@@ -1,0 +1,153 @@
+//! How voters without any entry begin a quorum, and when they must not.
+//!
+//! Two empty voters of three are a majority, also where the third has the cluster's metadata. So an empty candidate
+//! counts no pre-vote until every other voter has answered it, or is absent: its address refuses the connection. A
+//! voter with metadata answers as a member, and the candidate then joins (`joining`). Both take one round trip, so a
+//! new cluster is not delayed. A voter that is neither absent nor answers is given [`PATIENCE_MS`].
+//!
+//! The voter with the metadata is not elected by the empty ones: they may have committed more without it. The operator
+//! decides that (`raft/survivor.rs`).
+
+use super::{Bug, RaftError, RaftNode};
+use crate::raft::wire::{MessageKind, PeerMessage, Standing};
+use ottla_base::clock::Now;
+use raft::StateRole;
+use std::collections::BTreeMap;
+
+/// How long a quorum that could begin waits for a voter that is silent.
+const PATIENCE_MS: u64 = 5_000;
+/// How long it counts that a voter was empty or absent: it may start with its metadata at any moment.
+const FRESH_MS: u64 = 400;
+/// How long a wait lasts before the log tells of it.
+const FIRST_WARNING_MS: u64 = 2_000;
+const WARNING_INTERVAL_MS: u64 = 30_000;
+
+/// What a voter that cannot take part yet knows of the others. Times are of the monotonic clock.
+#[derive(Debug, Default)]
+pub(super) struct Founding {
+    /// When each voter was last found empty or absent, by node id.
+    cleared_ms: BTreeMap<i32, u64>,
+    /// When the first and the last pre-vote of the present wait were left uncounted.
+    uncounted_ms: Option<(u64, u64)>,
+    /// A pre-vote was left uncounted, and is to be asked for again.
+    asks_again: bool,
+    /// The last node that has spoken as a member.
+    member: Option<i32>,
+    next_warning_ms: Option<u64>,
+}
+
+impl RaftNode {
+    /// A quorum that has had no leader yet misses none: instead of waiting for an election timeout, its voters try in
+    /// turn.
+    pub(super) fn maybe_found(&mut self) -> Result<(), RaftError> {
+        let turn = self.control.voters.iter().position(|voter| voter.id == self.identity.node_id);
+        let ticks = self.raw.raft.election_elapsed;
+        if self.raw.raft.term == 0
+            && self.is_voter()
+            && turn.is_some_and(|turn| ticks % self.control.voters.len() == turn)
+        {
+            self.raw.campaign()?;
+        }
+        Ok(())
+    }
+
+    /// Nothing listens at the address of a node, or the address does not exist. To be followed by [`RaftNode::tick`].
+    pub fn absent(&mut self, node_id: i32, now: Now) {
+        self.clear(node_id, now);
+    }
+
+    /// Notes whether the sender of a message has metadata.
+    pub(super) fn note_standing(&mut self, message: &PeerMessage, now: Now) {
+        match message.standing {
+            Standing::New => self.clear(message.from, now),
+            Standing::Member => self.founding.member = Some(message.from),
+            Standing::Joining => {}
+        }
+    }
+
+    fn clear(&mut self, node_id: i32, now: Now) {
+        if !self.has_entries() && self.control.voters.get(node_id).is_some() {
+            self.founding.cleared_ms.insert(node_id, now.mono_ms);
+        }
+    }
+
+    /// The other voters that may have metadata.
+    fn awaited(&self, now: Now) -> Vec<i32> {
+        let is_cleared =
+            |id: &i32| self.founding.cleared_ms.get(id).is_some_and(|at| now.mono_ms.saturating_sub(*at) <= FRESH_MS);
+        let ids = self.control.voters.iter().map(|voter| voter.id);
+        ids.filter(|id| *id != self.identity.node_id && !is_cleared(id)).collect()
+    }
+
+    fn is_empty_candidate(&self) -> bool {
+        !self.joining && !self.has_entries() && self.raw.raft.state == StateRole::PreCandidate
+    }
+
+    /// Whether a message is a pre-vote that must not count yet.
+    pub(super) fn is_early_pre_vote(&mut self, message: &PeerMessage, now: Now) -> bool {
+        let is_granted = message.kind == MessageKind::RequestPreVoteResponse && !message.reject;
+        if !is_granted || !self.is_empty_candidate() || self.has(Bug::VotesWithEmptyDisk) {
+            return false;
+        }
+        let awaited = self.awaited(now);
+        if awaited.is_empty() {
+            return false;
+        }
+        // After a time without pre-votes the wait begins again, because there was no majority meanwhile.
+        let pause_ms_max = PATIENCE_MS + self.params.election_ms_max().saturating_mul(self.election_backoff() as u64);
+        let wait =
+            self.founding.uncounted_ms.filter(|(_, last_ms)| now.mono_ms.saturating_sub(*last_ms) <= pause_ms_max);
+        let first_ms = wait.map_or(now.mono_ms, |(first_ms, _)| first_ms);
+        self.founding.uncounted_ms = Some((first_ms, now.mono_ms));
+        if wait.is_none() {
+            self.founding.next_warning_ms = None;
+        }
+        if now.mono_ms.saturating_sub(first_ms) >= PATIENCE_MS {
+            return false;
+        }
+        if self.is_warning_due(now) {
+            tracing::warn!(
+                "This controller has no metadata, and waits for the controllers {awaited:?} to say whether they have \
+                 any. If they stay silent, a new cluster begins without them. If the cluster is not new, stop this \
+                 controller now."
+            );
+        }
+        self.founding.asks_again = true;
+        true
+    }
+
+    /// Asks for the pre-votes that were left uncounted, as soon as nobody is awaited any more.
+    pub(super) fn resume_founding(&mut self, now: Now) -> Result<(), RaftError> {
+        if self.founding.asks_again && self.awaited(now).is_empty() {
+            self.founding.asks_again = false;
+            if self.is_empty_candidate() {
+                self.raw.campaign()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the operator of a joining voter that finds no leader.
+    pub(super) fn warn_without_leader(&mut self, now: Now) {
+        let raft = &self.raw.raft;
+        if raft.leader_id != 0 && raft.election_elapsed < self.params.election_ticks {
+            self.founding.next_warning_ms = None;
+        } else if self.is_warning_due(now) {
+            let member = self.founding.member.map_or("another controller".to_owned(), |id| format!("controller {id}"));
+            tracing::warn!(
+                "This controller lacks metadata that {member} has, and does not vote. It waits for the controllers \
+                 that have their metadata to elect a leader: start them. If a majority has lost it for good, stop all \
+                 nodes, and run `ottla recover-quorum` for {member}."
+            );
+        }
+    }
+
+    fn is_warning_due(&mut self, now: Now) -> bool {
+        let due_ms = self.founding.next_warning_ms.get_or_insert(now.mono_ms + FIRST_WARNING_MS);
+        let is_due = *due_ms <= now.mono_ms;
+        if is_due {
+            *due_ms = now.mono_ms + WARNING_INTERVAL_MS;
+        }
+        is_due
+    }
+}

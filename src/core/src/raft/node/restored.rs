@@ -1,0 +1,80 @@
+//! A voter whose disk was put back from an earlier snapshot: it has forgotten entries that it had acknowledged, and
+//! maybe votes.
+//!
+//! Nothing on the disk tells. The leader does: each heartbeat names the last entry that the voter has acknowledged in
+//! this term. A voter that lacks this entry becomes another incarnation and joins, as after the loss of its disk
+//! (`joining`). Leaders of every release then forget what the former incarnation had, and send it again.
+//!
+//! A leader that was elected after the voter stopped has no acknowledgement of it, so the voter catches up as one that
+//! was away.
+
+use super::{Bug, RaftError, RaftNode};
+use crate::raft::entry_log::Marker;
+use crate::raft::wire::{MessageKind, PeerMessage, Standing};
+use ottla_base::rng::Rng;
+use raft::eraftpb::{Entry, Message};
+
+impl RaftNode {
+    /// Has a heartbeat name what its receiver has acknowledged, in fields that raft-rs does not read.
+    pub(super) fn show_acknowledged(&self, heartbeat: &mut Message) {
+        let raft = &self.raw.raft;
+        if let Some(progress) = raft.prs().get(heartbeat.to).filter(|_| self.is_leader() && heartbeat.term == raft.term)
+        {
+            heartbeat.index = progress.matched;
+            heartbeat.log_term = raft.raft_log.term(progress.matched).unwrap_or(0);
+        }
+    }
+
+    /// Joins as another incarnation if the leader counts on an entry that this voter lacks.
+    pub(super) fn join_if_restored(&mut self, message: &PeerMessage) -> Result<(), RaftError> {
+        // A joining voter that is restored needs a new incarnation too: an entry that lets the old one in may be
+        // committed.
+        if self.has_new_incarnation || self.has(Bug::IgnoresRestoredDisk) {
+            return Ok(());
+        }
+        let Some(acknowledged) = self.forgotten_entry(message) else { return Ok(()) };
+        if self.has_entries() {
+            tracing::warn!(
+                "This controller had acknowledged entry {acknowledged} of the metadata log, and lacks it now: its disk \
+                 has gone back to an earlier state. It catches up with controller {}, and does not vote until then.",
+                message.from
+            );
+        }
+        let store = self.raw.store();
+        let incarnation = Rng::from_seed(self.params.seed ^ store.marker().incarnation).next_u64();
+        let joining = !self.has(Bug::VotesWithRestoredDisk) && !self.has(Bug::VotesWithEmptyDisk);
+        let marker = Marker { incarnation, joining, vote: store.vote(), ..store.marker().clone() };
+        let entries: Vec<Entry> = store.after(marker.index).cloned().collect();
+        // Only the first sync of a file covers the name of its directory.
+        self.entry_log.sync()?;
+        self.entry_log.replace(&marker, &entries)?;
+        self.raw.mut_store().compact(marker);
+        (self.joining, self.admitted, self.has_new_incarnation) = (joining, false, true);
+        Ok(())
+    }
+
+    /// The entry that a heartbeat takes this voter to have, if it does not.
+    fn forgotten_entry(&self, message: &PeerMessage) -> Option<u64> {
+        let is_of_leader = message.kind == MessageKind::Heartbeat
+            && message.standing == Standing::Member
+            && message.term >= self.term();
+        if !is_of_leader || self.is_inheriting() {
+            return None;
+        }
+        let log = &self.raw.raft.raft_log;
+        // Earlier releases tell only `commit`, which is never above what was acknowledged.
+        let acknowledged = message.index.max(message.commit);
+        let is_other =
+            message.index > log.committed && message.log_term > 0 && !log.match_term(message.index, message.log_term);
+        (acknowledged > log.last_index() || is_other).then_some(acknowledged)
+    }
+
+    /// How far a heartbeat may commit this log. raft-rs would commit whatever is at that index, and panic if nothing
+    /// is.
+    pub(super) fn commit_of_heartbeat(&self, heartbeat: &Message) -> u64 {
+        let log = &self.raw.raft.raft_log;
+        // A log that ends with an entry of the leader's term is a beginning of the leader's.
+        let is_leaders = log.last_term() == heartbeat.term && heartbeat.commit <= log.last_index();
+        if is_leaders { heartbeat.commit } else { 0 }
+    }
+}
