@@ -310,6 +310,7 @@ fn logs_that_parted_twice_are_brought_together_step_by_step() {
         c.produce(2, &["z"]);
     }
     let epoch = c.epoch;
+    c.replica(1).allow_unclean_election(true);
     c.replica(1).follow(2, epoch);
     let mut steps = 0;
     while c.fetch(1) != Follow::On {
@@ -340,6 +341,7 @@ fn a_follower_that_has_nothing_of_its_leaders_log_gets_all_of_it() {
         c.produce(1, &["a", "b", "c", "d"]);
         (0..3).for_each(|_| _ = c.fetch(2));
         // Records are deleted. Then 1 has lost that, and some of its log, and is elected nevertheless.
+        c.replica(2).allow_unclean_election(true);
         c.replica(2).log_mut().increment_log_start_offset(3).unwrap();
         let now = c.now;
         c.replica(1).log_mut().truncate_to(2, now).unwrap();
