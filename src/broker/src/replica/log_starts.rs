@@ -64,6 +64,7 @@ fn followers_by_leader(node: &Node) -> BTreeMap<i32, Vec<Arc<Replica>>> {
     let mut followers: BTreeMap<i32, Vec<Arc<Replica>>> = BTreeMap::new();
     for replica in node.replicas.all() {
         if node.replicas.directories().lacks_space_for(&replica)
+            && !node.replicas.directories().is_out_of_service(&replica)
             && let Some(position) = replica.fetch_position()
         {
             followers.entry(position.leader).or_default().push(replica);
@@ -103,6 +104,9 @@ impl Link {
     }
 
     fn position(&self, replica: &Replica) -> Option<FetchPosition> {
+        if self.node.replicas.directories().is_out_of_service(replica) {
+            return None;
+        }
         replica.fetch_position().filter(|position| position.leader == self.leader)
     }
 
@@ -119,12 +123,8 @@ impl Link {
             }
             return Ok(());
         }
-        // The logs have not been compared. So only what is known as committed goes, or else all, if all is too old.
-        let is_outdated = start > asked.fetch_offset;
-        let high_watermark = if is_outdated { start } else { 0 };
-        let told = Fetched { records: Bytes::new(), high_watermark, log_start_offset: start, diverging: None };
-        let _ = replica.on_fetched(&asked, &told);
-        if is_outdated && let Some(asked) = self.position(replica).filter(|now| now.leader_epoch == epoch) {
+        let _ = replica.follow_log_start(&asked, start);
+        if let Some(asked) = self.position(replica).filter(|it| it.leader_epoch == epoch && it.fetch_offset < start) {
             let _ = replica.on_out_of_range(&asked, start, end);
         }
         // The first fetch may cut the log, the second may raise its start, and the next tells the leader of that.

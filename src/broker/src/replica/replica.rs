@@ -618,10 +618,23 @@ impl Replica {
             let now = state.clock.now();
             // An answer without records may raise the log start offset, which frees space.
             if !fetched.records.is_empty() {
+                // A repair may copy a whole log, so it waits before producers have to.
+                let is_copy = !state.may_use_margin && state.partition.fetches_for_repair();
+                if is_copy && !state.space.admits_copy(fetched.records.len() as u64) {
+                    return Err(AppendError::from(state.no_room()).into());
+                }
                 state.admit(fetched.records.len(), AppendOrigin::Replication, now).map_err(AppendError::from)?;
             }
             let result = state.partition.on_fetched(asked, fetched, now);
             state.after_following(result)
+        })
+    }
+
+    /// See [`Partition::follow_log_start`]. It works on a full disk too.
+    pub fn follow_log_start(&self, asked: &FetchPosition, start: i64) -> Result<(), FollowError> {
+        self.actor.with(|state| {
+            let result = state.partition.follow_log_start(asked, start);
+            state.after_following(result.map_err(FollowError::from))
         })
     }
 

@@ -92,7 +92,7 @@ impl DirSpace {
         self.measure_for(bytes as u64).0.fits
     }
 
-    /// Whether a move may copy `bytes` into the directory. Measures.
+    /// Whether a move or a repair may copy `bytes` into the directory. Measures.
     pub fn admits_copy(&self, bytes: u64) -> bool {
         !self.is_lacking() && self.measure().is_none_or(|space| space::admits_copy(space, bytes))
     }

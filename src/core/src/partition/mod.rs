@@ -13,7 +13,7 @@
 //!
 //! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`] (what
 //! a follower makes of its leader's answers), [`fetcher`] (when it asks again), `repair` (of lost offsets), [`report`]
-//! (for the controller), `serving` (what a reader is checked for), [`peers`], `invariants`.
+//! (for the controller), `serving` (what a reader is checked for), `space` (full disks), [`peers`], `invariants`.
 //!
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
 
@@ -45,6 +45,7 @@ mod replication_tests;
 pub mod report;
 mod restore;
 mod serving;
+mod space;
 #[cfg(test)]
 mod tests;
 
@@ -399,15 +400,6 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Err(AppendFailure::NotEnoughReplicas { isr: leader.isr().to_vec(), min_isr });
         }
         Ok(())
-    }
-
-    /// Retention for a leader whose high watermark stands still because too few replicas are in sync. Its followers may
-    /// be waiting for disk space, which they get only when the log start offset moves.
-    pub fn expire_committed(&mut self, now: Now) -> Result<bool, LogError> {
-        match self.check_min_isr() {
-            Err(AppendFailure::NotEnoughReplicas { .. }) => self.log.expire_up_to_high_watermark(now),
-            _ => Ok(false),
-        }
     }
 
     /// [`Log::start_verification`] at a leader.

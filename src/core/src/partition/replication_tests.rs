@@ -182,6 +182,30 @@ fn followers_hold_the_leaders_bytes_and_its_high_watermark_a_fetch_later() {
 }
 
 #[test]
+fn followers_without_space_delete_what_a_leader_has_expired_although_it_cannot_commit_its_last_records() {
+    let mut c = Cluster::new(&[1, 2, 3], 2);
+    c.elect(1, &[1, 2, 3], &[1, 2, 3]);
+    for (value, followers) in [("a", &[2, 3, 2, 3][..]), ("b", &[2]), ("c", &[])] {
+        c.produce(1, &[value]);
+        followers.iter().for_each(|id| assert_eq!(c.fetch(*id), Follow::On));
+    }
+    let late = at(8 * 24 * 3_600_000);
+    assert!(!c.replica(1).expire_committed(late).unwrap(), "its followers are in sync, and will fetch the rest");
+    c.elect(1, &[1], &[1, 2, 3]);
+    assert!(!c.replica(1).expire_committed(at(0)).unwrap(), "nothing has expired");
+    assert!(c.replica(1).expire_committed(late).unwrap());
+    assert_eq!((c.replica(1).log().log_start_offset(), marks(&mut c, 1)), (1, (1, 3)));
+    let mut follow = |id, start| {
+        let follower = c.replica(id);
+        follower.follow_log_start(&follower.fetch_position().unwrap(), start).unwrap();
+        (follower.log().log_start_offset(), follower.log_mut().delete_if_all_below_start(late).unwrap())
+    };
+    assert_eq!(follow(2, 2), (1, 0), "it does not know that its last record is the leader's");
+    assert_eq!(follow(3, 1), (1, 1));
+    assert_eq!(follow(2, 3), (2, 1));
+}
+
+#[test]
 fn a_silent_follower_leaves_the_isr_and_comes_back_when_it_has_everything() {
     let mut c = Cluster::new(&[1, 2], 1);
     c.elect(1, &[1, 2], &[1, 2]);

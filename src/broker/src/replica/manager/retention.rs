@@ -15,11 +15,18 @@ impl ReplicaManager {
         }
     }
 
-    /// The same in a directory that lacks space. There the active segment goes too, if the log starts at its end.
+    /// The same in a directory that lacks space. There the active segment goes too, if the log starts at its end, and
+    /// so does what a repair has fetched.
     pub fn enforce_retention_in(self: &Arc<Self>, directory: usize) {
         for replica in self.all().iter().filter(|replica| self.directories.index_of(replica.directory()) == directory) {
             self.enforce_retention_of(replica);
-            let deleted = replica.with_partition(|partition, now| partition.log_mut().delete_if_all_below_start(now));
+            let is_waiting = self.directories.lacks_space_for(replica);
+            let deleted = replica.with_partition(|partition, now| {
+                if is_waiting {
+                    partition.discard_patch();
+                }
+                partition.log_mut().delete_if_all_below_start(now)
+            });
             if let Some(error) = deleted.as_ref().err().and_then(LogError::storage) {
                 self.report(replica, error);
             }
