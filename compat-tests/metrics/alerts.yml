@@ -22,15 +22,34 @@ tests:
       - {series: 'ottla_disk_hung{path="/was-busy"}', values: 0x29 1}
       - {series: 'ottla_leader_handovers_total{instance="unreached"}', values: 0x9 3x20}
       - {series: 'ottla_leader_handovers_total{instance="long-ago"}', values: 3x30}
+      - {series: 'ottla_damaged_replicas{instance="stays-damaged"}', values: 1x30}
+      - {series: 'ottla_damaged_replicas{instance="repaired"}', values: 0x20 1x4 0x5}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 4m
         exp_samples: []
-      - expr: count by (alertname, path, consumergroup, topic) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, path, consumergroup, topic, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="OttlaNodeMakesNoProgress", path="/hangs"}', value: 1}
-          - {labels: '{alertname="OttlaLeaderUnreachable"}', value: 1}
+          - {labels: '{alertname="OttlaLeaderUnreachable", instance="unreached"}', value: 1}
           - {labels: '{alertname="OttlaDiskSpaceLow", path="/full"}', value: 1}
           - {labels: '{alertname="OttlaConsumerGroupStuck", consumergroup="stuck"}', value: 1}
           - {labels: '{alertname="OttlaHangingTransaction", topic="hangs"}', value: 1}
+          - {labels: '{alertname="OttlaReplicaDamaged", instance="stays-damaged"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'ottla_truncations_refused_total{instance="refuses"}', values: 0x100 1x20}
+      - {series: 'ottla_truncations_set_aside_total{instance="refuses"}', values: 0x120}
+      - {series: 'ottla_truncations_refused_total{instance="just-started"}', values: _x100 0x20}
+      - {series: 'ottla_truncations_set_aside_total{instance="just-started"}', values: _x100 1x20}
+      - {series: 'process_start_time_seconds{instance="just-started"}', values: _x100 6000x20}
+      - {series: 'ottla_truncations_refused_total{instance="long-ago"}', values: 1x120}
+      - {series: 'ottla_truncations_set_aside_total{instance="long-ago"}', values: 1x120}
+      - {series: 'process_start_time_seconds{instance="long-ago"}', values: 0x120}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 110m
+        exp_samples:
+          - {labels: '{alertname="OttlaCommittedRecordsAtRisk", instance="refuses"}', value: 1}
+          - {labels: '{alertname="OttlaCommittedRecordsAtRisk", instance="just-started"}', value: 1}

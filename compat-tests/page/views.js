@@ -105,7 +105,7 @@ module.exports = {
     fs.truncateSync(path.join(broker.env.OTTLA_CLUSTER_DIR, 'node-1/data/orders-0/00000000000000000010.log'))
     await broker.start()
     await tab.visit(broker.url, 'brokers')
-    await tab.shows('Damaged replicas', ['Topic', 'Partition', 'Lost offsets', 'Repair', 'Count'], [['orders', 0, '10–19', 'no peer in sync', 10]])
+    await tab.shows('Damaged replicas', ['Topic', 'Partition', 'Lost offsets', 'Repair', 'Count'], [['orders', 0, '10–19', 'waits for a copy', 10]])
   },
 
   async 'the page says when its node is away, and goes on when it is back'({ start, tab, page }) {

@@ -61,12 +61,14 @@ ROUNDS = {
 def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
     with staged(has_controller_apart=True) as stage:
         partition = NUMBERED[0]
-        stage.play([step("write"), step("kill", 1, 2, 3)])
+        stage.play([step("write")])
+        until(lambda: not has_checkpointed(stage, 1) and "broker 1 does not write its high watermark")
+        stage.kill(1, 2, 3)
         # Broker 2 comes first in the assignment, but has the shorter log.
         cut(stage, 2, partition, kept_segments=1)
         end_offset = cut(stage, 3, partition, kept_segments=3)
         stage.play(starts(2, 3))
-        waits = rf"{partition}\b.* waits for .*\b1\b"
+        waits = r"have no leader.* wait for brokers \[1\]"
         until(lambda: not stage.lines(CONTROLLER, waits) and "the controller does not say for whom it waits")
         assert leader(stage) == -1, f"broker {leader(stage)} leads, although broker 1 may have more"
 
@@ -74,6 +76,12 @@ def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
         until(lambda: leader(stage) == -1 and f"there is no leader after: {said}")
         assert leader(stage) == 3, f"broker {leader(stage)} leads, although broker 3 has more"
         until(lambda: (count := readable(stage)) != end_offset and f"{count} records instead of {end_offset}")
+
+        # Broker 1 has committed records that the operator has given up. It follows, and keeps them aside.
+        stage.play(starts(1))
+        until(stage.out_of_sync)
+        assert stage.metric(1, "ottla_truncations_set_aside_total"), "no truncation is counted"
+        assert any(stage.replica(1, partition).glob("aside-*")), "broker 1 has kept nothing aside"
 
 
 def a_single_node_refuses_lost_offsets_and_names_them() -> None:
@@ -89,6 +97,7 @@ def a_single_node_refuses_lost_offsets_and_names_them() -> None:
         for index, offsets in enumerate(lost):
             check_refusal(stage, index, offsets)
         assert stage.metric(1, "ottla_damaged_replicas") == 2
+        until(lambda: not stage.metric(1, "ottla_log_losses_found_total") and "no loss is counted")
         assert stage.get(1, "/in-sync")[0] == 200, "no peer can repair it, so a restart has nothing to wait for"
         stage.load.write_numbers()
 
@@ -118,6 +127,12 @@ def cut(stage: Stage, id: int, partition: str, kept_segments: int) -> int:
         for path in list(segment.parent.glob(f"{segment.stem}.*")):
             path.unlink()
     return int(removed[0].stem)
+
+
+def has_checkpointed(stage: Stage, id: int) -> bool:
+    checkpoint = stage.replica(id, "replication-offset-checkpoint")
+    line = f"{NUMBERS} 0 {len(stage.load.acknowledged[NUMBERS, 0])}"
+    return checkpoint.exists() and line in checkpoint.read_text().splitlines()
 
 
 def leader(stage: Stage) -> int:

@@ -24,12 +24,14 @@ from .plan import Step
 
 OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_state", "__remote_log_metadata"
 COMPACTED = (STATE, OFFSETS, TRANSACTIONS)
+DAMAGED = "ottla_damaged_replicas"
 SEGMENT_BYTES = "internal.segment.bytes"
 SETTINGS = {
     "auto.create.topics.enable": "false",
     "auto.leader.rebalance.enable": "false",
     "broker.heartbeat.interval.ms": "500",
     "replica.fetch.backoff.ms": "100",
+    "replica.high.watermark.checkpoint.interval.ms": "2000",
     "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
     "log.cleaner.backoff.ms": "500",
@@ -250,7 +252,8 @@ class Stage:
 
     def failing_probes(self) -> list[str]:
         answers = {node.id: self.get(node.id, "/in-sync") for node in self.brokers}
-        return [f"/in-sync of node {id}: {text}" for id, (status, text) in answers.items() if status != 200]
+        failing = [f"/in-sync of node {id}: {text}" for id, (status, text) in answers.items() if status != 200]
+        return failing + [f"node {id} has damaged replicas" for id in answers if self.metric(id, DAMAGED) != 0]
 
     def get(self, id: int, path: str) -> tuple[int, str]:
         with contextlib.closing(HTTPConnection("127.0.0.1", self.admin_ports[id], timeout=PATIENCE_SECONDS)) as link:

@@ -34,8 +34,9 @@ export function brokersView({ node, signal }) {
 }
 
 /** @param {Damage} damage */
-function damaged({ total, replicas }) {
-  if (!total) return empty("No damage is known.");
+function damaged({ total, replicas, repairs }) {
+  const repaired = repairs > 0 && ` The broker has made ${counted(repairs, "repair")} since its start.`;
+  if (!total) return empty("No damage is known.", repaired);
   return [
     table("Damaged replicas", replicas, (it) => `${it.topic}-${it.partition}`, [
       { title: "Topic", cell: (it) => link("topics", it.topic, { tab: "partitions" }) },
@@ -45,7 +46,7 @@ function damaged({ total, replicas }) {
         it.more_ranges > 0 && [" ", absent(`and ${counted(it.more_ranges, "more range")}`)],
       ] },
       { title: "Repair", cell: (it) =>
-        (it.peer === null ? badge("no peer in sync", "bad") : badge(`from broker ${it.peer}`, "busy")) },
+        (it.peer === null ? badge("waits for a copy", "bad") : badge(`from broker ${it.peer}`, "busy")) },
       { title: "Count", kind: "number", cell: (it) => number(it.lost) },
     ]),
     total > replicas.length && footer(`The first ${digits(replicas.length)} of ${digits(total)}`),

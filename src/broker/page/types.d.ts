@@ -18,7 +18,7 @@ interface NodeInfo {
 }
 interface Broker { id: number; endpoints: string[]; rack: string | null; fenced: boolean; leaders: number;
   replicas: number }
-interface Damage { total: number; replicas: DamagedReplica[] }
+interface Damage { total: number; replicas: DamagedReplica[]; repairs: number }
 interface DamagedReplica {
   topic: string; partition: number; lost: number; ranges: [first: number, last: number][]; more_ranges: number;
   peer: number | null;

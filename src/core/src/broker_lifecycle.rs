@@ -255,6 +255,11 @@ impl BrokerLifecycle {
         self.directories = directories;
     }
 
+    /// What a replica has last reported.
+    pub fn log_report(&self, partition: (Uuid, i32)) -> Option<&LogReport> {
+        self.log_reports.get(&partition)
+    }
+
     /// What a replica has to report has changed.
     pub fn log_is(&mut self, partition: (Uuid, i32), report: Option<LogReport>) {
         match report {

@@ -43,6 +43,24 @@ groups:
           summary: "{{ $value }} partitions that {{ $labels.instance }} leads have a replica out of sync"
           description: A broker is down or behind. kafka-topics --describe --under-replicated-partitions shows which.
 
+      - alert: OttlaReplicaDamaged
+        expr: ottla_damaged_replicas > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have lost offsets, and are not repaired"
+          description: Start the brokers that are down, for one may have the records. The node's log names the partitions and offsets.
+
+      # A node meets both right after its start, before Prometheus has seen the counters at 0.
+      - alert: OttlaCommittedRecordsAtRisk
+        expr: >-
+          increase(ottla_truncations_refused_total[1h]) + increase(ottla_truncations_set_aside_total[1h]) > 0
+          or (ottla_truncations_refused_total + ottla_truncations_set_aside_total > 0 and time() - process_start_time_seconds < 3600)
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has committed records that the leader lacks"
+          description: It has refused to delete them, or has set them aside after an unclean election. Its log names the partitions and files.
+
       - alert: OttlaDiskSpaceLow
         expr: ottla_log_dir_usable_bytes / ottla_log_dir_total_bytes < 0.15
         for: 5m

@@ -10,7 +10,7 @@ pub struct DamagedReplica {
     pub topic: Arc<str>,
     pub index: i32,
     pub lost: LostOffsets,
-    /// Another broker that is in sync, the leader if possible. Without one, nobody is known to have the records.
+    /// The leader from which it fetches them. `None` if it leads itself, if nobody leads, or if the leader lacks them too.
     pub peer: Option<i32>,
 }
 
@@ -22,8 +22,9 @@ pub fn damaged_replicas(node: &Node) -> Vec<DamagedReplica> {
         if view.log.lost.is_empty() {
             continue;
         }
-        let led = image.partition(replica.topic_id, replica.index).filter(|partition| partition.leader >= 0);
-        let peer = led.and_then(|it| [&it.leader].into_iter().chain(&it.isr).copied().find(|id| *id != node.id));
+        let key = (replica.topic_id, replica.index);
+        let is_repairing = node.lifecycle.with(|lifecycle| lifecycle.log_report(key).is_some_and(|it| it.is_repairing));
+        let peer = image.partition(key.0, key.1).filter(|_| is_repairing).map(|partition| partition.leader);
         let lost = LostOffsets::clone(&view.log.lost);
         damaged.push(DamagedReplica { topic: Arc::clone(&replica.topic), index: replica.index, lost, peer });
     }

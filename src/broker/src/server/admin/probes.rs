@@ -45,7 +45,7 @@ pub fn why_not_in_sync(node: &Node) -> Option<String> {
     Some(format!("replicas that are not in sync: {}, such as {topic}-{index}", 1 + behind.count()))
 }
 
-/// A replica can be in the ISR and lack offsets. Restarting the peer that has them would leave nobody to serve them.
+/// A damaged replica leaves the ISR only a moment later. Offsets that its leader lacks too do not count: waiting brings none.
 fn why_not_repaired(node: &Node) -> Option<String> {
     let mut waiting = damaged_replicas(node).into_iter().filter(|replica| replica.peer.is_some());
     let first = waiting.next()?;

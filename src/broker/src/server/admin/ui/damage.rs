@@ -27,5 +27,5 @@ pub fn describe(node: &Node, user: &User) -> Value {
             "peer": replica.peer,
         })
     });
-    json!({ "total": damaged.len(), "replicas": Vec::from_iter(shown) })
+    json!({ "total": damaged.len(), "replicas": Vec::from_iter(shown), "repairs": node.metrics.repairs.count() })
 }
