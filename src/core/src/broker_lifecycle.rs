@@ -16,7 +16,7 @@ mod tests;
 use crate::controller::requests::{BrokerHeartbeat, BrokerHeartbeatReply, Response};
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::MetadataImage;
-use crate::partition::report::{LogReport, LogReports};
+use crate::partition::report::{LogReport, LogReports, REPORTS_MAX};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 
@@ -337,8 +337,13 @@ impl BrokerLifecycle {
             full_log_dirs: self.directories.full.clone(),
             short_log_dirs: self.directories.short.clone(),
             cordoned_log_dirs: Some(self.directories.cordoned.clone()),
-            log_reports: Some(self.log_reports.clone()),
+            log_reports: Some(self.first_log_reports()),
         }
+    }
+
+    fn first_log_reports(&self) -> LogReports {
+        let with_end = |has_end: bool| self.log_reports.iter().filter(move |(_, it)| it.end.is_some() == has_end);
+        with_end(false).chain(with_end(true)).take(REPORTS_MAX).map(|(key, report)| (*key, report.clone())).collect()
     }
 
     /// What has come of a question, REQUEST_TIMED_OUT if nothing has. The answer depends on the metadata up to `offset`.

@@ -45,7 +45,7 @@ impl Candidates<'_> {
         if let Some(last_known) = self.last_known.iter().copied().find(is_silent) {
             return Some(last_known);
         }
-        if self.awaited().next().is_some() {
+        if self.unreported().next().is_some() {
             return None;
         }
         match self.best_of(|_| true) {
@@ -59,8 +59,13 @@ impl Candidates<'_> {
         self.best_of(self.is_acceptable)
     }
 
-    /// The replicas that may hold more than those that have reported.
-    pub fn awaited(&self) -> impl Iterator<Item = i32> {
+    /// The replicas that may hold more than those that have reported; if there is none, the one that does.
+    pub fn awaited(&self) -> Vec<i32> {
+        let unreported: Vec<i32> = self.unreported().collect();
+        if unreported.is_empty() { Vec::from_iter(self.best_of(|_| true)) } else { unreported }
+    }
+
+    fn unreported(&self) -> impl Iterator<Item = i32> {
         let is_awaited = |(id, known): &&(i32, Knowledge<'_>)| match known {
             Knowledge::Awaited => true,
             Knowledge::Silent => !(self.is_acceptable)(*id),
@@ -88,7 +93,14 @@ impl Candidates<'_> {
         let rank = |it: &&Candidate| {
             let is_outdone = all.iter().any(|other| other.outdoes(it));
             let last_epoch = it.end.epochs.last().map(|(epoch, _)| *epoch);
-            Reverse((!is_outdone, last_epoch, it.end.offset, Reverse(it.lost), it.was_leader))
+            Reverse((
+                !is_outdone,
+                last_epoch,
+                it.end.offset,
+                (self.is_acceptable)(it.id),
+                Reverse(it.lost),
+                it.was_leader,
+            ))
         };
         // Of equals, `min_by_key` takes the first, which the assignment prefers.
         all.iter().min_by_key(rank).map(|best| best.id)
@@ -100,8 +112,12 @@ impl Candidate {
     /// that where a leader has committed its predecessor's records without writing any, or where all records are deleted.
     fn outdoes(&self, other: &Candidate) -> bool {
         let common = common_end(&self.end, &other.end);
-        let committed = if self.was_leader { self.end.uncommitted } else { self.end.committed };
-        committed > common && other.end.committed <= common
+        // What the last leader holds is the partition's history, even if a damaged epoch makes another log look newer.
+        if self.was_leader {
+            self.end.uncommitted > common
+        } else {
+            self.end.committed > common && other.end.committed <= common
+        }
     }
 }
 
@@ -156,6 +172,8 @@ mod tests {
         assert_eq!(best(3, &[Some(empty), Some(whole), Some(short)]), Some(2));
         assert_eq!(best(3, &[Some(whole), Some(whole), Some(whole)]), Some(3));
         assert_eq!(best(2, &[Some(whole), Some((&[(0, 0), (2, 50)], 60, 0, 0))]), Some(2));
+        // The last leader is back from a copy of its disk, with records that were never committed.
+        assert_eq!(best(1, &[Some(whole), Some((&[(0, 0), (2, 50)], 60, 60, 0))]), Some(2));
     }
 
     #[test]
@@ -181,6 +199,11 @@ mod tests {
     #[test]
     fn a_log_whose_records_are_all_deleted_beats_an_older_one() {
         assert_eq!(best(1, &[Some((&[(3, 0)], 500, 500, 0)), Some((&[], 1000, 1000, 0))]), Some(2));
+    }
+
+    #[test]
+    fn a_damaged_epoch_in_a_short_log_does_not_beat_the_last_leader() {
+        assert_eq!(best(2, &[Some((&[(0, 0), (1, 100)], 101, 101, 0)), Some((&[(0, 0)], 3000, 3000, 0))]), Some(2));
     }
 
     #[test]

@@ -227,8 +227,10 @@ impl Controller {
         now: Now,
         rng: &mut Rng,
     ) -> Result<Decision, ApiError> {
+        let mut is_waiting_line_due = false;
         if let Request::BrokerHeartbeat(heartbeat) = request {
             self.logs.take(basis.image, heartbeat);
+            is_waiting_line_due = self.logs.is_waiting_line_due(basis.image, heartbeat.broker_id, now);
         }
         let ctx = Context {
             image: basis.image,
@@ -245,10 +247,10 @@ impl Controller {
         match request {
             Request::RegisterBroker(r) => cluster::register_broker(&ctx, &mut self.heartbeats, r, now),
             Request::BrokerHeartbeat(r) => {
-                let decision = cluster::broker_heartbeat(&ctx, &mut self.heartbeats, r, now)?;
-                let waits = log_reports::waits(&ctx, r.broker_id);
-                self.logs.log_waits(r.broker_id, waits, now);
-                Ok(decision)
+                if is_waiting_line_due {
+                    log_reports::log_waits(&ctx, r.broker_id);
+                }
+                cluster::broker_heartbeat(&ctx, &mut self.heartbeats, r, now)
             }
             Request::FenceRefusingBroker { broker_id, broker_epoch } => {
                 cluster::fence_refusing_broker(&ctx, &mut self.heartbeats, *broker_id, *broker_epoch)

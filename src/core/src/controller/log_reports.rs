@@ -73,49 +73,41 @@ impl ReportedLogs {
         report.is_some_and(|report| report.is_repairing && report.leader_epoch == leader_epoch)
     }
 
-    /// Logs at intervals for whom the partitions of broker `id` wait.
-    pub fn log_waits(&mut self, id: i32, waits: Option<Waits>, now: Now) {
-        let Some(Waits { partitions, first, brokers }) = waits else {
+    /// Whether it is time to log for whom the partitions of broker `id` wait.
+    pub fn is_waiting_line_due(&mut self, image: &MetadataImage, id: i32, now: Now) -> bool {
+        if !self.of_broker(image, id).flatten().is_some_and(|all| all.values().any(|report| report.end.is_some())) {
             self.waiting_line_ms.remove(&id);
-            return;
-        };
+            return false;
+        }
         let due_ms = self.waiting_line_ms.entry(id).or_insert(now.mono_ms + WAITING_LINE_DELAY_MS);
-        if now.mono_ms >= *due_ms {
+        let is_due = now.mono_ms >= *due_ms;
+        if is_due {
             *due_ms = now.mono_ms + WAITING_LINE_INTERVAL_MS;
-            tracing::warn!(
-                "{partitions} partitions of broker {id} have no leader, {first} is one of them. No replica is known to be \
-                 complete, so they wait for brokers {:?}, which may have more records. If those do not come back, \
-                 kafka-leader-election --election-type unclean makes the best log lead that is there.",
-                Vec::from_iter(brokers)
-            );
         }
+        is_due
     }
 }
 
-/// The partitions of one broker that wait for the reports of others.
-#[derive(Debug)]
-pub(crate) struct Waits {
-    partitions: usize,
-    first: String,
-    brokers: BTreeSet<i32>,
-}
-
-/// For whom the partitions wait that broker `id` has reported.
-pub(crate) fn waits(ctx: &Context<'_>, id: i32) -> Option<Waits> {
-    let mut waits: Option<Waits> = None;
-    for (topic, index, partition, _) in current_reports(ctx, id) {
+/// Logs for whom the partitions wait that broker `id` has reported.
+pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
+    let (mut count, mut first, mut brokers) = (0, None, BTreeSet::new());
+    for (topic, index, partition, _) in current_reports(ctx, id).filter(|(_, _, partition, _)| !partition.has_leader())
+    {
         let mut awaited = Vec::new();
-        if !partition.has_leader() {
-            change(ctx, topic, index, partition, &|b| ctx.is_active(b), |builder| awaited = builder.awaited());
-        }
+        change(ctx, topic, index, partition, &|b| ctx.is_active(b), |builder| awaited = builder.awaited());
         if !awaited.is_empty() {
-            let first = || Waits { partitions: 0, first: format!("{}-{index}", topic.name), brokers: BTreeSet::new() };
-            let waits = waits.get_or_insert_with(first);
-            waits.partitions += 1;
-            waits.brokers.extend(awaited);
+            count += 1;
+            first.get_or_insert_with(|| format!("{}-{index}", topic.name));
+            brokers.extend(awaited);
         }
     }
-    waits
+    let Some(first) = first else { return };
+    tracing::warn!(
+        "{count} partitions of broker {id} have no leader, {first} is one of them. No running replica is known to be complete, \
+         so they wait for brokers {:?}, which may have more records and are stopped or cannot open their logs. If those do not \
+         come back, kafka-leader-election --election-type unclean makes the best log lead that is there.",
+        Vec::from_iter(brokers)
+    );
 }
 
 /// The changes that the reports of broker `id` call for.

@@ -138,10 +138,12 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// The replicas whose reports a partition without a leader waits for.
+    /// The replicas that a partition without a leader waits for.
     pub fn awaited(&self) -> Vec<i32> {
-        let waits = self.are_logs_compared() && self.candidates().best().is_none();
-        if waits { self.candidates().awaited().collect() } else { Vec::new() }
+        if !self.are_logs_compared() {
+            return if self.target_isr.is_empty() { self.target_elr.clone() } else { self.target_isr.clone() };
+        }
+        if self.candidates().best().is_none() { self.candidates().awaited() } else { Vec::new() }
     }
 
     /// The record, or `None` when nothing changes or no epoch is left for a change.

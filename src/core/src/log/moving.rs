@@ -18,13 +18,14 @@
 //! the producer snapshot at its local start along.
 
 use super::error::{LogError, ReadError, StorageError};
+use super::files::LogFiles;
 use super::{EpochCache, Log, LogEffect, LogSnapshot};
 use crate::log::AppendError;
 use ottla_base::clock::Now;
 use ottla_base::storage::{File, OpenMode, Storage};
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use thiserror::Error;
 
 /// Bytes that are copied at once, unless one batch is larger (`replica.fetch.max.bytes`).
@@ -72,12 +73,14 @@ impl From<AppendError> for MoveError {
 #[derive(Debug)]
 pub struct FutureLog {
     log: Log,
+    /// The opening of the current log that was last copied from. A repair opens it again.
+    source: Option<Weak<LogFiles>>,
 }
 
 impl FutureLog {
     /// `log` is the log in the `-future` directory; not in use by anybody else.
     pub fn new(log: Log) -> FutureLog {
-        FutureLog { log }
+        FutureLog { log, source: None }
     }
 
     /// The log.
@@ -92,6 +95,12 @@ impl FutureLog {
 
     /// Cuts off what the current log does not have.
     pub fn align(&mut self, current: &LogSnapshot, now: Now) -> Result<(), MoveError> {
+        let source = current.segments.first().map(|segment| Arc::downgrade(&segment.files));
+        let before = std::mem::replace(&mut self.source, source);
+        if self.log.config.compact && before.zip(self.source.as_ref()).is_some_and(|(a, b)| !a.ptr_eq(b)) {
+            // A repair has put another replica's log in its place, which may have dropped tombstones for what is copied.
+            self.log.truncate_fully_and_start_at(self.log.log_start_offset, None, now)?;
+        }
         let from = self.log.log_start_offset.max(current.log_start_offset);
         let ends = (self.log.log_end_offset, current.log_end_offset);
         let agreed = agreed_end(&self.log.epochs, &current.epochs, from, ends.0.min(ends.1));

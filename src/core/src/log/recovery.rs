@@ -20,7 +20,7 @@ use super::replay::{finish_segment, replay_up_to, snapshot_error};
 use super::segment::{BatchPosition, Segment, SegmentEnd};
 use super::txn_index::AbortedTxn;
 use super::walk::Walk;
-use ottla_record::batch::RECORDS_OFFSET;
+use ottla_record::batch::{BatchHeader, RECORDS_OFFSET};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -139,6 +139,16 @@ impl Loader<'_> {
             .then(|| format!("offset {next_offset} is missing before {next_segment}"))
     }
 
+    /// After a crash nothing behind a log's last batch confirms its offset. One behind a gap is not believed if the log
+    /// was synced beyond the gap, or if it has no gaps by nature and a leader can send the batch again.
+    fn doubts_last_batch(&self, header: &BatchHeader, next_offset: i64) -> bool {
+        let is_doubtful = match self.was_flushed(next_offset) {
+            true => header.last_offset() >= self.params.recovery_point,
+            false => self.params.is_replicated && !self.config.compact,
+        };
+        !self.params.clean_shutdown && header.base_offset > next_offset && is_doubtful
+    }
+
     /// Whether what is missing or wrong at `next_offset` had been on the medium.
     pub(super) fn was_flushed(&self, next_offset: i64) -> bool {
         self.params.clean_shutdown || (self.knows_recovery_point() && next_offset < self.params.recovery_point)
@@ -203,8 +213,19 @@ impl Loader<'_> {
                         break None;
                     }
                     let epoch = header.partition_leader_epoch;
+                    let is_last = next_segment.is_none() && walk.reader.end_of_current() == Some(segment.size());
                     match walk.misplaced(&found)? {
                         Some(reason) => Err(reason),
+                        None if is_last && self.doubts_last_batch(header, next_offset) => {
+                            Err(format!("offset {} where {next_offset} was expected", header.base_offset))
+                        }
+                        // A damaged epoch would make this log the best of its partition, although all behind it is cut.
+                        None if self.params.is_replicated
+                            && !is_flushed
+                            && walk.next_epoch()?.is_some_and(|next| (last_epoch.max(0)..epoch).contains(&next)) =>
+                        {
+                            Err(format!("leader epoch {epoch} before a lower one"))
+                        }
                         None if belongs_to_next => {
                             Err(format!("offset {} belongs to the next segment", header.base_offset))
                         }

@@ -13,6 +13,7 @@ use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, SWAP_SUFFIX,
     file_name, remove_if_exists,
 };
+use super::producers::decode_snapshot;
 use super::reader::{BatchReader, Next};
 use super::segment::Segment;
 use super::walk::Walk;
@@ -21,6 +22,7 @@ use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::storage::{File, OpenMode};
 use ottla_record::batch::BatchHeader;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -207,8 +209,17 @@ impl Log {
             return Ok(false);
         }
         let (was_lost, fetched) = (self.lost().clone(), &replacement.patch.fetched);
-        if !replacement.new.is_empty() {
+        if let Some((first_base, _)) = replacement.new.first() {
             self.close_clean(now)?;
+            // Damage that only the merge has found leaves no trace in the new segments.
+            for range in replacement.lost.ranges() {
+                self.note_lost(range.clone());
+            }
+            self.before_repair(*first_base..replacement.old_end.max(replacement.next_offset))?;
+            if !replacement.lost.is_empty() && self.manifest.as_ref().is_some_and(|manifest| manifest.is_behind) {
+                self.unlist(0..0)?;
+                return Err(LogError::Refused(format!("{}: the manifest cannot be written", self.label)));
+            }
             if let Err(error) = self.swap_in(&replacement, now) {
                 self.offline = true;
                 self.lacked = error.passes();
@@ -229,8 +240,13 @@ impl Log {
     fn swap_in(&mut self, replacement: &Replacement, now: Now) -> Result<(), LogError> {
         let Some(((first_base, first), later)) = replacement.new.split_first() else { return Ok(()) };
         self.generation += 1;
-        self.before_repair(*first_base..replacement.old_end.max(replacement.next_offset))?;
-        self.drop_outdated(*first_base, replacement)?;
+        let old_end = replacement.old_end;
+        let open_before = self.open_transactions_at(old_end);
+        if replacement.patch.has_other_epochs {
+            self.remove_file(LEADER_EPOCH_CHECKPOINT)?;
+        }
+        let removed = self.producers.remove_snapshots(&self.files, first_base + 1..=old_end);
+        removed.map_err(|e| self.files.error("producer snapshot", e))?;
         let files = Arc::clone(&self.files);
         let rename = |from: &str, to: &str| files.storage.rename(&files.path(from), &files.path(to));
         let sync = || files.storage.sync_dir(&files.dir());
@@ -249,28 +265,35 @@ impl Log {
         for old in replacement.old.iter().filter(|old| old.base_offset < replacement.next_offset) {
             old.rename_files(DELETED_SUFFIX)?;
         }
-        self.reopen(self.log_end_offset.max(replacement.next_offset), now)
-    }
-
-    /// Removes what was derived from the log while it lacked the patch's batches. A segment without its offset index is read
-    /// again. Only transactions reach far: their state decides which records of later segments count as aborted.
-    fn drop_outdated(&mut self, first_base: i64, replacement: &Replacement) -> Result<(), StorageError> {
-        let remove = |files: &LogFiles, name: &str| {
-            remove_if_exists(files.storage.as_ref(), &files.path(name)).map_err(|e| files.error(name, e))
-        };
-        if replacement.patch.has_other_epochs {
-            remove(&self.files, LEADER_EPOCH_CHECKPOINT)?;
-        }
-        let reaches_end = replacement.patch.has_transactions || replacement.old_end >= self.log_end_offset;
-        if !reaches_end {
-            return Ok(());
-        }
-        let removed = self.producers.remove_snapshots(&self.files, first_base + 1..);
-        removed.map_err(|e| self.files.error("producer snapshot", e))?;
-        for segment in self.segments.iter().filter(|segment| segment.base_offset >= replacement.old_end) {
-            remove(&self.files, &file_name(segment.base_offset, INDEX_SUFFIX))?;
+        self.reopen(self.log_end_offset.max(replacement.next_offset), now)?;
+        if replacement.patch.has_transactions
+            && old_end < self.log_end_offset
+            && (open_before.is_none() || open_before != self.open_transactions_at(old_end))
+        {
+            self.rebuild_from(old_end, now)?;
         }
         Ok(())
+    }
+
+    /// The producers with an open transaction at the start of a segment, each with its first offset.
+    fn open_transactions_at(&mut self, base_offset: i64) -> Option<BTreeMap<i64, i64>> {
+        let producers = decode_snapshot(&self.snapshot().producers_at(base_offset).ok()?)?;
+        Some(producers.iter().filter_map(|it| Some((it.producer_id, it.current_txn_first_offset?))).collect())
+    }
+
+    /// Has the segments from `base_offset` on read again. The log went on there without knowing of the repaired
+    /// transactions, so its snapshots and indexes of aborts are wrong.
+    fn rebuild_from(&mut self, base_offset: i64, now: Now) -> Result<(), LogError> {
+        let removed = self.producers.remove_snapshots(&self.files, base_offset + 1..);
+        removed.map_err(|e| self.files.error("producer snapshot", e))?;
+        for segment in self.segments.iter().filter(|segment| segment.base_offset >= base_offset) {
+            self.remove_file(&file_name(segment.base_offset, INDEX_SUFFIX))?;
+        }
+        self.reopen(self.log_end_offset, now)
+    }
+
+    fn remove_file(&self, name: &str) -> Result<(), StorageError> {
+        remove_if_exists(self.files.storage.as_ref(), &self.files.path(name)).map_err(|e| self.files.error(name, e))
     }
 
     fn reopen(&mut self, log_end_offset: i64, now: Now) -> Result<(), LogError> {

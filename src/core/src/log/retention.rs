@@ -149,6 +149,13 @@ impl Log {
             }
             count += 1;
         }
+        // Lost records behind a segment may be younger than it. They go with the next one, or followers would delete theirs.
+        while let Some(next) = self.segments.get(count).filter(|_| count > 0 && !is_copied)
+            && self.end_without_loss(next.base_offset) < next.base_offset
+            && !(next.size() == 0 && condition(next, None)?)
+        {
+            count -= 1;
+        }
         if awaits_roll {
             // Only closed segments are uploaded.
             match self.roll(None, now) {

@@ -89,8 +89,11 @@ impl Log {
         // offset, with a hole before it that nothing could fill.)
         let (cut, offset) = match segment.locate(offset, size) {
             Ok(None) => (size, offset),
-            Ok(Some(batch)) if !batch.header.is_legacy() => (batch.position, batch.header.base_offset.min(offset)),
-            // A message set of format 0 or 1 does not state its first offset, and neither does a damaged batch.
+            Ok(Some(batch)) if !batch.header.is_legacy() && batch.header.base_offset <= offset => {
+                (batch.position, batch.header.base_offset)
+            }
+            // A message set of format 0 or 1 does not state its first offset, and neither does a damaged batch. A gap before
+            // a batch may be damage in its offset, so the log ends before the gap.
             Ok(Some(BatchPosition { position, .. })) | Err(ReadError::Corrupt { position, .. }) => {
                 (position, segment.end_before(position).map_err(log_error_of_read)?.min(offset))
             }

@@ -55,9 +55,11 @@ impl KnownLog {
         self.clean || self.is_new
     }
 
-    /// Whether `log`, just opened, ends before what its checkpoints say is committed or synced.
+    /// Whether `log`, just opened, ends before what its checkpoints say is synced. What a power cut takes beyond that does not
+    /// count: controllers expect it of every broker that has crashed.
     pub fn is_cut_short(&self, log: &Log) -> bool {
-        let (end, known_end) = (log.log_end_offset(), self.high_watermark.max(self.recovery_point));
+        let committed = if self.clean { self.high_watermark } else { 0 };
+        let (end, known_end) = (log.log_end_offset(), committed.max(self.recovery_point));
         if end < known_end {
             tracing::warn!("{} has lost offsets {end} to {} at its end", log.dir().display(), known_end - 1);
         }

@@ -109,7 +109,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Ok(Follow::On);
         }
         if self.repair_offset().is_some() {
-            return self.on_repair_fetched(asked, fetched);
+            return self.on_repair_fetched(asked, fetched, now);
         }
         if let Some(theirs) = fetched.diverging {
             let offset = self.truncation_offset(theirs);
@@ -207,6 +207,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Follow::Wait;
         }
         self.repair.is_end_confirmed = false;
+        let offset = if offset < self.log.log_end_offset() { self.log.end_without_loss(offset) } else { offset };
         let is_outside = offset < self.log.local_start_offset() && leader_start >= 0;
         Follow::Truncate(if is_outside { offset.min(leader_start) } else { offset })
     }

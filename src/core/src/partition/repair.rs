@@ -65,6 +65,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         &mut self,
         asked: &FetchPosition,
         fetched: &Fetched,
+        now: Now,
     ) -> Result<Follow, FollowError> {
         if fetched.records.is_empty() {
             return Ok(Follow::On);
@@ -76,8 +77,12 @@ impl<P, F: FetchWait> Partition<P, F> {
         let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.go_on_with(patch)) };
         if let Err(error) = self.log.add_to_patch(&mut patch, &fetched.records, asked.leader_epoch, wanted.end) {
             // A patch must not keep the room that the disk lacks.
-            self.repair.patch = Some(patch).filter(|_| !matches!(error, AppendError::Storage(_)));
-            return Err(error.into());
+            if matches!(error, AppendError::Storage(_)) {
+                return Err(error.into());
+            }
+            // Kafka and earlier releases send damaged bytes as they are.
+            self.repair.patch = Some(patch);
+            return self.on_leader_damaged(asked, None, now);
         }
         Ok(self.go_on_with(patch))
     }

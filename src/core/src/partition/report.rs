@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 /// The leader epochs that a report names at most. Logs that part before these are compared by their last epochs alone.
 pub const EPOCHS_MAX: usize = 8;
 
+/// The reports in one heartbeat at most, some 2 MB. Damage goes first. The others follow as their partitions get leaders.
+pub const REPORTS_MAX: usize = 20_000;
+
 /// The reports of one broker, by topic and partition.
 pub type LogReports = BTreeMap<(Uuid, i32), LogReport>;
 
@@ -56,6 +59,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub(super) struct Standing {
     pub is_replicated: bool,
     pub is_in_sync: bool,
+    /// It is in the ELR, and so leads without a comparison.
+    pub is_eligible: bool,
     /// The leader was not known to have everything when it was elected, and no follower has caught up with it since.
     pub is_leader_unclean: bool,
 }
@@ -66,18 +71,19 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.standing = Standing {
             is_replicated: registration.replicas.len() > 1,
             is_in_sync: registration.isr.contains(&self.local_id),
+            is_eligible: registration.elr.contains(&self.local_id),
             is_leader_unclean: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
         };
     }
 
     /// What the controller has to know now; mostly nothing.
     pub fn report(&self) -> Option<LogReport> {
-        let (leader_epoch, is_leaderless) = match &self.role {
+        let (leader_epoch, is_compared) = match &self.role {
             Role::Leader(leader) => (leader.epoch, false),
-            Role::Follower { epoch, leader } => (*epoch, *leader == NO_LEADER),
+            Role::Follower { epoch, leader } => (*epoch, *leader == NO_LEADER && !self.standing.is_eligible),
             Role::Waiting => return None,
         };
-        let has_news = is_leaderless || self.refuses_truncation || !self.log.lost().is_empty();
+        let has_news = is_compared || self.refuses_truncation || !self.log.lost().is_empty();
         if !has_news || !self.standing.is_replicated || self.log.is_offline() {
             return None;
         }
@@ -88,7 +94,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             is_repairing,
             is_in_sync: is_repairing && self.standing.is_in_sync,
             refuses_truncation: self.refuses_truncation,
-            end: is_leaderless.then(|| self.log_end()),
+            end: is_compared.then(|| self.log_end()),
         })
     }
 
