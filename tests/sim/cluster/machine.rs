@@ -484,6 +484,7 @@ impl World {
             }
             _ => {}
         }
+        self.scrub(id)?;
         self.clean(id)
     }
 

@@ -5,7 +5,7 @@ use super::bugs::Bug;
 use super::network::{Ask, Call, FetchedPartition, FollowerRequest, Key, Purpose, Reply, Wish};
 use super::quorum::FOR_EVER_MS;
 use super::world::{CLIENTS, Task, World};
-use super::{LAG_MS, Run, Stop};
+use super::{LAG_MS, Load, Run, Stop};
 use crate::sim::model::{Promise, key_of};
 use crate::sim::node::{Wait, begin_truncation};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use ottla_core::controller::requests::*;
 use ottla_core::errors::ApiError;
 use ottla_core::errors::KafkaError;
 use ottla_core::log::cleaner::Cleaning;
-use ottla_core::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, TxnCheck};
+use ottla_core::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, Scrub, ScrubScope, TxnCheck};
 use ottla_core::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
 use ottla_core::partition::report::LogReport;
 use ottla_core::partition::{
@@ -66,6 +66,8 @@ pub struct Replica {
     pub cleaning: Option<Cleaning>,
     /// Where the last one of this process ended.
     pub cleaned_to: Option<i64>,
+    /// The background pass that is under way.
+    pub scrub: Option<Scrub>,
     /// What the controller was last told of its log.
     reported: Option<LogReport>,
 }
@@ -75,6 +77,7 @@ impl Replica {
         Replica {
             name,
             directory,
+            scrub: Some(partition.log().begin_scrub(ScrubScope::Old)),
             partition,
             compared: 0,
             seen: (-1, 0),
@@ -152,7 +155,7 @@ impl World {
         let report = replica.partition.report().filter(|_| !is_mute);
         let has_news = std::mem::replace(&mut replica.reported, report.clone()) != report;
         if has_news {
-            process.life.log_is(key, report);
+            process.life.log_is(key, report.clone());
         }
         if let Some(proposal) = replica.partition.take_isr_proposal() {
             if bug == Some(Bug::CommittedIsrOnly) {
@@ -167,6 +170,7 @@ impl World {
             return Err(Stop::disk("the machine has stopped"));
         }
         if has_news {
+            self.note(id, || format!("reports of {key:?}: {report:?}"));
             self.due(id, 0, 1, Task::Live);
         }
         self.check_replica(id, key)?;
@@ -490,7 +494,10 @@ impl World {
         if self.unless_refused(id, key, repaired)? != Some(true) {
             return self.leave_out(id, asked.leader, key);
         }
-        self.note(id, || "has repaired a log".into());
+        self.note(id, || format!("has repaired {key:?}"));
+        if self.load == Load::Damage {
+            self.saw("log repaired");
+        }
         self.process(id)?.replicas.entry(key).and_modify(|replica| replica.cleaned_to = None);
         Ok(())
     }

@@ -14,6 +14,7 @@ use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
 use ottla_base::storage::sim::Bounds;
 use ottla_core::controller::ControllerCore;
+use ottla_core::log::ReadError;
 use ottla_core::metadata::MetadataImage;
 use ottla_core::partition::FollowerFetch;
 use ottla_core::raft::node::NodeSync;
@@ -103,6 +104,8 @@ pub enum Task {
     Housekeep,
     /// It is looked whether there is room again, or what the process lacked.
     Probe,
+    /// The cause of a failed read is looked for.
+    Examine(super::network::Key, ReadError),
     /// A log takes nothing any more.
     GiveUp(super::network::Key),
     /// The process comes to its end.
@@ -489,6 +492,7 @@ impl World {
             Task::Housekeep => self.housekeep(id),
             Task::Probe => self.probe(id),
             Task::GiveUp(key) => self.give_up(id, key),
+            Task::Examine(key, error) => self.examine(id, key, &error),
             Task::Close => self.close(id),
         }
     }

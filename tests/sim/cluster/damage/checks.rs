@@ -10,9 +10,8 @@ use super::super::truth::Committed;
 use super::super::world::World;
 use super::super::{Run, ensure};
 use super::files;
-use crate::sim::model::{Batch, read_error};
+use crate::sim::model::Batch;
 use ottla_base::storage::SimStorage;
-use ottla_core::log::ReadError;
 use ottla_record::batch::BatchHeader;
 
 /// More answers without progress than this, within a second, are a spin.
@@ -51,18 +50,6 @@ impl World {
         Ok(())
     }
 
-    /// What came of a read; `None` if a harmed replica has failed it.
-    pub fn unless_damaged<T>(&mut self, id: i32, key: Key, result: Result<T, ReadError>) -> Run<Option<T>> {
-        match result {
-            Ok(read) => Ok(Some(read)),
-            Err(error) if self.damage.is_harmed(id, key) && !self.machine(id).disk.is_stopped() => {
-                self.note(id, || format!("cannot read: {error}"));
-                Ok(None)
-            }
-            Err(error) => Err(read_error(error)),
-        }
-    }
-
     /// A follower has had an answer that did not move it.
     pub fn check_pace(&mut self, id: i32, key: Key) -> Run {
         let (now, times) = (self.now, self.damage.fruitless.entry((id, key)).or_default());
@@ -76,8 +63,10 @@ impl World {
     pub fn what_is_damaged(&self) -> Option<String> {
         self.damage.harmed.iter().find_map(|(id, key)| {
             let (machine, committed) = (&self.machines[*id as usize - 1], &self.truth.partitions[key]);
-            let log = machine.replica(*key)?.partition.log();
+            let replica = machine.replica(*key)?;
+            let log = replica.partition.log();
             let flaw = match log.lost() {
+                _ if replica.scrub.is_some() => "its background pass has not ended".into(),
                 lost if lost.is_empty() => committed.flaw_of(&machine.disk, log.log_start_offset())?,
                 lost => format!("it has lost {lost}"),
             };

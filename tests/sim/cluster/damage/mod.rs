@@ -1,12 +1,14 @@
 //! Damaged replicas in a simulated cluster of three brokers. They have seeds of their own; every second one has transactions.
 //!
-//! In reading order: this file (a round), [`harm`] (what is done to a replica), [`files`] (what a disk holds), [`checks`].
+//! In reading order: this file (a round), [`harm`] (what is done to a replica), [`finding`] (how it notices), [`files`]
+//! (what a disk holds), [`checks`].
 //!
 //! A replica is harmed only while another one, which was not harmed in this round, has everything that is committed. So no loss
 //! has an excuse, whatever the controllers call an election.
 
 mod checks;
 mod files;
+mod finding;
 mod harm;
 
 use super::network::Key;
@@ -43,10 +45,12 @@ pub const EVERYTHING: &[&str] = &[
     "follower's clock ahead",
     "healed",
     "last segment lost",
+    "log repaired",
     "middle segment lost",
     "log cut without a trace",
     "page zeroed",
     "partition directory lost",
+    "read refused",
     "segment emptied",
     "segment shortened",
     "two replicas harmed",

@@ -1,0 +1,60 @@
+//! How a broker finds damage while it runs (`replica::scrub`): by the background pass, and by a look at why a read has failed.
+
+use super::super::network::Key;
+use super::super::world::{Task, World};
+use super::super::{Load, Run};
+use crate::sim::model::read_error;
+use ottla_core::log::{ReadError, ScrubScope};
+
+/// What a step of the background pass reads: half a segment.
+const STEP_BYTES: u64 = 300;
+
+impl World {
+    /// Some steps of the background pass over each log. It is slow while things go wrong, so that readers come first. Only a
+    /// rotten log gets the later passes, over everything: the first one has to find all that was there at the start.
+    pub fn scrub(&mut self, id: i32) -> Run {
+        if self.load != Load::Damage {
+            return Ok(());
+        }
+        for key in self.process(id)?.replicas.keys().copied().collect::<Vec<Key>>() {
+            let steps = if self.is_calm { 100 } else { self.rng.below(2) };
+            let is_due_again = self.is_calm && self.damage.is_rotten(id, key);
+            let Some(replica) = self.process(id)?.replicas.get_mut(&key) else { continue };
+            let again = is_due_again.then(|| replica.partition.log().begin_scrub(ScrubScope::All));
+            let mut pass = replica.scrub.take().or(again);
+            let pass = self.with(id, key, |partition, _| {
+                partition.log_mut().note_findings()?;
+                for _ in 0..steps {
+                    let Some(scrub) = &mut pass else { break };
+                    if !partition.log_mut().scrub_step(scrub, STEP_BYTES)? {
+                        pass = None;
+                    }
+                }
+                Ok((Vec::new(), pass))
+            })?;
+            self.process(id)?.replicas.entry(key).and_modify(|replica| replica.scrub = pass);
+        }
+        Ok(())
+    }
+
+    /// What came of a read; `None` if a harmed replica has failed it.
+    pub fn unless_damaged<T>(&mut self, id: i32, key: Key, result: Result<T, ReadError>) -> Run<Option<T>> {
+        match result {
+            Ok(read) => Ok(Some(read)),
+            Err(error) if self.damage.is_harmed(id, key) && !self.machine(id).disk.is_stopped() => {
+                self.note(id, || format!("cannot read: {error}"));
+                self.saw("read refused");
+                self.due(id, 0, 3, Task::Examine(key, error));
+                Ok(None)
+            }
+            Err(error) => Err(read_error(error)),
+        }
+    }
+
+    pub fn examine(&mut self, id: i32, key: Key, error: &ReadError) -> Run {
+        if !self.process(id)?.replicas.contains_key(&key) {
+            return Ok(());
+        }
+        self.with(id, key, |partition, _| Ok((Vec::new(), partition.log_mut().note_read_error(error)?)))
+    }
+}
