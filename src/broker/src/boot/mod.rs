@@ -17,6 +17,7 @@ mod error;
 pub mod housekeeping;
 mod lifecycle;
 mod log_reports;
+mod log_starts;
 mod memory;
 mod metadata_source;
 mod options;

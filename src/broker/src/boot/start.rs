@@ -300,7 +300,7 @@ fn spawn_background_tasks(
     control.spawn(memory::run(Arc::clone(&node.connections), data.clone(), release_rounds));
     control.spawn(crate::replica::cleaner::run(Arc::clone(&node.replicas)));
     control.spawn(crate::replica::moves::run(Arc::clone(&node.replicas)));
-    data.spawn(crate::replica::log_starts::run(Arc::clone(node)));
+    data.spawn(super::log_starts::run(Arc::clone(node)));
     control.spawn(crate::replica::scrub::run(Arc::clone(&node.replicas)));
     control.spawn(housekeeping::probes(Arc::clone(node), wired.notices.clone()));
     control.spawn(housekeeping::watch_metadata_disk(Arc::clone(node), wired.metadata_source.is_disk_full()));

@@ -6,8 +6,8 @@
 //! done elsewhere: syncs, removals), [`manager`] (all of them: creation, roles, deletion, checkpoints, retention),
 //! [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch from
 //! their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync),
-//! [`validation`] (what producers send), [`space`] (which appends a disk has room for), [`log_starts`] (followers
-//! that have none), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them),
+//! [`validation`] (what producers send), [`space`] (which appends a disk has room for),
+//! [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them),
 //! [`scrub`] (checks of logs).
 //!
 //! Who runs it: connections append and read on the data runtime; roles change on the metadata publisher's thread;
@@ -23,7 +23,6 @@ pub mod inbox;
 pub mod isr;
 mod latest;
 pub mod local;
-pub mod log_starts;
 pub mod manager;
 pub mod moves;
 pub mod producer_bound;

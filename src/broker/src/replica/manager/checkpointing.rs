@@ -54,7 +54,7 @@ impl ReplicaManager {
 
     /// Truncates the logs of followers, in parallel because each waits for the disk. False if nothing may be truncated
     /// yet.
-    pub(in crate::replica) fn truncate(self: &Arc<Self>, cuts: &[(Arc<Replica>, FetchPosition, i64)]) -> bool {
+    pub(crate) fn truncate(self: &Arc<Self>, cuts: &[(Arc<Replica>, FetchPosition, i64)]) -> bool {
         let lower_cleaned = || {
             let lowered = self.lower_cleaned(cuts.iter().map(|(replica, _, offset)| (&**replica, *offset)));
             lowered.inspect_err(|error| tracing::warn!("logs are not cut yet, or may be taken for compacted: {error}"))

@@ -7,11 +7,11 @@
 //!
 //! Runs on the data runtime, with a connection of its own to each leader, and only while a directory lacks space.
 
-use super::Replica;
 use crate::client::Connection;
 use crate::client::fetch::{self, Limits, Session};
 use crate::client::fetched;
 use crate::node::Node;
+use crate::replica::Replica;
 use crate::time;
 use bytes::Bytes;
 use ottla_core::partition::{FetchPosition, Fetched, Follow};
