@@ -1,11 +1,11 @@
 //! A leader leads only while it makes progress. This module says when it does not, and what follows.
 //!
-//! | what is wrong | who takes over | what clients get |
-//! |---|---|---|
-//! | a log directory is full or hangs | the controller elects others there ([`crate::log_dirs::LogDirs::stalled_ids`]) | KAFKA_STORAGE_ERROR |
-//! | the node cannot store or apply metadata | the same, in all directories | [`Standing::refusal`], closed connections |
-//! | neither controllers nor followers are heard | the controller has fenced the broker | the same |
-//! | no in-sync follower reaches the leader | the leader proposes an ISR without itself ([`Followers::take_over`]) | NOT_LEADER_OR_FOLLOWER |
+//! - A log directory is full or hangs: the controller elects others there
+//!   ([`crate::log_dirs::LogDirs::stalled_ids`]), and clients get KAFKA_STORAGE_ERROR.
+//! - The node cannot store or apply metadata: the same in all directories, and it closes connections.
+//! - It hears neither controllers nor followers: it has been fenced, so it refuses writes ([`Standing::refusal`]) and
+//!   closes connections.
+//! - No in-sync follower reaches a leader: it proposes an ISR without itself ([`Followers::take_over`]).
 //!
 //! Owner: one task of the broker has the [`Watchdog`], and lets it look every [`LOOK_MS`] while anything is under way.
 //!

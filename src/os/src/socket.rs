@@ -36,7 +36,8 @@ impl Remembered {
 
     /// Ends the connection, unless its owner has closed it. Both the owner and the peer read its end.
     pub fn shut_down(&self) {
-        // SAFETY: the number is only duplicated, which fails if it is closed, and the copy is checked before it is used.
+        // SAFETY: the number is only duplicated, which fails if it is closed, and the copy is checked before it is
+        // used.
         #[allow(unsafe_code)]
         let descriptor = unsafe { std::os::fd::BorrowedFd::borrow_raw(self.descriptor) };
         let Ok(copy) = descriptor.try_clone_to_owned().map(std::net::TcpStream::from) else { return };

@@ -1,5 +1,5 @@
-//! Leaders that make no progress, at the end of one seed of ten (`ottla_core::progress`, `boot::watchdog`). The cluster is
-//! whole before each stall, so that nothing else explains what follows.
+//! Leaders that make no progress, at the end of one seed of ten (`ottla_core::progress`, `boot::watchdog`). The cluster
+//! is whole before each stall, so that nothing else explains what follows.
 
 use super::bugs::Bug;
 use super::network::{Call, Key, Message};
@@ -117,11 +117,17 @@ impl World {
         if self.bug == Some(Bug::EvictsAll) {
             self.process(id)?.peers.set_active([].into());
         }
-        self.write_for(2 * LAG_MS + NOTICED_MS, Some(Acks::All))?;
+        // An administrator may elect it again soon afterwards.
+        let until = self.now + 2 * LAG_MS + NOTICED_MS;
+        while self.now < until && self.truth.partitions[&key].registration.leader == id {
+            self.write_for(1, Some(Acks::All))?;
+        }
         let state = &self.truth.partitions[&key].registration;
         ensure!(state.leader != id && state.isr.len() >= 2, "no follower reaches {id}, and there is {state:?}");
+        if !state.isr.contains(&id) {
+            self.saw("unreached leader hands over");
+        }
         self.stalls.unreached = None;
-        self.saw("unreached leader hands over");
         Ok(())
     }
 }

@@ -87,8 +87,8 @@ fn is_believed_lost(node: &Node, (topic_id, index): (Uuid, i32)) -> bool {
     node.metadata.latest().partition(topic_id, index).is_some_and(|it| it.directory(node.id) == Some(DIRECTORY_LOST))
 }
 
-/// Under Kafka's controllers, takes replicas on a full or hung disk out of the ISR where others can go on. The metadata then shows
-/// them in LOST, which `ReplicaManager::ensure` corrects. Runs until dropped.
+/// Under Kafka's controllers, takes replicas on a full or hung disk out of the ISR where others can go on. The metadata
+/// then shows them in LOST, which `ReplicaManager::ensure` corrects. Runs until dropped.
 pub async fn step_aside_when_full(node: Arc<Node>) {
     let directories = node.replicas.directories();
     let mut changes = directories.subscribe();

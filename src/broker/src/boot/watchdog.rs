@@ -1,5 +1,5 @@
-//! Looks whether the node makes progress, and carries out what [`Watchdog`] makes of it: hung directories leave service,
-//! connections are closed, the spare worker is released, and the log says why.
+//! Looks whether the node makes progress, and carries out what [`Watchdog`] makes of it: hung directories leave
+//! service, connections are closed, the spare worker is released, and the log says why.
 //!
 //! Runs on the control runtime. It calls no disk, and takes no lock that is held across such a call. It sleeps while no
 //! disk is used and the controller answers.

@@ -1,8 +1,9 @@
 //! A node: what handlers share.
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
-//! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into being by being used), `streams_topics`
-//! (those that streams groups ask for), [`controls`] and [`as_version`] (for tests).
+//! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into
+//! being by being used), `streams_topics` (those that streams groups ask for), [`controls`] and [`as_version`] (for
+//! tests).
 
 pub mod as_version;
 pub mod config;

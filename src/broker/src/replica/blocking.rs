@@ -1,7 +1,8 @@
 //! Keeps a runtime alive while some of its workers wait for a disk that hangs.
 //!
-//! Workers write inline, so a disk that stops catches every worker that writes before anybody knows of it. A spare worker
-//! is kept asleep for that. From then on, whoever is about to wait first gives its worker's tasks to another thread.
+//! Workers write inline, so a disk that stops catches every worker that writes before anybody knows of it. A spare
+//! worker is kept asleep for that. From then on, whoever is about to wait first gives its worker's tasks to another
+//! thread.
 //!
 //! Invariant: while nothing waits for long, no thread is started or woken here.
 
@@ -49,8 +50,8 @@ pub fn regular_workers(data: &Handle) -> usize {
 pub struct SpareWorker(mpsc::Sender<()>);
 
 impl SpareWorker {
-    /// `runtime` must have no task yet: what a worker has queued for itself would be held with it. For the same reason a
-    /// worker that was released is never held again.
+    /// `runtime` must have no task yet: what a worker has queued for itself would be held with it. For the same reason
+    /// a worker that was released is never held again.
     pub fn hold(runtime: &Handle) -> SpareWorker {
         let (release, released) = mpsc::channel();
         let (holds, is_held) = mpsc::channel::<()>();

@@ -3,6 +3,7 @@
 //!
 //! Owner: the node; two tasks on the control runtime. One request at a time carries all proposals that wait.
 
+use super::blocking::off_worker;
 use super::manager::{Key, ReplicaManager};
 use crate::controller::ControllerHandle;
 use crate::time;
@@ -38,32 +39,35 @@ pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<Co
             Err(error) => error.error,
         };
         let mut is_asked_again = false;
-        for (key, proposal) in proposals {
-            let Some(replica) = replicas.get(key.0, key.1) else { continue };
-            let answer = answers.remove(&key).unwrap_or(Err(failure));
-            if answer == Err(KafkaError::NewLeaderElected) && proposal.isr.iter().all(|(id, _)| *id != node_id) {
-                replicas.effects().metrics.handovers.mark(1);
-                tracing::warn!(
-                    "Handed {}-{} over, because no in-sync follower reaches this broker",
-                    replica.topic,
-                    key.1
-                );
-            } else if let Err(error) = &answer {
-                replicas.effects().metrics.failed_isr_updates.mark(1);
-                tracing::info!("Failed to alter partition {}-{} because of {}", replica.topic, key.1, error.name());
+        // An owner also writes what waits in its inbox, and the one worker of this runtime must not be caught there.
+        off_worker(|| {
+            for (key, proposal) in proposals {
+                let Some(replica) = replicas.get(key.0, key.1) else { continue };
+                let answer = answers.remove(&key).unwrap_or(Err(failure));
+                if answer == Err(KafkaError::NewLeaderElected) && proposal.isr.iter().all(|(id, _)| *id != node_id) {
+                    replicas.effects().metrics.handovers.mark(1);
+                    tracing::warn!(
+                        "Handed {}-{} over, because no in-sync follower reaches this broker",
+                        replica.topic,
+                        key.1
+                    );
+                } else if let Err(error) = &answer {
+                    replicas.effects().metrics.failed_isr_updates.mark(1);
+                    tracing::info!("Failed to alter partition {}-{} because of {}", replica.topic, key.1, error.name());
+                }
+                if replicas.directories().hangs_for(&replica) {
+                    // Its owner may be caught in the disk, and the other proposals must not wait for that.
+                    replicas.effects().later(move |replicas| {
+                        if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
+                            replicas.effects().isr_proposals.add_again(key, proposal);
+                        }
+                    });
+                } else if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
+                    replicas.effects().isr_proposals.add_again(key, proposal);
+                    is_asked_again = true;
+                }
             }
-            if replicas.directories().hangs_for(&replica) {
-                // Its owner may be caught in the disk, and the other proposals must not wait for that.
-                replicas.effects().later(move |replicas| {
-                    if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
-                        replicas.effects().isr_proposals.add_again(key, proposal);
-                    }
-                });
-            } else if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
-                replicas.effects().isr_proposals.add_again(key, proposal);
-                is_asked_again = true;
-            }
-        }
+        });
         if is_asked_again {
             time::sleep(RETRY).await;
         }

@@ -2,7 +2,8 @@
 //!
 //! The jobs are in `manager/`: [`roles`] (leader or follower), [`opening`] and [`refusals`] (logs), [`placement`]
 //! (which directory), [`deletion`] (deleted topics, strays), [`failures`] (failed and full disks), [`settings`],
-//! [`retention`] (with flushes), [`hung`] (directories that do not answer), [`repair`] (of lost offsets), [`checkpointing`].
+//! [`retention`] (with flushes), [`hung`] (directories that do not answer), [`repair`] (of lost offsets),
+//! [`checkpointing`].
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.

@@ -1,5 +1,5 @@
-//! A [`Storage`] that counts the calls that are under way on each disk, so that the watchdog (`boot::watchdog`) sees one
-//! that does not return. A disk is a log directory, or the metadata log.
+//! A [`Storage`] that counts the calls that are under way on each disk, so that the watchdog (`boot::watchdog`) sees
+//! one that does not return. A disk is a log directory, or the metadata log.
 //!
 //! Any thread calls it. A call costs two atomic additions and reads no clock.
 //!

@@ -3,8 +3,8 @@
 //! In reading order: [`requests`] (what is asked and answered), [`decide`] (the [`Controller`] and its dispatch),
 //! [`topics`], [`configs`], [`features`], [`scram`], `acls`, [`tokens`], [`cluster`] (registration, heartbeats), [`heartbeats`] (sessions), [`elections`]
 //! (who leads when something changes), [`partition_change`] (one partition's change record), `log_reports` and [`best_log`] (damaged
-//! and lost logs), `handovers` (leaders that their followers do not reach), [`reassignment`], [`placement`], [`activation`]
-//! (what a new leader writes first), [`voters`] (who may join and leave the quorum),
+//! and lost logs), `handovers` (leaders that their followers do not reach), [`reassignment`], [`placement`],
+//! [`activation`] (what a new leader writes first), [`voters`] (who may join and leave the quorum),
 //! [`mod@core`] (all of it for one node, with its quorum), [`snapshot_job`] (what it leaves to another thread),
 //! [`wire`] (the bytes of questions and answers between nodes).
 //!

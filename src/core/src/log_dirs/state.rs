@@ -120,8 +120,8 @@ impl LogDirs {
         is_news
     }
 
-    /// Ids of directories whose replicas must not count as in sync: the full and the hung ones, and all while metadata waits. A broker
-    /// that learns nothing new would be elected, and never hear of it.
+    /// Ids of directories whose replicas must not count as in sync: the full and the hung ones, and all while metadata
+    /// waits. A broker that learns nothing new would be elected, and never hear of it.
     pub fn stalled_ids(&self) -> Vec<Uuid> {
         if self.metadata_waits || self.is_metadata_blocked {
             return self.online_ids();

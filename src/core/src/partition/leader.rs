@@ -11,8 +11,8 @@
 //!   `replica.lag.time.max.ms` as long as its broker lives.)
 //! - A follower is proposed when it has everything below the high watermark *and* below the start of the leader's epoch: what
 //!   the leader before had acknowledged, it has too.
-//! - A leader proposes an ISR without itself only if all that it has acknowledged is committed, and acknowledges nothing
-//!   alone until it knows the outcome ([`crate::progress`]).
+//! - A leader proposes an ISR without itself only if all that it has acknowledged is committed, and acknowledges
+//!   nothing alone until it knows the outcome ([`crate::progress`]).
 
 use super::Leadership;
 use super::peers::Peers;
@@ -244,7 +244,8 @@ impl LeaderState {
         Some(self.propose(isr, local_id))
     }
 
-    /// Proposes to leave out who has not caught up for too long, or the leader itself if no in-sync follower reaches it.
+    /// Proposes to leave out who has not caught up for too long, or the leader itself if no in-sync follower reaches
+    /// it.
     pub fn shrink(&mut self, own: Own, peers: &Peers, now: Now) -> Option<IsrProposal> {
         let (local_id, leader_end) = (own.id, own.end);
         if self.proposed.is_some() {

@@ -100,7 +100,8 @@ pub struct PartitionAppend<P> {
 }
 
 impl<P> PartitionAppend<P> {
-    /// Whether a client is answered before followers have its records. Coordinators wait for the high watermark themselves.
+    /// Whether a client is answered before followers have its records. Coordinators wait for the high watermark
+    /// themselves.
     fn is_acknowledged_at_once(&self) -> bool {
         self.acks == Acks::Leader && self.origin == AppendOrigin::Client
     }
