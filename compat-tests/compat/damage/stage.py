@@ -124,6 +124,9 @@ class Stage:
     def read(self) -> None:
         self.load.read(1.5)
 
+    def rejoin(self) -> None:
+        until(self.out_of_sync)
+
     def prefer(self) -> None:
         """The election may fail: a preferred leader can be down or out of sync."""
         if self.has_quorum() and self.running():

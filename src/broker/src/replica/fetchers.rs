@@ -342,10 +342,6 @@ impl Fetcher {
             self.delays.forget(key);
             match replica {
                 Some(replica) => {
-                    if !replica.view().log.lost.is_empty() {
-                        // A repair waits for the leader's word on the log's end, and a session leaves out what has not changed.
-                        self.session.restart();
-                    }
                     self.replicas.insert(key, replica);
                     self.behind.insert(key);
                     self.look(key);
@@ -361,6 +357,10 @@ impl Fetcher {
 
     /// Takes note of where a replica goes on.
     fn look(&mut self, key: Key) {
+        if self.replicas.get(&key).is_some_and(|replica| !replica.view().log.lost.is_empty()) {
+            // A repair waits for the leader's word on the log's end, and a session leaves out what has not changed.
+            self.session.restart();
+        }
         if let Some(replica) = self.replicas.get(&key)
             && replica.flushing().is_some()
         {

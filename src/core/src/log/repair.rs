@@ -208,7 +208,8 @@ impl Log {
         {
             return Ok(false);
         }
-        let (was_lost, fetched) = (self.lost().clone(), &replacement.patch.fetched);
+        let (mut still_lost, fetched) = (self.lost().clone(), &replacement.patch.fetched);
+        fetched.ranges().iter().for_each(|range| still_lost.remove(range.clone()));
         if let Some((first_base, _)) = replacement.new.first() {
             self.close_clean(now)?;
             // Damage that only the merge has found leaves no trace in the new segments.
@@ -226,7 +227,7 @@ impl Log {
                 return Err(error);
             }
         }
-        for range in was_lost.ranges() {
+        for range in still_lost.ranges() {
             self.note_lost(range.clone());
         }
         fetched.ranges().iter().for_each(|range| self.forget_lost(range.clone()));
