@@ -32,6 +32,11 @@ ROUNDS = {
         *damage(3, "bit in the last segment", "short segment", "lost last segment"),
         *starts(1, 2, 3),
     ],
+    "a wrong offset or leader epoch that was not synced does not make a log the best": [
+        step("kill", 1, 2, 3),
+        *damage(3, "first offset too high", "last offset too high", "first epoch too high"),
+        *starts(3, 2, 1),
+    ],
     "a short log that stopped last and cleanly does not win": [
         *(step("stop", id) for id in (1, 2, 3)),
         *damage(3, "lost last segment", "lost directory", "lost last segment"),

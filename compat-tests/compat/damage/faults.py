@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import struct
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
@@ -61,7 +62,24 @@ def bit_in_field(start: int, size: int) -> Fault:
     def fault(replica: Path, draw: Random) -> str:
         segment, batch = any_batch(replica, draw)
         byte = draw.choice([size - 1, draw.randrange(size)])
+        if start == segments.BASE_OFFSET and segments.is_compacted(replica):
+            # In a compacted log, a batch that has moved within a gap or at the end looks like one that belongs there.
+            byte %= 4
         return flip(segment, batch.start + start + byte, draw.randrange(8))
+
+    return fault
+
+
+def raised_in_last_segment(field: struct.Struct, start: int, batch_index: int, by: int) -> Fault:
+    """After a crash this segment is not known to be synced, and a start has only its batches to go by."""
+
+    def fault(replica: Path, _: Random) -> str:
+        segment = segments.files(replica)[-1]
+        content = bytearray(segment.read_bytes())
+        position = list(segments.spans(bytes(content)))[batch_index].start + start
+        field.pack_into(content, position, field.unpack_from(content, position)[0] + by)
+        segment.write_bytes(content)
+        return f"added {by} at byte {position} of {segment.name}"
 
     return fault
 
@@ -116,4 +134,10 @@ FAULTS: dict[str, Fault] = {
     "bit in a leader epoch": bit_in_field(segments.LEADER_EPOCH, 4),
     "zeroed page": zeroed_page,
     "lost .txnindex": lost_txnindex,
+}
+# Only fixed cases use these.
+AIMED_FAULTS: dict[str, Fault] = {
+    "first offset too high": raised_in_last_segment(struct.Struct(">q"), segments.BASE_OFFSET, 0, 2),
+    "last offset too high": raised_in_last_segment(struct.Struct(">q"), segments.BASE_OFFSET, -1, 64),
+    "first epoch too high": raised_in_last_segment(struct.Struct(">i"), segments.LEADER_EPOCH, 0, 1),
 }

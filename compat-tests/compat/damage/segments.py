@@ -15,6 +15,7 @@ BASE_OFFSET, LENGTH, LEADER_EPOCH, CHECKED = 0, 8, 12, 21
 TRANSACTIONAL, CONTROL = 0x10, 0x20
 ABORT = b"\0\0\0\0"
 ABORTED_TRANSACTION = struct.Struct(">hqqqq")
+COMPACTED = ("state", "__consumer_offsets", "__transaction_state")
 Record = tuple[int, bytes | None, bytes | None]
 
 
@@ -56,6 +57,10 @@ def varint(content: bytes, at: int) -> tuple[int, int]:
 def sized(content: bytes, at: int) -> tuple[bytes | None, int]:
     size, at = varint(content, at)
     return (None, at) if size < 0 else (content[at : at + size], at + size)
+
+
+def is_compacted(replica: Path) -> bool:
+    return replica.name.rpartition("-")[0] in COMPACTED
 
 
 def files(replica: Path) -> list[Path]:
@@ -127,8 +132,9 @@ def indexed_aborts(replica: Path) -> set[int]:
     return {last_offset for _, _, _, last_offset, _ in ABORTED_TRANSACTION.iter_unpack(content)}
 
 
-def compare(replicas: list[Path], *, is_compacted: bool, is_tiered: bool) -> None:
+def compare(replicas: list[Path], *, is_tiered: bool) -> None:
     """Raises NotWhole, or OSError if a broker removes a file meanwhile."""
+    may_have_gaps = is_compacted(replicas[0])
     logs = {replica: batches(replica) for replica in replicas}
     ends = [log[-1].end_offset for log in logs.values()]
     if len(set(ends)) > 1:
@@ -142,12 +148,12 @@ def compare(replicas: list[Path], *, is_compacted: bool, is_tiered: bool) -> Non
         latest.append({key: (offset, value) for offset, key, value in committed})
         end_offset = log[0].base_offset if is_tiered else 0
         for batch in log:
-            if batch.base_offset != end_offset and not is_compacted:
+            if batch.base_offset != end_offset and not may_have_gaps:
                 raise NotWhole(f"{replica} lacks the offsets {end_offset} to {batch.base_offset - 1}")
             # Each replica compacts by itself, which leaves a batch its offsets and its leader epoch.
-            kept = (batch.end_offset, batch.leader_epoch) if is_compacted else batch.content
+            kept = (batch.end_offset, batch.leader_epoch) if may_have_gaps else batch.content
             if seen.setdefault(batch.base_offset, kept) != kept:
                 raise NotWhole(f"{replica} differs from another replica at offset {batch.base_offset}")
             end_offset = batch.end_offset
-    if is_compacted and any(each != latest[0] for each in latest):
+    if may_have_gaps and any(each != latest[0] for each in latest):
         raise NotWhole(f"the replicas of {replicas[0].name} differ in the last values of their keys")

@@ -18,12 +18,11 @@ from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
 from .. import nodes
 from . import segments
-from .faults import FAULTS
+from .faults import AIMED_FAULTS, FAULTS
 from .load import LEDGER, NUMBERS, PATIENCE_SECONDS, STATE, TIERED, Load
 from .plan import Step
 
 OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_state", "__remote_log_metadata"
-COMPACTED = (STATE, OFFSETS, TRANSACTIONS)
 DAMAGED = "ottla_damaged_replicas"
 SEGMENT_BYTES = "internal.segment.bytes"
 SETTINGS = {
@@ -182,7 +181,7 @@ class Stage:
 
     def damage(self, id: int, partition: str, fault: str) -> str:
         replica = self.replica(id, partition)
-        return FAULTS[fault](replica, self.draw) if segments.files(replica) else "it has no records"
+        return (FAULTS | AIMED_FAULTS)[fault](replica, self.draw) if segments.files(replica) else "it has no records"
 
     def heal(self) -> None:
         """Nobody helps the cluster. Then the preferred replicas lead, so that clients read the repaired ones too."""
@@ -248,7 +247,7 @@ class Stage:
             topic = partition.rpartition("-")[0]
             replicas = [self.replica(node.id, partition) for node in self.brokers]
             try:
-                segments.compare(replicas, is_compacted=topic in COMPACTED, is_tiered=topic == TIERED)
+                segments.compare(replicas, is_tiered=topic == TIERED)
             except (segments.NotWhole, OSError) as error:
                 faults.append(str(error))
         return "\n".join(faults)

@@ -100,14 +100,18 @@ impl<'a> Walk<'a> {
         if !is_misplaced {
             // One of them may be what is wrong.
             let (mut at, mut against, mut asked) = (found.position + header.size_in_bytes() as u64, 0, 0);
+            let mut overlapped_end = None;
             while asked < WITNESSES
                 && let Some((position, witness)) = self.whole_from(at)?
             {
+                // A small shift reaches only the next batch. That one is in its place if the one behind it follows without a gap.
+                is_misplaced |= overlapped_end == Some(witness.base_offset);
+                overlapped_end = reaches(witness.base_offset).then(|| witness.next_offset());
                 asked += 1;
                 against += usize::from(reaches(witness.base_offset));
                 at = position + witness.size_in_bytes() as u64;
             }
-            is_misplaced = 2 * against > asked;
+            is_misplaced |= 2 * against > asked;
         }
         Ok(is_misplaced.then(|| format!("offset {} where {next_offset} was expected", header.base_offset)))
     }
