@@ -91,9 +91,12 @@ def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
         assert leader(stage) == 3, f"broker {leader(stage)} leads, although broker 3 has more"
         until(lambda: (count := readable(stage)) != end_offset and f"{count} records instead of {end_offset}")
 
-        # Broker 1 has committed records that the operator has given up. It follows, and keeps them aside.
-        stage.play(starts(1))
-        until(stage.out_of_sync)
+        # Other records take the offsets that the operator has given up, so broker 1 can only keep its own aside.
+        written = stage.load.acknowledged[NUMBERS, 0]
+        stage.load.acknowledged[NUMBERS, 0] = {offset: written[offset] for offset in range(end_offset)}
+        stage.load.numbered = [(NUMBERS, 0)]
+        stage.load.write_numbers()
+        stage.play([*starts(1), step("heal")])
         assert stage.metric(1, "ottla_truncations_set_aside_total"), "no truncation is counted"
         assert any(stage.replica(1, partition).glob("aside-*")), "broker 1 has kept nothing aside"
 
