@@ -55,7 +55,7 @@ pub(super) struct Checked {
     cut_in: u64,
     /// The length of a closed segment's file that has shrunk under this process.
     pub shrunk_to: Option<u64>,
-    /// From the first to the last transactional batch that a check has met.
+    /// From the first to the last transactional batch that a check has met, or more.
     pub transactional: Range<i64>,
     /// The offsets for which the indexes of aborted transactions are known to be right.
     pub aborts: LostOffsets,

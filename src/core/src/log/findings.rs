@@ -8,7 +8,7 @@ use super::error::{Damage, ReadError, StorageError};
 use super::files::{INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name};
 use super::manifest::ListedSegment;
 use super::segment::Segment;
-use super::{Log, LogSnapshot};
+use super::{Log, LogSnapshot, LostOffsets};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -26,7 +26,7 @@ pub struct CheckCounts {
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     is_pending: AtomicBool,
-    /// A segment file seems to be missing or short.
+    /// A file of a segment seems to be missing or short.
     lacks_files: AtomicBool,
     bytes: AtomicU64,
     losses: AtomicU64,
@@ -108,7 +108,10 @@ impl Log {
         if self.offline || !files.findings.is_pending.swap(false, Ordering::SeqCst) {
             return Ok(());
         }
-        let listed = if files.findings.lacks_files.swap(false, Ordering::SeqCst) { self.find_shrunk() } else { Ok(()) };
+        let listed = match files.findings.lacks_files.swap(false, Ordering::SeqCst) {
+            true => self.find_shrunk().and_then(|()| self.discard_unreadable_aborts()),
+            false => Ok(()),
+        };
         let wanted = self.note_damage();
         if let Some(manifest) = self.manifest.as_mut().filter(|_| !wanted.is_empty()) {
             manifest.wanted.extend(wanted);
@@ -154,6 +157,25 @@ impl Log {
             if check.is_closed() && len == 0 {
                 // They may have vanished too, and retention must not fail for them.
                 segment.with_indexes(|indexes, files| indexes.reset(files))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives up the indexes of aborted transactions that have vanished or been damaged under this process. The next
+    /// read_committed reader, or the background pass, rebuilds them from the markers.
+    fn discard_unreadable_aborts(&mut self) -> Result<(), StorageError> {
+        let log = self.snapshot();
+        for (index, segment) in log.segments.iter().enumerate() {
+            if segment.aborted().is_err_and(|error| error.damage() == Damage::Log) {
+                // Its transactions may have begun in any earlier segment.
+                for check in (0..=index).map(|earlier| log.segment_check(earlier)) {
+                    let mut checked = check.segment.checked();
+                    checked.transactional = check.segment.base_offset..check.bound;
+                    checked.aborts = LostOffsets::default();
+                }
+                segment.with_indexes(|indexes, files| indexes.txn.discard(files))?;
+                self.note_change(None);
             }
         }
         Ok(())

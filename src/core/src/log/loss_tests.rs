@@ -398,6 +398,18 @@ fn a_lost_index_of_aborts_is_rebuilt_for_its_first_reader_or_in_the_background()
 }
 
 #[test]
+fn an_index_of_aborts_that_vanishes_under_a_running_process_is_rebuilt() {
+    let mut world = with_an_abort();
+    let aborted = world.log.snapshot().aborted_transactions(0, 2).unwrap();
+    world.log.close_clean(now(2)).unwrap();
+    remove(&world.disk, 2, &[".txnindex"]);
+    let error = world.log.snapshot().aborted_transactions(0, 2).unwrap_err();
+    world.log.note_read_error(&error).unwrap();
+    assert_eq!(aborted.len(), 1);
+    assert_eq!(world.log.snapshot().aborted_transactions(0, 2).unwrap(), aborted);
+}
+
+#[test]
 fn a_transaction_whose_marker_may_be_lost_is_not_shown_as_committed() {
     let log = with_an_abort().restart(true, |disk| remove(disk, 2, ALL_FILES)).log.snapshot();
     let checked = log.check_read(0, 1000, 5, true);

@@ -199,6 +199,13 @@ impl TxnIndex {
         self.is_unwritten = true;
     }
 
+    /// Removes a file that cannot be read, and goes on without entries.
+    pub fn discard(&mut self, files: &LogFiles) -> io::Result<()> {
+        self.keep(files, 0)?;
+        (self.loaded, self.is_unwritten) = (None, false);
+        Ok(())
+    }
+
     /// Makes the file what [`Self::replace`] was given. What is right in it is not touched: it is all that tells of a
     /// damaged marker, and writing it again may need room. True when entries were written.
     pub fn write_out(&mut self, files: &LogFiles) -> io::Result<bool> {
