@@ -101,7 +101,7 @@ impl ReplicaManager {
             match &error {
                 ReadError::Storage(error) if error.damage() == Damage::Directory => self.report(replica, error),
                 // The files may just have changed. If they are damaged, the log has said so.
-                _ => tracing::debug!(topic = %replica.topic, partition = replica.index, %error, "a segment is not checked"),
+                _ => tracing::debug!(topic = %replica.topic, partition = replica.index, %error, "not checked"),
             }
             Some(STEP_BYTES)
         })

@@ -74,8 +74,8 @@ impl LogSnapshot {
         })
     }
 
-    /// Compares the indexes for `offsets` of one segment and a window behind them, and corrects them in memory. Returns up
-    /// to where they are right then.
+    /// Compares the indexes for `offsets` of one segment and a window behind them, and corrects them in memory. Returns
+    /// up to where they are right then.
     pub(super) fn check_aborts(&self, check: &SegmentCheck<'_>, offsets: Range<i64>) -> Result<i64, ReadError> {
         let position = check.segment.position_of(offsets.start, check.size)?.unwrap_or(check.size);
         let ahead = check.segment.offset_at_or_after(position + WINDOW_BYTES).ok().flatten();

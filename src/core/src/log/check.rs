@@ -2,8 +2,8 @@
 //!
 //! Any reader runs it, through a view of the log. It reads the disk, so a data worker leaves it to the blocking pool.
 //!
-//! A CRC covers neither the base offset, the length nor the leader epoch of its batch. A wrong length fails the CRC. Offset
-//! and epoch are compared with the batches around, the bounds of the segment and the leader epoch cache.
+//! A CRC covers neither the base offset, the length nor the leader epoch of its batch. A wrong length fails the CRC.
+//! Offset and epoch are compared with the batches around, the bounds of the segment and the leader epoch cache.
 //!
 //! Invariant: a gap between offsets is not damage. Compaction leaves gaps, and followers copy them.
 
@@ -84,8 +84,8 @@ impl LogSnapshot {
         ReadError::Lost { dir: self.segments.first().map(|s| s.files.label()).unwrap_or_default(), offsets }
     }
 
-    /// Checks all of the segments that have any of `offsets`, and fails if some of these are lost. `on_bytes` is told of the
-    /// progress.
+    /// Checks all of the segments that have any of `offsets`, and fails if some of these are lost. `on_bytes` is told
+    /// of the progress.
     pub(super) fn check_segments<E: From<ReadError>>(
         &self,
         offsets: Range<i64>,
@@ -194,12 +194,16 @@ impl SegmentCheck<'_> {
         let mut walked = Walked { end: start, batches, transactional: 0..0, damage: Vec::new() };
         // Damage reaches up to the next batch that is whole and in its place.
         let mut damage: Option<DamagedBytes> = None;
+        let mut contested_end = i64::MIN;
         while walk.reader.position() < to || damage.is_some() {
             let position = walk.reader.position();
             let found = match walk.next()? {
                 Next::End => break,
                 Next::Bad(reason) => Err(reason),
-                Next::Batch(found) => self.fault(&mut walk, &found, walked.end.epoch, doubt)?.map_or(Ok(found), Err),
+                Next::Batch(found) => {
+                    let fault = self.fault(&mut walk, &found, walked.end.epoch, doubt)?;
+                    fault.or_else(|| overlap(&walk, &found.header, &mut contested_end)).map_or(Ok(found), Err)
+                }
             };
             match found {
                 Ok(found) => {
@@ -278,20 +282,22 @@ impl SegmentCheck<'_> {
         Some(self.log.segments[index].scan(0, self.log.size_of(index)).ok()?.next().ok()??.header)
     }
 
-    /// Whether the offset index of a closed segment, whose batches end at `next_offset`, has an entry behind them. Both the
-    /// offset and the position must say so: one wrong bit in the index is not enough.
+    /// Whether a closed segment, whose batches end at `next_offset`, has lost its end.
     fn is_short(&self, next_offset: i64) -> bool {
-        if !self.is_closed() || next_offset >= self.bound {
-            return false;
-        }
-        let last = self.segment.with_indexes(|indexes, files| {
-            indexes.offset.entries().checked_sub(1).map(|last| indexes.offset.entry(files, last)).transpose()
-        });
-        last.ok().flatten().map(|entry| OffsetEntry::decode(&entry)).is_some_and(|entry| {
-            (next_offset..self.bound).contains(&(self.segment.base_offset + i64::from(entry.relative_offset)))
-                && u64::try_from(entry.position).is_ok_and(|position| position >= self.size)
-        })
+        self.is_closed()
+            && next_offset < self.bound
+            && indexed_behind(self.segment, self.size).is_some_and(|offset| (next_offset..self.bound).contains(&offset))
     }
+}
+
+/// The offset of the last index entry, if its position is not within `size` bytes. The file is short only if no batch
+/// has that offset either: one wrong bit in the index proves nothing.
+pub(super) fn indexed_behind(segment: &Segment, size: u64) -> Option<i64> {
+    let last = segment.with_indexes(|indexes, files| {
+        indexes.offset.entries().checked_sub(1).map(|last| indexes.offset.entry(files, last)).transpose()
+    });
+    let entry = OffsetEntry::decode(&last.ok()??);
+    (u64::try_from(entry.position).ok()? >= size.max(1)).then(|| segment.base_offset + i64::from(entry.relative_offset))
 }
 
 impl DamagedBytes {
@@ -299,6 +305,17 @@ impl DamagedBytes {
         let offsets = self.offsets.start..offset.max(self.offsets.start);
         DamagedBytes { bytes: self.bytes.start..position, offsets, ..self }
     }
+}
+
+/// Why a batch must not be served although no witness is against it: it lies behind a gap, and the next batch claims
+/// some of its offsets. Either offset may be the damaged one, so both batches are refused. `contested_end` remembers
+/// that for the second.
+fn overlap(walk: &Walk<'_>, header: &BatchHeader, contested_end: &mut i64) -> Option<String> {
+    let room = walk.next_offset + i64::from(header.last_offset_delta) + 1..header.next_offset();
+    if walk.reader.peeked().is_some_and(|next| room.contains(&next.base_offset)) {
+        *contested_end = header.next_offset();
+    }
+    (header.base_offset < *contested_end).then(|| format!("two batches claim offset {}", *contested_end - 1))
 }
 
 /// The smallest range that has both.

@@ -275,8 +275,8 @@ pub struct Cleaning {
 }
 
 impl Log {
-    /// Begins to clean what `candidate` says. `None` if somebody is at it, it is paused, or the log is offline or has lost
-    /// offsets.
+    /// Begins to clean what `candidate` says. `None` if somebody is at it, it is paused, or the log is offline or has
+    /// lost offsets.
     pub fn begin_cleaning(
         &mut self,
         candidate: Candidate,

@@ -72,8 +72,8 @@ impl LogSnapshot {
         CheckCounts { bytes, losses, rebuilt_indexes }
     }
 
-    /// Looks for the damage that has made a read fail. It reads the disk. A read may also fail because retention, compaction
-    /// or a truncation has just changed the files; then nothing is found.
+    /// Looks for the damage that has made a read fail. It reads the disk. A read may also fail because retention,
+    /// compaction or a truncation has just changed the files; then nothing is found.
     pub fn examine(&self, error: &ReadError) {
         let examined = match error {
             ReadError::Corrupt { path, position, .. } => {

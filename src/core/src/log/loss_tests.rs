@@ -287,6 +287,22 @@ fn no_wrong_bit_of_an_old_batch_is_served() {
 }
 
 #[test]
+fn of_two_batches_that_claim_an_offset_between_gaps_neither_is_served() {
+    let mut whole = World::new(compacted());
+    for offset in [0, 4, 6, 10, 14, 20] {
+        let batch = BatchBuilder::new(offset).append_kv(TIME, Some(b"key"), None).build().unwrap();
+        whole.log.append_as_follower(&batch, 3, now(1)).unwrap();
+    }
+    let size = whole.log.snapshot().size() / 6;
+    // Offset 4 becomes 6, or 6 becomes 4.
+    for batch in [1, 2] {
+        let mut world = whole.restart(true, |disk| disk.flip_bit(&path(0, ".log"), batch * size + 7, 1).unwrap());
+        assert_eq!(world.consume(0), (vec![0], Some(1..10)), "batch {batch}");
+        assert_eq!(world.consume(10), (vec![10, 14, 20], None), "batch {batch}");
+    }
+}
+
+#[test]
 fn old_bytes_are_checked_once_and_own_ones_never() {
     let mut world = World::filled(plain());
     assert!(!world.log.snapshot().needs_check(0, 1 << 20, END, true));

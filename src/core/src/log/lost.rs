@@ -114,8 +114,8 @@ impl Log {
         self.unlist(offsets)
     }
 
-    /// Where a truncation to `offset` has to cut. A log must not end with lost offsets: the next append would hide them in a
-    /// gap within a segment.
+    /// Where a truncation to `offset` has to cut. A log must not end with lost offsets: the next append would hide them
+    /// in a gap within a segment.
     pub(crate) fn end_without_loss(&self, offset: i64) -> i64 {
         self.lost.first_from(offset - 1).map_or(offset, |lost| lost.start.min(offset))
     }

@@ -87,8 +87,8 @@ pub(super) struct Manifest {
 }
 
 impl Log {
-    /// Brings the manifest up to date, before segments that it lists go or after a change. If it cannot be written it is
-    /// removed, which needs no disk space, and a later call writes it.
+    /// Brings the manifest up to date, before segments that it lists go or after a change. If it cannot be written it
+    /// is removed, which needs no disk space, and a later call writes it.
     pub(super) fn write_manifest(&mut self) -> Result<(), StorageError> {
         let Err(error) = self.replace_manifest() else { return Ok(()) };
         if error.damage() == Damage::Directory {

@@ -1,12 +1,13 @@
 //! How a start finds lost offsets without reading old segments.
 //!
-//! The directory listing is compared with the [manifest](super::manifest). Where there is none, because Kafka or an earlier
-//! release has had the directory, indexes that have outlived their records are the witnesses. Either only raises a
-//! suspicion, and so does a loss that is remembered. The files decide: of the suspect offsets those are lost that lie in
-//! damage, or in a gap between two segments.
+//! The directory listing is compared with the [manifest](super::manifest). Where there is none, because Kafka or an
+//! earlier release has had the directory, indexes that have outlived their records are the witnesses. Either only
+//! raises a suspicion, and so does a loss that is remembered. The files decide: of the suspect offsets those are lost
+//! that lie in damage, or in a gap between two segments.
 //!
 //! Invariant: a gap alone is no loss, for compaction leaves gaps.
 
+use super::check::indexed_behind;
 use super::error::{LogError, ReadError, log_error_of_read};
 use super::files::{
     DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
@@ -73,8 +74,8 @@ impl Loader<'_> {
         left.iter().try_for_each(|name| self.remove(name))
     }
 
-    /// Compares the segments with the manifest and with their indexes, before a recovery rebuilds those. `orphans` are the
-    /// base offsets of indexes without a segment, each with whether it has entries.
+    /// Compares the segments with the manifest and with their indexes, before a recovery rebuilds those. `orphans` are
+    /// the base offsets of indexes without a segment, each with whether it has entries.
     pub(super) fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
         let size_at =
             |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| segments[at].size());
@@ -103,6 +104,19 @@ impl Loader<'_> {
                     self.suspicion.orphans.push(base);
                 }
                 _ => INDEX_SUFFIXES.iter().try_for_each(|suffix| self.remove(&file_name(base, suffix)))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The offset index of a segment is about to be rebuilt, and may be all that tells that the segment is short.
+    pub(super) fn suspect_by_index(&mut self, segment: &Segment, next_base: Option<i64>) -> Result<(), LogError> {
+        if let Some(next_base) = next_base.filter(|base| self.is_shortness_a_loss(*base))
+            && let Some(indexed) = indexed_behind(segment, segment.size())
+        {
+            let rest = segment.read_next_offset().map_err(log_error_of_read)?..next_base;
+            if rest.contains(&indexed) {
+                self.suspicion.add(rest);
             }
         }
         Ok(())

@@ -8,8 +8,8 @@
 //! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
 //! - Damage: `reader` and `walk` (stepping over it), `damage` (where a log goes on behind it), `damaged_markers` and
 //!   `abort_check` (transactions whose marker or index entry is damaged), [`repair`] (with another replica's batches).
-//! - Finding loss: `lost` (the offsets), `manifest` and `missing` (at a start), `checked` and `check` (before a first read),
-//!   `scrub` (in the background), `findings` (from there to the owner).
+//! - Finding loss: `lost` (the offsets), `manifest` and `missing` (at a start), `checked` and `check` (before a first
+//!   read), `scrub` (in the background), `findings` (from there to the owner).
 //! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote storage).
 //!
 //! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the

@@ -115,8 +115,12 @@ impl BatchReader {
         let (left, current) = (self.size - self.position, self.current);
         let len = usize::try_from((current + RECORD_BATCH_OVERHEAD as u64).min(left)).unwrap_or(usize::MAX);
         self.fill(len)?;
-        let behind = usize::try_from(current).ok().and_then(|at| self.at_position().get(at..));
-        Ok(behind.and_then(|bytes| BatchHeader::parse_stored(bytes).ok()))
+        Ok(self.peeked())
+    }
+
+    /// As [`Self::peek`], after [`Self::next`] has returned a batch.
+    pub(super) fn peeked(&self) -> Option<BatchHeader> {
+        BatchHeader::parse_stored(self.at_position().get(usize::try_from(self.current).ok()?..)?).ok()
     }
 
     fn at_position(&self) -> &[u8] {

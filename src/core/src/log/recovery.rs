@@ -56,6 +56,7 @@ impl Loader<'_> {
                 self.unsynced.extend(suffixes.map(|suffix| file_name(segment.base_offset, suffix)));
             }
             if must {
+                self.suspect_by_index(&segment, next)?;
                 self.recover_at(segments, index, index >= unflushed, producers, epochs)?;
             }
             index += 1;

@@ -1,7 +1,7 @@
 //! The background pass over one log: it checks the batches that no reader asks for, and compares the indexes with them.
 //!
-//! Whoever drives it sets the pace. A step needs only a view of the log, and reads the disk. The log may change between two
-//! steps. What they find goes to the log's owner through [`Log::note_findings`].
+//! Whoever drives it sets the pace. A step needs only a view of the log, and reads the disk. The log may change between
+//! two steps. What they find goes to the log's owner through [`Log::note_findings`].
 //!
 //! Deliberately absent: the offset and time indexes of the active segment, which change all the time. They are compared
 //! once it is closed.
@@ -15,7 +15,8 @@ use super::{Log, LogSnapshot};
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
-/// An offset index lacks entries if so many bytes, beyond `index.interval.bytes`, have none. Kafka adds one for each append.
+/// An offset index lacks entries if so many bytes, beyond `index.interval.bytes`, have none. Kafka adds one for each
+/// append.
 const UNINDEXED_BYTES_MAX: u64 = 16 << 20;
 
 /// Which segments a pass reads.
@@ -56,8 +57,8 @@ impl Scrub {
         Scrub { scope, index_interval_bytes, next_offset: 0, end_offset: None, aborts_end: 0, current: None }
     }
 
-    /// Checks about `bytes_max` of the log. Returns how many bytes it has read, or `None` when the pass is over. After an
-    /// error the next step goes on with the next segment.
+    /// Checks about `bytes_max` of the log. Returns how many bytes it has read, or `None` when the pass is over. After
+    /// an error the next step goes on with the next segment.
     pub fn step(&mut self, log: &LogSnapshot, bytes_max: u64) -> Result<Option<u64>, ReadError> {
         let end_offset = *self.end_offset.get_or_insert(log.log_end_offset);
         let is_due = |check: &SegmentCheck<'_>| {
@@ -138,7 +139,8 @@ impl Log {
         Scrub::new(scope, self.config.index_interval_bytes)
     }
 
-    /// One step and [`Self::note_findings`] in one call, for an owner that may wait for the disk. False when the pass is over.
+    /// One step and [`Self::note_findings`] in one call, for an owner that may wait for the disk. False when the pass
+    /// is over.
     pub fn scrub_step(&mut self, scrub: &mut Scrub, bytes_max: u64) -> Result<bool, StorageError> {
         let stepped = scrub.step(&self.snapshot(), bytes_max);
         self.note_findings()?;
@@ -149,8 +151,9 @@ impl Log {
     }
 }
 
-/// Compares the offset and time indexes of a closed segment with its batches, and builds right ones meanwhile. Entries may
-/// lie elsewhere than this log would put them: Kafka adds one for each append, with the last offset of its last batch.
+/// Compares the offset and time indexes of a closed segment with its batches, and builds right ones meanwhile. Entries
+/// may lie elsewhere than this log would put them: Kafka adds one for each append, with the last offset of its last
+/// batch.
 #[derive(Debug, Default)]
 struct IndexComparison {
     /// The entries that no batch has reached yet.

@@ -161,8 +161,8 @@ enum Planned {
 impl LogSnapshot {
     /// Plans a read of at most `max_bytes` from the batch that holds `fetch_offset` on, of batches that start below
     /// `upper_bound`. With `min_one_message` the first batch is returned whole however large it is. An offset at or
-    /// above `upper_bound`, but not past the log's end, gives an empty plan. The first read of bytes that this process has
-    /// not written checks them, and may wait for the disk.
+    /// above `upper_bound`, but not past the log's end, gives an empty plan. The first read of bytes that this process
+    /// has not written checks them, and may wait for the disk.
     pub fn read(
         &self,
         fetch_offset: i64,
@@ -185,7 +185,8 @@ impl LogSnapshot {
         self.plan(Wanted { offset: fetch_offset, max_bytes, upper_bound, min_one_message }, Unchecked::GiveUp)
     }
 
-    /// Checks what a read would serve, and for a read_committed reader its aborted transactions. Returns the read's size.
+    /// Checks what a read would serve, and for a read_committed reader its aborted transactions. Returns the read's
+    /// size.
     pub fn check_read(&self, offset: i64, max_bytes: u32, bound: i64, is_committed: bool) -> Result<u64, ReadError> {
         let plan = self.read(offset, max_bytes, bound, true)?;
         if is_committed && plan.size > 0 {
@@ -286,7 +287,8 @@ impl LogSnapshot {
                     passed = damage.end;
                     located = segment.locate_by_batches(offset, (passed, size));
                 }
-                // A damaged offset may look like one behind a gap. None can be where the next segment begins, or the log ends.
+                // A damaged offset may look like one behind a gap. None can be where the next segment begins, or the
+                // log ends.
                 _ if header.base_offset >= check.bound || damage.as_ref().is_some_and(|it| it.start <= position) => {
                     return Err(segment.corrupt(position, format!("offset {}", header.base_offset)));
                 }
@@ -454,8 +456,9 @@ impl LogSnapshot {
         self.segments.len()
     }
 
-    /// Transactions that were aborted and overlap `[from, to)`, for a reader who has read these offsets. The first call for
-    /// transactions that this process has not written compares the indexes with the markers, and may wait for the disk.
+    /// Transactions that were aborted and overlap `[from, to)`, for a reader who has read these offsets. The first call
+    /// for transactions that this process has not written compares the indexes with the markers, and may wait for the
+    /// disk.
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Result<Vec<AbortedTxn>, ReadError> {
         self.check_old_aborts(from..to)?;
         self.indexed_aborts(from, to)

@@ -174,7 +174,8 @@ impl LogSnapshot {
         Ok(None)
     }
 
-    /// Reads the indexes of a closed segment, and opens its records. It checks what this process has not written, and may block.
+    /// Reads the indexes of a closed segment, and opens its records. It checks what this process has not written, and
+    /// may block.
     pub fn data_of(&self, closed: &ClosedSegment) -> Result<SegmentData, ReadError> {
         let offsets = closed.offsets.start.max(self.log_start_offset)..closed.offsets.end;
         self.check_segments(offsets.clone(), |_| Ok::<(), ReadError>(()))?;
