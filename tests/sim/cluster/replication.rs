@@ -152,6 +152,7 @@ impl World {
             }
         }
         let is_mute = bug == Some(Bug::DamagedLeaderStays) && replica.partition.is_leader();
+        let has_lost = !replica.partition.log().lost().is_empty();
         let report = replica.partition.report().filter(|_| !is_mute);
         let has_news = std::mem::replace(&mut replica.reported, report.clone()) != report;
         if has_news {
@@ -172,6 +173,9 @@ impl World {
         if has_news {
             self.note(id, || format!("reports of {key:?}: {report:?}"));
             self.due(id, 0, 1, Task::Live);
+        }
+        if has_lost {
+            self.note_loss(id, key)?;
         }
         self.check_replica(id, key)?;
         if self.has_transactions {

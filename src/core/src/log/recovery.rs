@@ -208,7 +208,10 @@ impl Loader<'_> {
                 Next::Batch(found) => {
                     let header = &found.header;
                     let belongs_to_next = next_segment.is_some_and(|base| header.base_offset >= base);
-                    if belongs_to_next && !is_flushed {
+                    // In a log without gaps, a batch behind one has a damaged offset, and what it stood for is missing.
+                    let is_shifted =
+                        header.base_offset > next_offset && self.params.is_replicated && !self.config.compact;
+                    if belongs_to_next && !is_flushed && !is_shifted {
                         // A truncation that the disk has forgotten: the next segment is the newer one.
                         overlap = true;
                         break None;

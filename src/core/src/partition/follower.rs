@@ -13,7 +13,7 @@
 //! - An answer counts only for the role, epoch and position that it was asked for.
 
 use super::{FetchWait, Partition, ReadBound, Role};
-use crate::log::{AppendError, EpochCache, LogError, OffsetAndEpoch, StorageError};
+use crate::log::{AppendError, EpochCache, LogError, OffsetAndEpoch, ReadError, StorageError};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_record::batch::BatchHeader;
@@ -235,8 +235,24 @@ impl<P, F: FetchWait> Partition<P, F> {
         if start > asked.fetch_offset {
             self.log.truncate_fully_and_start_at(start, None, now)?;
             self.check_follower();
+        } else if let Some(offset) = self.last_batch_beyond(asked.leader_epoch).filter(|offset| *offset >= start) {
+            // The leader would never confirm that epoch, and has the offsets.
+            self.repair.is_end_confirmed = false;
+            return Ok(Follow::Truncate(offset));
         }
         Ok(Follow::On)
+    }
+
+    /// Where the last batch begins, if it alone claims a later epoch than `leader_epoch`. No CRC covers that field, and a
+    /// recovery has no later batch to compare it with.
+    fn last_batch_beyond(&mut self, leader_epoch: i32) -> Option<i64> {
+        let offset = self.log.epochs().entries().iter().find(|entry| entry.epoch > leader_epoch)?.start_offset;
+        let end = self.log.log_end_offset();
+        let is_last = match self.log.snapshot().read(offset, 1, end, true) {
+            Ok(plan) => BatchHeader::parse_stored(&plan.read_all().ok()?).ok()?.next_offset() == end,
+            Err(error) => matches!(error, ReadError::Lost { offsets, .. } if offsets.end == end),
+        };
+        is_last.then_some(offset)
     }
 
     /// The leader has the offset that was asked for in remote storage only. This log begins anew, with `remote` there.

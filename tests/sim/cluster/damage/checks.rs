@@ -8,7 +8,7 @@
 use super::super::network::Key;
 use super::super::truth::Committed;
 use super::super::world::World;
-use super::super::{Run, ensure};
+use super::super::{Load, Run, ensure};
 use super::files;
 use crate::sim::model::Batch;
 use ottla_base::storage::SimStorage;
@@ -46,6 +46,15 @@ impl World {
             committed.check(id, &batch)?;
             ensure!(batch.base <= next || committed.is_compacted, "{id} skips {next}..{} of {topic}", batch.base);
             (bytes, next) = (bytes.slice(batch.bytes.len()..), batch.last + 1);
+        }
+        Ok(())
+    }
+
+    /// A replica knows of lost offsets. One that was not harmed has gone on behind what its leader lacks.
+    pub fn note_loss(&mut self, id: i32, key: Key) -> Run {
+        if self.load == Load::Damage {
+            ensure!(self.damage.harmed.iter().any(|(_, of)| *of == key), "{id} has lost offsets of unharmed {key:?}");
+            self.damage.harmed.insert((id, key));
         }
         Ok(())
     }

@@ -58,6 +58,14 @@ pub fn segments(disk: &SimStorage, topic: &str) -> Run<Vec<SegmentFile>> {
     paths(disk, topic, ".log").into_iter().map(|path| SegmentFile::read(disk, path)).collect()
 }
 
+/// Whether a start can tell that this segment is gone or short. A power cut may take the manifest's last change.
+pub fn is_accounted_for(disk: &SimStorage, topic: &str, segment: &SegmentFile) -> bool {
+    let base = segment.path.file_stem().and_then(|stem| stem.to_str()?.parse::<i64>().ok()).unwrap_or(-1);
+    let manifest = disk.read(&dir_of_topic(topic).join(".ottla-manifest.deleted")).unwrap_or_default();
+    paths(disk, topic, ".log").last() == Some(&segment.path)
+        || String::from_utf8_lossy(&manifest).lines().any(|line| line.starts_with(&format!("segment {base} ")))
+}
+
 /// The batch that begins at `offset`. An older one with a damaged base offset may claim so too, so the search runs backwards.
 pub fn batch_at(disk: &SimStorage, topic: &str, offset: i64) -> Run<Option<Batch>> {
     for path in paths(disk, topic, ".log").into_iter().rev() {

@@ -9,6 +9,7 @@ use super::super::world::World;
 use super::super::{Load, Run};
 use super::RETENTION_MS;
 use super::files::{self, SegmentFile};
+use crate::sim::model::Batch;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_core::log_dirs::checkpoints::{self, RECOVERY_POINT, REPLICATION_OFFSET};
@@ -19,11 +20,12 @@ use std::path::Path;
 /// A page, in proportion to the segments here.
 const PAGE_BYTES: usize = 128;
 
+const EPOCH: Range<usize> = 12..16;
 /// The parts of a batch in which a bit flips. The CRC covers the last one only.
 const FIELDS: [(&str, Range<usize>); 4] = [
     ("bit flipped: base offset", 0..8),
     ("bit flipped: length", 8..12),
-    ("bit flipped: leader epoch", 12..16),
+    ("bit flipped: leader epoch", EPOCH),
     ("bit flipped: payload", 16..usize::MAX),
 ];
 
@@ -198,6 +200,7 @@ impl World {
                 indexes.iter().try_for_each(|path| disk.remove_file(path))?;
                 "abort indexes lost"
             }
+            Harm::LostSegment | Harm::ShortSegment if !files::is_accounted_for(&disk, &topic, segment) => return Ok(()),
             Harm::LostSegment => {
                 self.remove_segment(&disk, segment)?;
                 match at {
@@ -218,7 +221,7 @@ impl World {
                 file.write_vectored_at(&[IoSlice::new(&zeros)], start as u64)?;
                 "page zeroed"
             }
-            _ => self.flip_bit(&disk, segment, batch)?,
+            _ => self.flip_bit(id, key, segment, batch)?,
         };
         if harm == Harm::Rot && self.machine(id).process.is_some() {
             self.damage.rotten.insert((id, key));
@@ -266,8 +269,25 @@ impl World {
         Ok(paths.filter(|path| disk.exists(path)).try_for_each(|path| disk.remove_file(&path))?)
     }
 
-    fn flip_bit(&mut self, disk: &SimStorage, segment: &SegmentFile, batch: Range<usize>) -> Run<&'static str> {
-        let (what, field) = FIELDS[self.rng.below(FIELDS.len() as u64) as usize].clone();
+    /// Leaves out what no replica can find by itself: an offset that stays within a gap of a compacted log, and a leader
+    /// epoch that fits the batches around it.
+    fn flip_bit(&mut self, id: i32, key: Key, segment: &SegmentFile, batch: Range<usize>) -> Run<&'static str> {
+        let disk = self.machine(id).disk.clone();
+        let at = segment.batches.partition_point(|(position, _)| *position < batch.start);
+        let around = segment.batches.get(at.saturating_sub(1)..at + 2).filter(|around| around.len() == 3);
+        let are_all = |holds: fn(&Batch, &Batch) -> bool| {
+            around.is_some_and(|around| around.windows(2).all(|pair| holds(&pair[0].1, &pair[1].1)))
+        };
+        let is_offset_told = !self.truth.partitions[&key].is_compacted || are_all(|a, b| a.last + 1 == b.base);
+        let first = usize::from(!is_offset_told);
+        let (what, mut field) = FIELDS[first + self.rng.below((FIELDS.len() - first) as u64) as usize].clone();
+        if field == EPOCH && !are_all(|a, b| a.epoch == b.epoch) {
+            field.end -= 1;
+            if at + 1 == segment.batches.len() {
+                // At the end of a log, only the leader can tell that it never had such an epoch.
+                self.damage.rotten.insert((id, key));
+            }
+        }
         let end = field.end.min(batch.len());
         // A low bit leaves a number plausible.
         let is_low = self.rng.one_in(2);

@@ -61,7 +61,7 @@ pub const EVERYTHING: &[&str] = &[
 pub struct Damage {
     /// Replicas that may lack something, and need not know it yet.
     harmed: BTreeSet<(i32, Key)>,
-    /// Those whose bytes changed under a process, which may have checked them before.
+    /// Those that may serve a damaged batch: it has changed after its check, or nothing behind it gives it away.
     rotten: BTreeSet<(i32, Key)>,
     /// Those that have lost their end and cannot know it. They may lead, as long as nobody follows them.
     unaware: BTreeSet<(i32, Key)>,
