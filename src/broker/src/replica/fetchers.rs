@@ -357,7 +357,7 @@ impl Fetcher {
 
     /// Takes note of where a replica goes on.
     fn look(&mut self, key: Key) {
-        if self.replicas.get(&key).is_some_and(|replica| !replica.view().log.lost.is_empty()) {
+        if self.replicas.get(&key).is_some_and(|replica| replica.awaits_confirmation()) {
             // A repair waits for the leader's word on the log's end, and a session leaves out what has not changed.
             self.session.restart();
         }

@@ -648,6 +648,12 @@ impl Replica {
         self.following(|partition, now| partition.on_out_of_range(asked, start, end, now))
     }
 
+    /// See [`Partition::awaits_confirmation`].
+    pub fn awaits_confirmation(&self) -> bool {
+        !self.published.view.load().log.lost.is_empty()
+            && self.actor.with(|state| state.partition.awaits_confirmation())
+    }
+
     /// See [`Partition::on_leader_damaged`].
     pub fn on_leader_damaged(&self, asked: &FetchPosition, lost_end: Option<i64>) -> Result<Follow, FollowError> {
         self.following(|partition, now| partition.on_leader_damaged(asked, lost_end, now))

@@ -36,6 +36,11 @@ impl<P, F: FetchWait> Partition<P, F> {
         matches!(self.role, Role::Follower { leader, .. } if leader >= 0) && self.next_lost(0).is_some()
     }
 
+    /// Whether a repair begins with the leader's next answer, even if that has no news.
+    pub fn awaits_confirmation(&self) -> bool {
+        self.is_repairing() && !self.repair.is_end_confirmed
+    }
+
     /// The offset that a repair fetches next.
     pub(super) fn repair_offset(&self) -> Option<i64> {
         if self.log.lost().is_empty() || !self.repair.is_end_confirmed {
