@@ -36,7 +36,7 @@ pub(super) enum Message {
     Unreachable(i32),
     /// The process of another controller has ended.
     Gone(i32),
-    /// A connection to another controller was refused, or its address does not exist.
+    /// Nothing takes connections at the address of another controller.
     Absent(i32),
     /// A snapshot was delivered to this voter.
     SnapshotSent(i32),

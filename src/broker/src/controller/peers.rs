@@ -200,10 +200,13 @@ async fn ended(connection: &mut Option<Connection>) {
     }
 }
 
-/// Whether a failure to connect shows that nobody is there. A time-out does not, and neither does a failure of TLS or
-/// of the login.
-fn is_absence(error: &io::Error) -> bool {
-    error.kind() != io::ErrorKind::TimedOut && !error.get_ref().is_some_and(|cause| cause.is::<ottla_client::Error>())
+/// Whether an attempt to connect, which has failed after `taken`, shows that nobody is there. A failure of TLS or of
+/// the login does not, and their time-outs are longer. One time-out of TCP may be a lost packet.
+fn is_absence(error: &io::Error, taken: Duration, has_failed_before: bool) -> bool {
+    match error.kind() {
+        io::ErrorKind::TimedOut => has_failed_before && taken < 2 * CONNECT_TIMEOUT,
+        _ => !error.get_ref().is_some_and(|cause| cause.is::<ottla_client::Error>()),
+    }
 }
 
 /// Delivers messages in order, on one connection at a time, until the transport lets go of the peer.
@@ -244,13 +247,14 @@ async fn deliver(
             }
         };
         if connection.is_none() && next_try <= Instant::now() {
+            let begun = Instant::now();
             match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
                 Ok(open) => {
                     connection = Some(open);
                     backoff = RECONNECT_MIN;
                 }
                 Err(error) => {
-                    if is_absence(&error) {
+                    if is_absence(&error, begun.elapsed(), backoff > RECONNECT_MIN) {
                         controller.absent(peer);
                     }
                     next_try = Instant::now() + backoff;

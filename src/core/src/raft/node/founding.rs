@@ -14,8 +14,9 @@ use ottla_base::clock::Now;
 use raft::StateRole;
 use std::collections::BTreeMap;
 
-/// How long a quorum that could begin waits for a voter that is silent.
-const PATIENCE_MS: u64 = 5_000;
+/// How long a quorum that could begin waits for a voter that takes connections and is silent. It may be reading its
+/// metadata, or be a proxy with nothing behind it.
+const PATIENCE_MS: u64 = 30_000;
 /// How long it counts that a voter was empty or absent: it may start with its metadata at any moment.
 const FRESH_MS: u64 = 400;
 /// How long a wait lasts before the log tells of it.
@@ -51,7 +52,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Nothing listens at the address of a node, or the address does not exist. To be followed by [`RaftNode::tick`].
+    /// Nothing takes connections at the address of a node. To be followed by [`RaftNode::tick`].
     pub fn absent(&mut self, node_id: i32, now: Now) {
         self.clear(node_id, now);
     }

@@ -170,7 +170,7 @@ fn a_new_quorum_waits_for_a_silent_voter_but_not_for_an_absent_one() {
     }
     let mut quorum = Quorum::new();
     let is_of_third = |message: &PeerMessage| message.from == 3 || message.to == 3;
-    quorum.run_losing(4_900, is_of_third);
+    quorum.run_losing(29_900, is_of_third);
     assert_eq!(quorum.leader(), None);
     quorum.run_losing(600, is_of_third);
     assert!(quorum.leader().is_some());
