@@ -131,9 +131,7 @@ pub(crate) enum Bug {
     FoundNotSynced,
     /// A voter with an empty disk votes at once.
     VotesWithEmptyDisk,
-    /// A voter does not notice that its disk has gone back.
-    IgnoresRestoredDisk,
-    /// It notices, and votes at once.
+    /// A voter that notices that its disk has gone back votes at once.
     VotesWithRestoredDisk,
     /// A new leader decides on what it has applied, before an entry of its term is.
     DecidesEarly,

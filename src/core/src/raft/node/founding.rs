@@ -1,7 +1,7 @@
 //! How voters without any entry begin a quorum, and when they must not.
 //!
 //! Two empty voters of three are a majority, also where the third has the cluster's metadata. So an empty candidate
-//! counts no pre-vote until every other voter has answered it, or is absent: its address refuses the connection. A
+//! counts no pre-vote until every other voter has answered it, or is absent: its address takes no connection. A
 //! voter with metadata answers as a member, and the candidate then joins (`joining`). Both take one round trip, so a
 //! new cluster is not delayed. A voter that is neither absent nor answers is given [`PATIENCE_MS`].
 //!

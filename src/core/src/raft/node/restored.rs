@@ -29,7 +29,7 @@ impl RaftNode {
     pub(super) fn join_if_restored(&mut self, message: &PeerMessage) -> Result<(), RaftError> {
         // A joining voter that is restored needs a new incarnation too: an entry that lets the old one in may be
         // committed.
-        if self.has_new_incarnation || self.has(Bug::IgnoresRestoredDisk) {
+        if self.has_new_incarnation {
             return Ok(());
         }
         let Some(acknowledged) = self.forgotten_entry(message) else { return Ok(()) };

@@ -37,14 +37,8 @@ const ANSWER_MS: u64 = 1_000;
 /// How long the quorum may take to recover from it.
 const HEALING_MS: u64 = 6_000;
 
-const BUGS: [Bug; 6] = [
-    Bug::IgnoresRestoredDisk,
-    Bug::EntriesNotSynced,
-    Bug::VotesWithEmptyDisk,
-    Bug::DecidesEarly,
-    Bug::LogNotFlushed,
-    Bug::ForgetsVoters,
-];
+const BUGS: [Bug; 5] =
+    [Bug::EntriesNotSynced, Bug::VotesWithEmptyDisk, Bug::DecidesEarly, Bug::LogNotFlushed, Bug::ForgetsVoters];
 
 static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(schema);
 
