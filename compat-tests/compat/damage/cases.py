@@ -37,6 +37,11 @@ ROUNDS = {
         *damage(3, "first offset too high", "last offset too high", "first epoch too high"),
         *starts(3, 2, 1),
     ],
+    "a last batch with a leader epoch that never was is copied again": [
+        step("kill", 3),
+        step("damage", 3, NUMBERED[0], "last epoch too high"),
+        *starts(3),
+    ],
     "a short log that stopped last and cleanly does not win": [
         *(step("stop", id) for id in (1, 2, 3)),
         *damage(3, "lost last segment", "lost directory", "lost last segment"),

@@ -140,4 +140,5 @@ AIMED_FAULTS: dict[str, Fault] = {
     "first offset too high": raised_in_last_segment(struct.Struct(">q"), segments.BASE_OFFSET, 0, 2),
     "last offset too high": raised_in_last_segment(struct.Struct(">q"), segments.BASE_OFFSET, -1, 64),
     "first epoch too high": raised_in_last_segment(struct.Struct(">i"), segments.LEADER_EPOCH, 0, 1),
+    "last epoch too high": raised_in_last_segment(struct.Struct(">i"), segments.LEADER_EPOCH, -1, 1 << 15),
 }
