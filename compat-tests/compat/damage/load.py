@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 PATIENCE_SECONDS = 120
@@ -146,11 +146,18 @@ class Load:
                 return f"{partition} lacks {len(unread)} records from offset {unread[0]} on; errors: {reading.errors}"
         return ""
 
-    def check_offsets(self) -> None:
+    def check_offsets(self) -> str:
+        """Returns the error of a coordinator that has just moved or still loads. A wrong offset is a failure."""
         for group, wanted in self.committed_offsets.items():
             with self.consumer(group) as consumer:
-                [found] = consumer.committed([TopicPartition(NUMBERS, 0)], PATIENCE_SECONDS)
+                try:
+                    [found] = consumer.committed([TopicPartition(NUMBERS, 0)], PATIENCE_SECONDS)
+                except KafkaException as error:
+                    return str(error)
+            if found.error:
+                return str(found.error)
             assert found.offset == wanted, f"{group} has {found} instead of offset {wanted}"
+        return ""
 
 
 def send(producer: Any, records: Sequence[tuple[Partition, Record]]) -> list[Any]:

@@ -1,6 +1,7 @@
 """A cluster with its topics and its load, the steps that a round takes on it, and what must hold after them."""
 
 import contextlib
+import os
 import re
 import shutil
 import signal
@@ -158,8 +159,8 @@ class Stage:
         node = self.cluster.node(id)
         node.process.send_signal(signal.SIGSTOP)
         try:
-            tasks = Path(f"/proc/{node.pid}/task")
-            until(lambda: [stat for stat in tasks.glob("*/stat") if ") T " not in stat.read_text()])
+            # The parent is told when all threads have stopped.
+            os.waitid(os.P_PID, node.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
             shutil.copytree(node.data, node.directory / "copy")
         finally:
             node.process.send_signal(signal.SIGCONT)
@@ -189,7 +190,7 @@ class Stage:
         self.prefer()
         self.load.fence()
         until(self.load.lacks)
-        self.load.check_offsets()
+        until(self.load.check_offsets)
         until(lambda: self.not_whole() or self.out_of_sync())
         for node in self.cluster.nodes:
             assert not self.lines(node.id, "panicked"), f"node {node.id} panicked"
