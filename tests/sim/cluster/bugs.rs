@@ -173,13 +173,13 @@ impl Bug {
 
     /// The same, with seeds of damage.
     pub const OF_DAMAGE: [(Bug, u64); 7] = [
-        (Bug::RetriesAtOnce, 0),
+        (Bug::RetriesAtOnce, 219),
         (Bug::LogsUnreported, 0),
-        (Bug::ShortLogUntold, 0),
+        (Bug::ShortLogUntold, 1),
         (Bug::LossForgotten, 0),
-        (Bug::FollowerExpires, 0),
-        (Bug::DamagedLeaderStays, 0),
-        (Bug::FollowerGivesWay, 0),
+        (Bug::FollowerExpires, 2),
+        (Bug::DamagedLeaderStays, 6),
+        (Bug::FollowerGivesWay, 8),
     ];
 
     /// By its name, as `scripts/sim --bug` takes it.

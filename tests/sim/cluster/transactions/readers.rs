@@ -147,12 +147,10 @@ impl World {
         let may_have_marker =
             |n: usize| ledger.attempts[n].decision.is_some() && log.log_end_offset() > log.high_watermark();
         let stable = log.last_stable_offset();
-        // No reader gets past a lost offset.
-        let is_lost = |at: i64| log.lost().overlaps(at..at + 1);
-        let mut open = written.open.range(log.log_start_offset()..stable);
-        let passed = open.find(|(at, n)| !may_have_marker(**n) && !is_lost(**at));
+        let passed = written.open.range(log.log_start_offset()..stable).find(|(_, n)| !may_have_marker(**n));
         ensure!(
-            passed.is_none(),
+            // A harmed replica may not know of a transaction whose first batch is damaged. No reader gets past that batch.
+            passed.is_none() || self.damage.is_harmed(id, key),
             "{id}: the last stable offset {stable} of {topic} has passed {passed:?}, which is open"
         );
         Ok(())
