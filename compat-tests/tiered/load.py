@@ -33,7 +33,15 @@ PAUSE_SECONDS = 0.1
 PATIENCE_SECONDS = 180
 SEARCHES = 8
 SETTINGS = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 500, "log_level": 3}
-WRITING = {**SETTINGS, "enable.idempotence": True, "acks": "all", "batch.size": 100_000, "retry.backoff.ms": 20}
+WRITING = {
+    **SETTINGS,
+    "enable.idempotence": True,
+    "acks": "all",
+    "batch.size": 100_000,
+    "retry.backoff.ms": 20,
+    # Each restart of a single node would make librdkafka forget its brokers and its coordinator, which no case is about.
+    "metadata.recovery.strategy": "none",
+}
 READING = {
     **SETTINGS,
     "group.id": "-",
@@ -127,8 +135,11 @@ class Load:
                 record = Written(f"{writer}{len(written)}", is_aborted and writer == "t")
                 written.append(record)
                 producer.produce(topic, value_of(record.key), record.key, 0, on_delivery=partial(self.told, record))
-        left = self.plain.flush(PATIENCE_SECONDS) + self.transactional.flush(PATIENCE_SECONDS)
-        if left or self.refused:
+        left = {
+            "plain": self.plain.flush(PATIENCE_SECONDS),
+            "transactional": self.transactional.flush(PATIENCE_SECONDS),
+        }
+        if any(left.values()) or self.refused:
             raise RuntimeError(f"{left} records of {topic} have no answer, and refused are: {self.refused[:3]}")
         patiently(self.transactional.abort_transaction if is_aborted else self.transactional.commit_transaction)
         self.ended[topic] = (number + 1, len(written))

@@ -11,6 +11,7 @@ use crate::client::Connection;
 use crate::time::Instant;
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::ids::Uuid;
+use ottla_base::storage::Failure;
 use ottla_base::wire::{CLASSIC, Reader, Sink, Source};
 use ottla_core::controller::wire::Question;
 use ottla_core::raft::voters::VoterSet;
@@ -201,10 +202,14 @@ async fn ended(connection: &mut Option<Connection>) {
 }
 
 /// Whether an attempt to connect, which has failed after `taken`, shows that nobody is there. A failure of TLS or of
-/// the login does not, and their time-outs are longer. One time-out of TCP may be a lost packet.
-fn is_absence(error: &io::Error, taken: Duration, has_failed_before: bool) -> bool {
+/// the login does not, and their time-outs are longer. Time-outs of TCP may be a network that is not ready yet, so they
+/// count when all attempts have failed for `failing`.
+fn is_absence(error: &io::Error, taken: Duration, failing: Duration) -> bool {
+    const TIME_OUTS_PATIENCE: Duration = Duration::from_secs(5);
     match error.kind() {
-        io::ErrorKind::TimedOut => has_failed_before && taken < 2 * CONNECT_TIMEOUT,
+        io::ErrorKind::TimedOut => failing >= TIME_OUTS_PATIENCE && taken < 2 * CONNECT_TIMEOUT,
+        // This process lacks descriptors or memory.
+        _ if Failure::of(error) == Failure::Process => false,
         _ => !error.get_ref().is_some_and(|cause| cause.is::<ottla_client::Error>()),
     }
 }
@@ -221,6 +226,7 @@ async fn deliver(
     let mut connection: Option<Connection> = None;
     let (mut backoff, mut next_try) = (RECONNECT_MIN, Instant::now());
     let mut first_sent: Option<Instant> = None;
+    let mut failing_since: Option<Instant> = None;
     let mut has_warned = false;
     loop {
         let message = tokio::select! {
@@ -251,10 +257,10 @@ async fn deliver(
             match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
                 Ok(open) => {
                     connection = Some(open);
-                    backoff = RECONNECT_MIN;
+                    (backoff, failing_since) = (RECONNECT_MIN, None);
                 }
                 Err(error) => {
-                    if is_absence(&error, begun.elapsed(), backoff > RECONNECT_MIN) {
+                    if is_absence(&error, begun.elapsed(), failing_since.get_or_insert(begun).elapsed()) {
                         controller.absent(peer);
                     }
                     next_try = Instant::now() + backoff;

@@ -4,10 +4,10 @@
 //! only when that is used up or old. Nothing is measured while nothing is written, unless the directory is short or
 //! full: then `boot/space.rs` does it.
 
+use super::blocking::DiskMutex;
 use ottla_base::storage::{Space, Storage};
 use ottla_core::log_dirs::Outcome;
 use ottla_core::log_dirs::space::{self, Admission, MEASUREMENT_MS_MAX};
-use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -28,7 +28,7 @@ pub struct DirSpace {
     credit_bytes: AtomicI64,
     credit_ends_mono_ms: AtomicU64,
     /// Held during a measurement, so that an older one cannot overtake a later one.
-    measuring: Mutex<()>,
+    measuring: DiskMutex<()>,
     /// Told when the directory becomes short, or ceases to be.
     changes: watch::Sender<u64>,
 }
@@ -45,7 +45,7 @@ impl DirSpace {
             is_offline: AtomicBool::new(false),
             credit_bytes: AtomicI64::new(0),
             credit_ends_mono_ms: AtomicU64::new(0),
-            measuring: Mutex::new(()),
+            measuring: DiskMutex::new(()),
             changes,
         }
     }

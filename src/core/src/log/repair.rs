@@ -351,6 +351,12 @@ impl Replacement {
         self.patch.scratch.size
     }
 
+    /// How large the new segments can be together.
+    pub fn bytes_max(&self) -> u64 {
+        let kept = self.old.iter().filter(|_| !self.patch.is_whole_log);
+        self.fetched_bytes() + kept.map(|segment| segment.size()).sum::<u64>()
+    }
+
     /// Writes the new segments and syncs them. Takes as long as the disk needs for that.
     pub fn write(&mut self) -> Result<(), LogError> {
         let mut patch = BatchReader::from(Arc::clone(&self.patch.file), self.patch.scratch.size, 0);

@@ -23,6 +23,10 @@ impl ReplicaManager {
         let Some(mut replacement) = replica.with_partition(|partition, now| partition.begin_replacement(now))? else {
             return Ok(());
         };
+        let needed = replacement.bytes_max();
+        if !self.directories.space(self.directories.index_of(replica.directory())).admits_copy(needed) {
+            return Err(LogError::Refused(format!("the new segments need up to {needed} bytes of free disk space")));
+        }
         replacement.write()?;
         if replacement.is_whole_log() {
             // The leader may have compacted less. A tombstone must not go while older values of its key are there.
