@@ -39,7 +39,7 @@ WRITING = {
     "acks": "all",
     "batch.size": 100_000,
     "retry.backoff.ms": 20,
-    # Each restart of a single node would make librdkafka forget its brokers and its coordinator, which no case is about.
+    # At each restart of a single node librdkafka would forget its coordinator, which no case is about.
     "metadata.recovery.strategy": "none",
 }
 READING = {
