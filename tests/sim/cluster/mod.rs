@@ -215,7 +215,6 @@ fn transactions_are_seen_whole_and_once_whatever_happens_and_none_hangs() {
 }
 
 #[test]
-#[ignore = "the seeds in damage/seeds still fail: scripts/sim --damage"]
 fn one_whole_replica_is_enough_and_the_others_heal() {
     let (load, bug) = (Load::Damage, planted().map(|name| Bug::from_name(&name).expect("no such bug")));
     let kept = include_str!("damage/seeds");

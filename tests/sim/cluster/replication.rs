@@ -367,11 +367,9 @@ impl World {
             }
             Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::PassDamage => {
                 // The answer says where the leader's log goes on.
-                let lost = self
-                    .machine(leader)
-                    .replica(key)
-                    .and_then(|it| it.partition.log().lost().first_from(asked.fetch_offset));
-                let end = lost.filter(|lost| lost.contains(&asked.fetch_offset)).map(|lost| lost.end);
+                let replica = self.machine(leader).process.as_mut().and_then(|process| process.replicas.get_mut(&key));
+                let view = replica.map(|it| it.partition.view()).filter(|view| view.leader_epoch == asked.leader_epoch);
+                let end = view.and_then(|view| view.log.lost_from(asked.fetch_offset));
                 let follow =
                     self.following(id, leader, key, |partition, now| partition.on_leader_damaged(&asked, end, now))?;
                 return follow.map_or(Ok(()), |follow| self.follow(id, key, &asked, follow));

@@ -22,6 +22,7 @@ use crate::controller::{ControllerHandle, MetadataCache, failure_detection};
 use crate::time::{self, Instant};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_core::errors::KafkaError;
+use ottla_core::log::OffsetAndEpoch;
 use ottla_core::metadata::changes::LocalReplicaChanges;
 use ottla_core::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
 use ottla_core::partition::{FetchPosition, Fetched, Follow, FollowError};
@@ -505,7 +506,7 @@ impl Fetcher {
                     self.shared.replicas.effects().metrics.replication_bytes_in.mark(fetched.records.len());
                     replica.on_fetched(&asked, &fetched)
                 }
-                error => match self.remedy(connection, &replica, &asked, error, partition.log_start_offset).await? {
+                error => match self.remedy(connection, &replica, &asked, error, partition.diverging).await? {
                     Some(follow) => follow,
                     None => continue,
                 },
@@ -567,7 +568,7 @@ impl Fetcher {
         replica: &Arc<Replica>,
         asked: &FetchPosition,
         mut error: KafkaError,
-        log_start_offset: i64,
+        diverging: Option<OffsetAndEpoch>,
     ) -> io::Result<Option<Result<Follow, FollowError>>> {
         let key = (replica.topic_id, replica.index);
         let remote = self.shared.remote.clone().filter(|_| replica.settings().tiering.is_some());
@@ -586,7 +587,7 @@ impl Fetcher {
             }
             (Remedy::PassDamage, _) => {
                 // With this error, the field says where the leader's log goes on.
-                return Ok(Some(replica.on_leader_damaged(asked, Some(log_start_offset).filter(|end| *end >= 0))));
+                return Ok(Some(replica.on_leader_damaged(asked, diverging)));
             }
             (Remedy::StartBehindRemote, Some(remote)) => remote.begin(Arc::clone(replica), *asked),
             (Remedy::StartBehindRemote | Remedy::Wait, _) => {}

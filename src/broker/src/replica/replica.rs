@@ -20,8 +20,8 @@ use ottla_core::errors::KafkaError;
 use ottla_core::fetch_session::{Slot, Watch};
 use ottla_core::log::moving::MoveError;
 use ottla_core::log::{
-    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, Producer, ReadError,
-    StorageError, TxnCheck,
+    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, OffsetAndEpoch, Producer,
+    ReadError, StorageError, TxnCheck,
 };
 use ottla_core::log_dirs::space::may_use_margin;
 use ottla_core::metadata::partition::PartitionRegistration;
@@ -655,8 +655,12 @@ impl Replica {
     }
 
     /// See [`Partition::on_leader_damaged`].
-    pub fn on_leader_damaged(&self, asked: &FetchPosition, lost_end: Option<i64>) -> Result<Follow, FollowError> {
-        self.following(|partition, now| partition.on_leader_damaged(asked, lost_end, now))
+    pub fn on_leader_damaged(
+        &self,
+        asked: &FetchPosition,
+        lost: Option<OffsetAndEpoch>,
+    ) -> Result<Follow, FollowError> {
+        self.following(|partition, now| partition.on_leader_damaged(asked, lost, now))
     }
 
     /// See [`Partition::start_behind_remote`].

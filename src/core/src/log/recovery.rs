@@ -5,7 +5,7 @@
 //! ([`super::walk`]).
 
 use super::EpochCache;
-use super::damage::{copy_aside, rename_aside};
+use super::damage::{copy_aside, header_at, rename_aside};
 use super::damaged_markers::{end_transactions, was_marker};
 use super::error::{LogError, StorageError, log_error_of_read};
 use super::files::{
@@ -88,7 +88,8 @@ impl Loader<'_> {
             // A batch with a lower epoch ends the log. A wrong number in the checkpoint must not decide that.
             last_epoch = last_epoch.min(epoch_of_last_batch(&segments[..index])?);
         }
-        let cut = self.recover_segment(&segment, next, unflushed, last_epoch, producers, epochs)?;
+        let around = (last_epoch, epoch_of_first_batch(&segments[index + 1..])?);
+        let cut = self.recover_segment(&segment, next, unflushed, around, producers, epochs)?;
         let end = next.filter(|_| !cut).unwrap_or(producers.map_end_offset());
         if cut {
             for later in segments.split_off(index + 1) {
@@ -181,13 +182,13 @@ impl Loader<'_> {
     }
 
     /// Walks all batches of a segment, rebuilding indexes, epochs and producer state; cuts a torn tail. True when
-    /// something was cut.
+    /// something was cut. It is told the leader epochs before and behind the segment.
     fn recover_segment(
         &mut self,
         segment: &Segment,
         next_segment: Option<i64>,
         unflushed: bool,
-        mut last_epoch: i32,
+        (mut last_epoch, following_epoch): (i32, Option<i32>),
         producers: &mut ProducerStateManager,
         epochs: &mut EpochCache,
     ) -> Result<bool, LogError> {
@@ -198,6 +199,10 @@ impl Loader<'_> {
         let mut last_index_entry = 0;
         let (mut overlap, mut is_damaged) = (false, false);
         let path = self.files.path(&segment.log_name());
+        let next_epoch = |walk: &mut Walk<'_>| match walk.reader.end_of_current() == Some(segment.size()) {
+            true => Ok(following_epoch),
+            false => walk.next_epoch(),
+        };
         let bad = loop {
             let next_offset = walk.next_offset;
             let is_flushed = self.was_flushed(next_offset);
@@ -226,7 +231,8 @@ impl Loader<'_> {
                         // A damaged epoch would make this log the best of its partition, although all behind it is cut.
                         None if self.params.is_replicated
                             && !is_flushed
-                            && walk.next_epoch()?.is_some_and(|next| (last_epoch.max(0)..epoch).contains(&next)) =>
+                            && next_epoch(&mut walk)?
+                                .is_some_and(|next| (last_epoch.max(0)..epoch).contains(&next)) =>
                         {
                             Err(format!("leader epoch {epoch} before a lower one"))
                         }
@@ -282,7 +288,8 @@ impl Loader<'_> {
             };
             // Epochs do not go back, so one that is above that of the next batch is damaged.
             let is_epoch_damaged = is_flushed
-                && walk.next_epoch()?.is_some_and(|next| (last_epoch..header.partition_leader_epoch).contains(&next));
+                && next_epoch(&mut walk)?
+                    .is_some_and(|next| (last_epoch..header.partition_leader_epoch).contains(&next));
             if !is_epoch_damaged && header.partition_leader_epoch > last_epoch {
                 last_epoch = header.partition_leader_epoch;
                 if epochs.latest_epoch().is_none_or(|latest| last_epoch > latest) {
@@ -377,6 +384,13 @@ impl Loader<'_> {
         let synced = file.map_or(Ok(()), |file| file.sync()).and_then(|()| self.files.storage.sync_dir(&path));
         synced.map_err(|source| StorageError::Io { path, source })
     }
+}
+
+/// The leader epoch that these segments begin with, if their first batch has a header.
+fn epoch_of_first_batch(segments: &[Arc<Segment>]) -> Result<Option<i32>, StorageError> {
+    let Some(segment) = segments.iter().find(|s| s.size() > 0) else { return Ok(None) };
+    let header = segment.log_file().and_then(|file| header_at(file.as_ref(), 0, segment.size()));
+    Ok(header.map_err(|e| segment.error(e))?.map(|header| header.partition_leader_epoch))
 }
 
 /// The leader epoch that these segments end with; -1 if they have no batch.

@@ -243,7 +243,8 @@ impl Log {
         self.generation += 1;
         let old_end = replacement.old_end;
         let open_before = self.open_transactions_at(old_end);
-        if replacement.patch.has_other_epochs {
+        // The epochs of offsets that stay lost are in no batch.
+        if replacement.patch.has_other_epochs && replacement.lost.is_empty() {
             self.remove_file(LEADER_EPOCH_CHECKPOINT)?;
         }
         let removed = self.producers.remove_snapshots(&self.files, first_base + 1..=old_end);

@@ -185,6 +185,15 @@ impl LogSnapshot {
         self.plan(Wanted { offset: fetch_offset, max_bytes, upper_bound, min_one_message }, Unchecked::GiveUp)
     }
 
+    /// If a read at `offset` meets a loss: the leader epoch of `offset` (-1 if unknown), and where the loss or that epoch ends.
+    pub fn lost_from(&self, offset: i64) -> Option<OffsetAndEpoch> {
+        // The offset may also lie in a gap before the loss.
+        let Err(ReadError::Lost { offsets, .. }) = self.try_read(offset, 1, i64::MAX, true) else { return None };
+        let next_epoch = self.epochs.entries().iter().map(|entry| entry.start_offset).find(|start| *start > offset);
+        let epoch = self.epochs.epoch_for_offset(offset).unwrap_or(-1);
+        Some(OffsetAndEpoch { offset: next_epoch.map_or(offsets.end, |start| start.min(offsets.end)), epoch })
+    }
+
     /// Checks what a read would serve, and for a read_committed reader its aborted transactions. Returns the read's
     /// size.
     pub fn check_read(&self, offset: i64, max_bytes: u32, bound: i64, is_committed: bool) -> Result<u64, ReadError> {

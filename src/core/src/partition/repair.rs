@@ -8,7 +8,7 @@
 
 use super::{FetchPosition, FetchWait, Fetched, Follow, FollowError, Partition, Role};
 use crate::log::repair::{Patch, Replacement};
-use crate::log::{AppendError, LogError, LostOffsets};
+use crate::log::{AppendError, LogError, LostOffsets, OffsetAndEpoch};
 use ottla_base::clock::Now;
 use std::ops::Range;
 
@@ -107,17 +107,20 @@ impl<P, F: FetchWait> Partition<P, F> {
         follow
     }
 
-    /// The leader has answered a fetch with CORRUPT_MESSAGE. If it has told so, it lacks the offsets up to `lost_end`.
+    /// The leader has answered a fetch with CORRUPT_MESSAGE. If it has told so, it lacks the offsets up to `lost`, which
+    /// are all of that epoch ([`LogSnapshot::lost_from`](crate::log::LogSnapshot::lost_from)).
     pub fn on_leader_damaged(
         &mut self,
         asked: &FetchPosition,
-        lost_end: Option<i64>,
+        lost: Option<OffsetAndEpoch>,
         now: Now,
     ) -> Result<Follow, FollowError> {
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
-        let (offset, lost_end) = (asked.fetch_offset, lost_end.filter(|end| *end > asked.fetch_offset));
+        let offset = asked.fetch_offset;
+        let lost = lost.filter(|lost| lost.offset > offset && lost.epoch <= asked.leader_epoch);
+        let lost_end = lost.map(|lost| lost.offset);
         // A damaged leader hands over if it can, and it knows the end of new damage a moment after it has met it.
         let (_, since_ms) = *self.repair.blocked.insert(match self.repair.blocked {
             Some((at, since_ms)) if at == offset => (at, since_ms),
@@ -128,8 +131,12 @@ impl<P, F: FetchWait> Partition<P, F> {
             let end = lost_end.or_else(|| Some(self.next_lost(offset)?.end)).filter(|_| !self.log.config().compact);
             return Ok(self.pass(end.map_or(0..i64::MAX, |end| offset..end)));
         }
-        let Some(end) = lost_end.filter(|_| has_lasted) else { return Ok(Follow::Wait) };
+        let Some(OffsetAndEpoch { offset: end, epoch }) = lost.filter(|_| has_lasted) else { return Ok(Follow::Wait) };
         // Without followers the leader would commit nothing ever again. A replica that has these offsets leads when it is back.
+        if self.log.latest_epoch().is_none_or(|latest| latest < epoch) {
+            // A leader that did not know the epoch would have a replica with these records cut them off.
+            self.log.assign_epoch_start_offset(epoch, offset).map_err(LogError::from)?;
+        }
         self.log.skip_lost(end, now)?;
         self.repair.passed.add(offset..end);
         self.repair.is_end_confirmed = true;

@@ -82,8 +82,8 @@ impl Replica {
         let asked = self.partition.fetch_position().ok_or("it follows nobody")?;
         let log = leader.partition.view().log;
         let lost = log.lost.first_from(asked.fetch_offset);
-        let follow = match lost.clone().filter(|lost| lost.contains(&asked.fetch_offset)) {
-            Some(lost) => self.partition.on_leader_damaged(&asked, Some(lost.end), now)?,
+        let follow = match log.lost_from(asked.fetch_offset) {
+            Some(lost) => self.partition.on_leader_damaged(&asked, Some(lost), now)?,
             None => {
                 let plan = log.read(asked.fetch_offset, bytes_max, lost.map_or(END, |lost| lost.start), true);
                 let records = plan.and_then(|plan| plan.read_all().map_err(ReadError::from))?;

@@ -405,12 +405,7 @@ fn failed(
     if error == KafkaError::CorruptMessage && params.replica_id >= 0 {
         // Kafka's followers ignore the field in an error. Ottla's learn from it where the log goes on.
         let replica = partition.topic.as_ref().and_then(|t| context.node().find_replica(t, partition.partition).ok());
-        // The offset may also lie in a gap before the loss.
-        if let Some(Err(ReadError::Lost { offsets, .. })) =
-            replica.map(|it| it.view().log.try_read(offset, 1, i64::MAX, true))
-        {
-            out.log_start_offset = offsets.end;
-        }
+        out.diverging_epoch = replica.and_then(|it| it.view().log.lost_from(offset)).map(|it| (it.epoch, it.offset));
     }
     if error == KafkaError::NotLeaderOrFollower && params.replica_id < 0 {
         context.node().sends_on();
