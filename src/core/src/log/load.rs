@@ -496,7 +496,7 @@ impl Loader<'_> {
 
     fn load_epochs(&self, exists: bool, segments: &[Arc<Segment>]) -> Result<(EpochCache, bool), LogError> {
         // The others are checked batch by batch, and tell theirs then: a header may be there in part only.
-        let flushed = segments.get(..self.first_unflushed(segments)).unwrap_or(segments);
+        let flushed_end = segments.get(self.first_unflushed(segments)).map_or(i64::MAX, |first| first.base_offset);
         if exists {
             let path = self.files.path(LEADER_EPOCH_CHECKPOINT);
             let bytes = self.files.storage.read(&path).map_err(|e| StorageError::new(&path, e))?;
@@ -508,7 +508,7 @@ impl Loader<'_> {
                 if first <= start {
                     return Ok((cache, false));
                 }
-                let mut whole = epochs_of_batches(flushed, first);
+                let mut whole = epochs_of_batches(segments, first.min(flushed_end));
                 for entry in cache.entries() {
                     whole.assign(entry.epoch, entry.start_offset);
                 }
@@ -517,7 +517,7 @@ impl Loader<'_> {
             }
         }
         // Missing, empty or damaged: the batches know.
-        let cache = epochs_of_batches(flushed, i64::MAX);
+        let cache = epochs_of_batches(segments, flushed_end);
         let changed = !cache.entries().is_empty();
         Ok((cache, changed))
     }

@@ -154,17 +154,25 @@ fn first_transactional_batch(
 /// The epochs that batches below `end` carry. Stops where the log cannot be read: recovery will find out.
 pub(super) fn epochs_of_batches(segments: &[Arc<Segment>], end: i64) -> EpochCache {
     let mut cache = EpochCache::default();
+    // If the batch before has begun an epoch: its offset, and the epochs from the previous one up to its own.
+    let mut begun: Option<(i64, Range<i32>)> = None;
     for segment in segments {
         if segment.is_legacy() {
             continue;
         }
         let Ok(mut scan) = segment.scan(0, segment.size()) else { break };
         while let Ok(Some(batch)) = scan.next_whole() {
-            if batch.header.base_offset >= end {
+            let (offset, epoch) = (batch.header.base_offset, batch.header.partition_leader_epoch);
+            // Epochs do not go back, so one that is above that of the next batch is damaged. It would hide all later ones.
+            if let Some((start, _)) = begun.take().filter(|(_, skipped)| skipped.contains(&epoch)) {
+                cache.truncate_from_end(start);
+            }
+            if offset >= end {
                 return cache;
             }
-            if cache.latest_epoch().is_none_or(|latest| batch.header.partition_leader_epoch > latest) {
-                cache.assign(batch.header.partition_leader_epoch, batch.header.base_offset);
+            let latest = cache.latest_epoch();
+            if latest.is_none_or(|latest| epoch > latest) && cache.assign(epoch, offset) {
+                begun = Some((offset, latest.unwrap_or(0)..epoch));
             }
         }
     }
