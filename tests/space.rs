@@ -254,7 +254,13 @@ fn followers_without_space_keep_internal_topics_in_sync_and_delete_what_their_le
     ];
     for remedy in remedies {
         let are_short = || followers.iter().all(|it| it.volume.usable() < MARGIN + MIB / 2);
-        wait_for("a refusal", || produce_large(client, "t") == NOT_ENOUGH_REPLICAS && are_short());
+        wait_for("a refusal", || {
+            // Batches that pile up behind an uncommitted one would be fetched at once, and could not be deleted.
+            let log = &first.node().unwrap().node().find_replica("t", 0).unwrap().view().log;
+            (log.high_watermark == log.log_end_offset || isr_size(client) < 2)
+                && produce_large(client, "t") == NOT_ENOUGH_REPLICAS
+                && are_short()
+        });
         wait_for("an internal write", || produce(client, "__remote_log_metadata", batch(&["v"])).error_code == 0);
         assert!(followers.iter().all(|it| it.volume.usable() > MARGIN - MIB / 2));
         remedy(client);

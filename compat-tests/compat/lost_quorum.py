@@ -14,11 +14,8 @@ from .recipes import BLOCKS, HOSTS, VOTERS, Machine, roles, write
 from .scripts import PATIENCE, STARTED, eventually
 
 FIXED_LIST = "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093"
-# The survivor is fenced sooner, and no node gives up while it waits for a quorum.
-TIMING = (
-    "printf '%s\\n' broker.session.timeout.ms=3000 broker.heartbeat.interval.ms=500"
-    " initial.broker.registration.timeout.ms=600000 >>server.properties"
-)
+# No node gives up while it waits for a quorum.
+TIMING = "echo initial.broker.registration.timeout.ms=600000 >>server.properties"
 CHECKSUMS = "find /var/lib/ottla -type f -exec cksum {} + | sort"
 
 

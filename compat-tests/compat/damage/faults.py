@@ -76,7 +76,10 @@ def raised_in_last_segment(field: struct.Struct, start: int, batch_index: int, b
     def fault(replica: Path, _: Random) -> str:
         segment = segments.files(replica)[-1]
         content = bytearray(segment.read_bytes())
-        position = list(segments.spans(bytes(content)))[batch_index].start + start
+        spans = list(segments.spans(bytes(content)))
+        if batch_index == 0 and len(spans) == 1:
+            return "left alone: no later batch could show the fault"
+        position = spans[batch_index].start + start
         field.pack_into(content, position, field.unpack_from(content, position)[0] + by)
         segment.write_bytes(content)
         return f"added {by} at byte {position} of {segment.name}"

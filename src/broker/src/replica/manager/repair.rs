@@ -5,6 +5,7 @@
 use super::ReplicaManager;
 use crate::replica::Replica;
 use ottla_core::log::LogError;
+use ottla_core::log_dirs::space::may_use_margin;
 use ottla_core::partition::FetchPosition;
 use std::sync::Arc;
 
@@ -24,7 +25,9 @@ impl ReplicaManager {
             return Ok(());
         };
         let needed = replacement.bytes_max();
-        if !self.directories.space(self.directories.index_of(replica.directory())).admits_copy(needed) {
+        let space = self.directories.space(self.directories.index_of(replica.directory()));
+        let leaves_half = || space.measure().is_none_or(|space| space.usable_bytes / 2 >= needed);
+        if !(space.admits_copy(needed) || may_use_margin(&replica.topic) && leaves_half()) {
             return Err(LogError::Refused(format!("the new segments need up to {needed} bytes of free disk space")));
         }
         replacement.write()?;
