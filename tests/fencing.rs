@@ -7,6 +7,7 @@ use ottla_protocol::generated::offset_commit_request::{
 use ottla_protocol::generated::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
+use ottla_protocol::messages::MetadataRequest;
 use std::time::{Duration, Instant};
 
 fn commit(topic: &str, group: &str, offset: i64) -> OffsetCommitRequest {
@@ -63,6 +64,8 @@ fn nothing_acknowledged_is_lost_while_leaderships_come_and_go() {
             (14..=16, _) => {}
             other => panic!("{other:?}"),
         }
+        let brokers = client.call(&MetadataRequest::default().with_topics(Some(Vec::new())), 12).brokers;
+        assert_eq!(brokers.len(), 1, "a client that is told of no broker may never come back");
         std::thread::sleep(Duration::from_millis(1));
     }
     assert!(refused[0] > 0 && refused[1] > 0, "it was never fenced: {refused:?}");

@@ -33,15 +33,7 @@ PAUSE_SECONDS = 0.1
 PATIENCE_SECONDS = 180
 SEARCHES = 8
 SETTINGS = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 500, "log_level": 3}
-WRITING = {
-    **SETTINGS,
-    "enable.idempotence": True,
-    "acks": "all",
-    "batch.size": 100_000,
-    "retry.backoff.ms": 20,
-    # At each restart of a single node librdkafka would forget its coordinator, which no case is about.
-    "metadata.recovery.strategy": "none",
-}
+WRITING = {**SETTINGS, "enable.idempotence": True, "acks": "all", "batch.size": 100_000, "retry.backoff.ms": 20}
 READING = {
     **SETTINGS,
     "group.id": "-",

@@ -203,6 +203,21 @@ fn a_start_finds_a_missing_or_short_segment_and_remembers_it_until_it_is_back() 
 }
 
 #[test]
+fn a_sole_replica_goes_on_without_its_oldest_and_its_renamed_segments_only() {
+    let mut world = World::filled(plain()).restart(true, |disk| {
+        [0, 30].into_iter().for_each(|base| remove(disk, base, &[".log"]));
+        disk.rename(&path(20, ".log"), &path(20, ".log.bak")).unwrap();
+        cut(disk, 10, 0);
+    });
+    world.log.accept_removed_segments().unwrap();
+    // The offsets up to the next segment count as those of the renamed one.
+    assert_eq!((world.log.log_start_offset(), world.log.lost().to_string().as_str()), (10, "10 to 19"));
+    let mut world = World::filled(plain()).restart(true, |disk| remove(disk, 20, &[".log"]));
+    world.log.accept_removed_segments().unwrap();
+    assert_eq!(world.log.lost().to_string(), "20 to 29");
+}
+
+#[test]
 fn without_a_manifest_the_indexes_tell_of_a_loss() {
     let mut whole = World::filled(compacted());
     let size = whole.batch_size();

@@ -10,8 +10,8 @@
 use super::check::indexed_behind;
 use super::error::{LogError, ReadError, log_error_of_read};
 use super::files::{
-    DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
-    offset_of_name, remove_if_exists,
+    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX,
+    file_name, offset_of_name, remove_if_exists,
 };
 use super::load::Loader;
 use super::lost::LostOffsets;
@@ -167,6 +167,39 @@ impl Log {
                 let removed = remove_if_exists(&*self.files.storage, &self.files.path(&name));
                 removed.map_err(|e| self.files.error(&name, e))?;
             }
+        }
+        Ok(())
+    }
+
+    /// Gives up the segments that an operator has taken from a sole replica, as Kafka does: the oldest ones, and one that
+    /// is still there under a longer name, such as `….log.bak`. No repair could bring them back.
+    pub fn accept_removed_segments(&mut self) -> Result<(), LogError> {
+        if self.lost().is_empty() {
+            return Ok(());
+        }
+        let before = self.lost().clone();
+        let first_base = self.segments.first().map_or(0, |first| first.base_offset);
+        if self.config.tiering.is_none() && self.log_start_offset < first_base {
+            self.set_high_watermark(self.high_watermark.max(first_base));
+            self.increment_log_start_offset(first_base)?;
+        }
+        let entries = self.files.storage.read_dir(&self.dir()).map_err(|e| self.files.error("", e))?;
+        for (base, name) in entries.iter().filter_map(|entry| Some((offset_of_name(&entry.name)?, &entry.name))) {
+            let is_renamed = name
+                .strip_prefix(&file_name(base, LOG_SUFFIX))
+                .is_some_and(|suffix| !["", CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX].contains(&suffix));
+            let next = self.segments.iter().map(|segment| segment.base_offset).find(|next| *next >= base);
+            if let Some(next) = next.filter(|_| is_renamed) {
+                self.forget_lost(base..next);
+            }
+        }
+        let mut given_up = before;
+        self.lost().ranges().iter().for_each(|lost| given_up.remove(lost.clone()));
+        if !given_up.is_empty() {
+            tracing::warn!(
+                "[UnifiedLog partition={}] Going on without offsets {given_up}: their segments were removed",
+                self.label
+            );
         }
         Ok(())
     }

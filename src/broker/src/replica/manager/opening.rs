@@ -174,6 +174,10 @@ impl ReplicaManager {
             ..OpenParams::default()
         };
         let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
-        known.open(Arc::clone(&self.storage), &dir, change.topic_id, config, params, self.clock.now())
+        let mut log = known.open(Arc::clone(&self.storage), &dir, change.topic_id, config, params, self.clock.now())?;
+        if change.partition.replicas.len() == 1 {
+            log.accept_removed_segments()?;
+        }
+        Ok(log)
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! Behaviour
 //! - The controller id is any broker that is alive, as in KRaft: every broker forwards.
-//! - Brokers are those unfenced ones that have the listener that the request came in on.
+//! - Brokers are those unfenced ones that have the listener that the request came in on. If all are fenced, as when the
+//!   last one stops, this broker names itself (Kafka names none).
 //! - A missing topic is created when the client and `auto.create.topics.enable` allow it, and the answer waits until
 //!   it is there (Kafka answers 3 and lets the client retry, which takes longer).
 //! Versions
@@ -130,8 +131,11 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
     }
     response.topics.extend(denied);
 
+    // librdkafka forgets the brokers that a response does not name. Left with none, a transactional producer never returns.
+    let itself = image.broker(context.node().id).filter(|_| image.alive_brokers().next().is_none());
     response.brokers = image
         .alive_brokers()
+        .chain(itself)
         .filter_map(|broker| {
             let endpoint = broker.listeners.get(listener)?;
             let mut entry = MetadataResponseBroker::default();
