@@ -197,7 +197,7 @@ impl Loader<'_> {
         let log_end = self.params.clean_shutdown.then_some(self.params.recovery_point);
         let mut walk = Walk::new(segment, next_segment.or(log_end))?;
         let mut last_index_entry = 0;
-        let (mut overlap, mut is_damaged) = (false, false);
+        let (mut overlap, mut is_damaged, mut is_doubted) = (false, false, false);
         let path = self.files.path(&segment.log_name());
         let next_epoch = |walk: &mut Walk<'_>| match walk.reader.end_of_current() == Some(segment.size()) {
             true => Ok(following_epoch),
@@ -225,7 +225,9 @@ impl Loader<'_> {
                     let is_last = next_segment.is_none() && walk.reader.end_of_current() == Some(segment.size());
                     match walk.misplaced(&found)? {
                         Some(reason) => Err(reason),
-                        None if is_last && self.doubts_last_batch(header, next_offset) => {
+                        // Damage right before the last batch accounts for its gap.
+                        None if is_last && !is_damaged && self.doubts_last_batch(header, next_offset) => {
+                            is_doubted = true;
                             Err(format!("offset {} where {next_offset} was expected", header.base_offset))
                         }
                         // A damaged epoch would make this log the best of its partition, although all behind it is cut.
@@ -337,7 +339,7 @@ impl Loader<'_> {
         }
         let size = segment.size();
         if (cut || overlap) && valid < size {
-            if overlap || walk.next_whole(valid)?.is_some() {
+            if overlap || is_doubted || walk.next_whole(valid)?.is_some() {
                 copy_aside(&self.files, walk.file.as_ref(), valid, size, next_offset)?;
             }
             walk.file.set_len(valid).map_err(|e| segment.error(e))?;
