@@ -6,8 +6,8 @@ use super::node::{self, LOG_DIR, OTHER_ID, Wait};
 use super::world::{Tp, World};
 use super::{Run, Stop, ensure};
 use bytes::{Bytes, BytesMut};
-use ottla_base::storage::Storage;
-use ottla_core::log::{Log, LogError, OpenParams};
+use ottla_base::storage::{OpenMode, Storage};
+use ottla_core::log::{EpochCache, Log, LogError, OpenParams};
 use ottla_core::partition::{FollowerFetch, ReadBound};
 use ottla_record::batch::BatchBuilder;
 use std::path::Path;
@@ -442,6 +442,20 @@ impl World {
         let of = |name| read(name).get(tp).copied().unwrap_or(0);
         let topic = &self.topics[tp];
         let clean = self.rng.one_in(2);
+        let checkpoint = node::dir_of(tp).join("leader-epoch-checkpoint");
+        if clean {
+            // The copy is of a running node. A clean stop would have written the newest leader epochs.
+            let text = String::from_utf8_lossy(&fork.read(&checkpoint).unwrap_or_default()).into_owned();
+            let mut epochs = EpochCache::parse(&text).unwrap_or_default();
+            for batch in topic.model.readable() {
+                if batch.epoch > epochs.latest_epoch().unwrap_or(-1) {
+                    epochs.assign(batch.epoch, batch.base);
+                }
+            }
+            let file = fork.open(&checkpoint, OpenMode::Create)?;
+            file.set_len(0)?;
+            file.write_all_at(epochs.encode().as_bytes(), 0)?;
+        }
         let falls_back = self.bug == Some(Bug::OpenedAsAfterCrash);
         let params = OpenParams {
             clean_shutdown: clean && !falls_back,

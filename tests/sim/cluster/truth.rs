@@ -95,6 +95,8 @@ struct Losses {
     is_torn: bool,
     /// Some replica has everything, so none of this is an excuse (`damage`).
     has_whole_copy: bool,
+    /// The last leader epoch with records, and the end, of each running replica's log.
+    logs: BTreeMap<i32, (Option<i32>, i64)>,
 }
 
 /// Who has registered anew since it lost its log of a partition, and has not copied it.
@@ -198,7 +200,8 @@ impl Committed {
             self.elected.insert(after.leader_epoch, after.leader);
             self.since = now;
         }
-        let Losses { restarted, without_log, made_anew, are_allowed, are_avoided, is_torn, has_whole_copy } = losses;
+        let Losses { restarted, without_log, made_anew, are_allowed, are_avoided, is_torn, has_whole_copy, logs } =
+            losses;
         if *has_whole_copy {
             return Ok(false);
         }
@@ -234,8 +237,10 @@ impl Committed {
             );
             // Who is being added may have copied only some of it.
             let has_log = |id: &&i32| !without_log.contains(id) && !after.adding_replicas.contains(id);
-            let better =
-                after.replicas.iter().find(has_log).filter(|_| is_elected && without_log.contains(&after.leader));
+            // Who has lost its log may have copied as much since as the others have.
+            let has_more = |id: &&i32| logs.get(id).zip(logs.get(&after.leader)).is_none_or(|(other, own)| other > own);
+            let better = after.replicas.iter().filter(has_log).find(has_more);
+            let better = better.filter(|_| is_elected && without_log.contains(&after.leader));
             // Once those who were in sync last have lost their logs, whoever is in service first leads: nobody compares what the others have.
             let last: BTreeSet<i32> = were.iter().chain(&before.last_known_elr).copied().collect();
             if !last.is_empty() && last.iter().all(|id| without_log.contains(id) || made_anew.contains(id)) {
@@ -427,6 +432,7 @@ impl World {
             let (Some(topic), Some(after)) = (image.topic_by_id(key.0), image.partition(key.0, key.1)) else {
                 continue;
             };
+            let logs = after.replicas.iter().filter_map(|id| Some((*id, self.last_of(*id, *key)?))).collect();
             let Some(known) = self.truth.partitions.get_mut(key) else {
                 let new = Committed::new(topic.name.to_string(), self.is_compacted(&topic.name), after.clone(), now);
                 self.truth.partitions.insert(*key, new);
@@ -445,6 +451,7 @@ impl World {
                 made_anew: self.machines.iter().filter(|m| m.anew.contains(key)).map(|m| m.id).collect(),
                 are_allowed: TOPICS.iter().any(|known| known.name == &*topic.name && known.may_be_unclean),
                 has_whole_copy: self.load == Load::Damage,
+                logs,
                 are_avoided: image.is_elr_enabled(),
                 is_torn: self
                     .machines
@@ -579,6 +586,12 @@ impl World {
         let life = self.truth.image().broker(id).map(|broker| broker.epoch);
         let replica = process.replicas.get(&key).filter(|_| life == Some(process.epoch))?;
         Some(replica.partition.log().log_end_offset())
+    }
+
+    /// The leader epoch of the last record that a running broker has of a partition, and where its log ends.
+    fn last_of(&self, id: i32, key: Key) -> Option<(Option<i32>, i64)> {
+        let log = self.machines[id as usize - 1].process.as_ref()?.replicas.get(&key)?.partition.log();
+        Some((log.epochs().epoch_for_offset(log.log_end_offset() - 1), log.log_end_offset()))
     }
 
     /// Whoever joins the in-sync replicas of a leader has everything that was ever committed.
