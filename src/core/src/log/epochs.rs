@@ -85,6 +85,16 @@ impl EpochCache {
         true
     }
 
+    /// Adds epochs that begin amid the known ones.
+    pub(super) fn merge(&mut self, others: &[EpochEntry]) {
+        let mut all = std::mem::take(&mut self.entries);
+        all.extend(others);
+        all.sort_by_key(|entry| entry.start_offset);
+        for entry in all {
+            self.assign(entry.epoch, entry.start_offset);
+        }
+    }
+
     /// All entries in order.
     pub fn entries(&self) -> &[EpochEntry] {
         &self.entries
@@ -155,6 +165,13 @@ impl EpochCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn merged_epochs_keep_the_later_ones() {
+        let mut known = cache(&[(2, 0), (4, 30), (7, 50)]);
+        known.merge(cache(&[(3, 10), (4, 15)]).entries());
+        assert_eq!(known.entries(), cache(&[(2, 0), (3, 10), (4, 15), (7, 50)]).entries());
+    }
 
     fn cache(entries: &[(i32, i64)]) -> EpochCache {
         let mut cache = EpochCache::default();

@@ -218,6 +218,17 @@ fn a_sole_replica_goes_on_without_its_oldest_and_its_renamed_segments_only() {
 }
 
 #[test]
+fn a_sole_replica_that_is_compacted_gives_up_its_oldest_segment_only_if_that_is_renamed() {
+    let mut whole = World::filled(compacted());
+    let mut world = whole.restart(true, |disk| remove(disk, 0, &[".log"]));
+    world.log.accept_removed_segments().unwrap();
+    assert_eq!((world.log.log_start_offset(), world.log.lost().to_string().as_str()), (0, "0 to 9"));
+    let mut world = whole.restart(true, |disk| disk.rename(&path(0, ".log"), &path(0, ".log.bak")).unwrap());
+    world.log.accept_removed_segments().unwrap();
+    assert_eq!((world.log.log_start_offset(), world.log.lost().is_empty()), (10, true));
+}
+
+#[test]
 fn without_a_manifest_the_indexes_tell_of_a_loss() {
     let mut whole = World::filled(compacted());
     let size = whole.batch_size();

@@ -174,15 +174,11 @@ impl Log {
     /// Gives up the segments that an operator has taken from a sole replica, as Kafka does: the oldest ones, and one that
     /// is still there under a longer name, such as `….log.bak`. No repair could bring them back.
     pub fn accept_removed_segments(&mut self) -> Result<(), LogError> {
-        if self.lost().is_empty() {
+        // Remote storage may have what a tiered log lacks.
+        if self.lost().is_empty() || self.config.tiering.is_some() {
             return Ok(());
         }
         let before = self.lost().clone();
-        let first_base = self.segments.first().map_or(0, |first| first.base_offset);
-        if self.config.tiering.is_none() && self.log_start_offset < first_base {
-            self.set_high_watermark(self.high_watermark.max(first_base));
-            self.increment_log_start_offset(first_base)?;
-        }
         let entries = self.files.storage.read_dir(&self.dir()).map_err(|e| self.files.error("", e))?;
         for (base, name) in entries.iter().filter_map(|entry| Some((offset_of_name(&entry.name)?, &entry.name))) {
             let is_renamed = name
@@ -192,6 +188,13 @@ impl Log {
             if let Some(next) = next.filter(|_| is_renamed) {
                 self.forget_lost(base..next);
             }
+        }
+        let first_base = self.segments.first().map_or(0, |first| first.base_offset);
+        // The oldest segment of a compacted log has live keys, so only renaming gives it up.
+        let has_live_keys = self.config.compact && self.lost().overlaps(0..first_base);
+        if self.log_start_offset < first_base && !has_live_keys {
+            self.set_high_watermark(self.high_watermark.max(first_base));
+            self.increment_log_start_offset(first_base)?;
         }
         let mut given_up = before;
         self.lost().ranges().iter().for_each(|lost| given_up.remove(lost.clone()));

@@ -8,6 +8,7 @@
 //! - A compacted log keeps none of its own batches: the patch has all of it.
 //! - Offsets that stay lost lie between new segments. Where the other replica has no records either, the gap lies within one.
 
+use super::epochs::EpochEntry;
 use super::error::{AppendError, LogError, StorageError};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, SWAP_SUFFIX,
@@ -76,8 +77,8 @@ pub struct Patch {
     /// The offsets of which the other replica has sent all that it has.
     fetched: LostOffsets,
     has_transactions: bool,
-    /// The log has another leader epoch on record for some of the batches.
-    has_other_epochs: bool,
+    /// The leader epochs of batches for which the log has another one on record.
+    other_epochs: Vec<EpochEntry>,
 }
 
 impl Patch {
@@ -123,7 +124,7 @@ impl Log {
             next_offset: first_offset,
             fetched: LostOffsets::default(),
             has_transactions: false,
-            has_other_epochs: false,
+            other_epochs: Vec::new(),
         })
     }
 
@@ -167,7 +168,11 @@ impl Log {
             next_offset = header.next_offset();
             patch.has_transactions |= header.is_transactional();
             let on_record = self.epochs.epoch_for_offset(header.last_offset());
-            patch.has_other_epochs |= !header.is_legacy() && on_record != Some(header.partition_leader_epoch);
+            let epoch = header.partition_leader_epoch;
+            let is_known = on_record == Some(epoch) || patch.other_epochs.last().is_some_and(|it| it.epoch == epoch);
+            if !header.is_legacy() && !is_known {
+                patch.other_epochs.push(EpochEntry { epoch, start_offset: header.base_offset });
+            }
         }
         patch.scratch.append(patch.file.as_ref(), bytes.get(..size).unwrap_or(&[]))?;
         patch.fetched.add(patch.next_offset..next_offset);
@@ -243,9 +248,14 @@ impl Log {
         self.generation += 1;
         let old_end = replacement.old_end;
         let open_before = self.open_transactions_at(old_end);
-        // The epochs of offsets that stay lost are in no batch.
-        if replacement.patch.has_other_epochs && replacement.lost.is_empty() {
-            self.remove_file(LEADER_EPOCH_CHECKPOINT)?;
+        match replacement.patch.other_epochs.as_slice() {
+            [] => {}
+            _ if replacement.lost.is_empty() => self.remove_file(LEADER_EPOCH_CHECKPOINT)?,
+            // The epochs of offsets that stay lost are in no batch, so the checkpoint cannot be rebuilt.
+            other => {
+                Arc::make_mut(&mut self.epochs).merge(other);
+                self.write_epochs()?;
+            }
         }
         let removed = self.producers.remove_snapshots(&self.files, first_base + 1..=old_end);
         removed.map_err(|e| self.files.error("producer snapshot", e))?;
