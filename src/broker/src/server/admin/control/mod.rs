@@ -136,7 +136,16 @@ impl Control {
             Step::Skip { ms } => {
                 let _alone = self.skipping.lock().await;
                 controls.has_forgotten_clients.store(true, Ordering::Relaxed);
-                clock::skip(node, ms).await?;
+                // A heartbeat or a join between two steps of the clock would keep a session or a group alive.
+                let holds = !controls.is_held();
+                if holds {
+                    controls.hold(reset::HOLD_TIME_MAX);
+                }
+                let skipped = clock::skip(node, ms).await;
+                if holds {
+                    controls.release();
+                }
+                skipped?;
             }
             Step::CleanLogs => clock::clean_logs(node).await?,
             Step::Hold => controls.hold(reset::HOLD_TIME_MAX),
