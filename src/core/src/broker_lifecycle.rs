@@ -81,7 +81,7 @@ pub struct Directories {
     pub offline: Vec<Uuid>,
     /// They take no appends until there is room.
     pub full: Vec<Uuid>,
-    /// They take no records of users' topics until there is room.
+    /// Log directories that take no records of users' topics until there is room.
     pub short: Vec<Uuid>,
     /// They take no new partitions.
     pub cordoned: Vec<Uuid>,

@@ -59,7 +59,7 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
-/// It blocks, for the owner of a partition may be waiting for its disk.
+/// This node's followers, by leader. The call blocks, for the owner of a partition may be waiting for its disk.
 fn followers_by_leader(node: &Node) -> BTreeMap<i32, Vec<Arc<Replica>>> {
     let mut followers: BTreeMap<i32, Vec<Arc<Replica>>> = BTreeMap::new();
     for replica in node.replicas.all() {

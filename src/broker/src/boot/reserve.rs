@@ -31,7 +31,7 @@ pub(super) struct Reserve {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// It is as large as it can be on this file system.
+    /// The reserve is as large as it can be on this file system.
     Whole,
     /// The disk had too little space for it.
     Partial,

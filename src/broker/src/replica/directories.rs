@@ -37,7 +37,7 @@ const RETURNS: u8 = 2;
 #[derive(Debug)]
 pub struct Directories {
     dirs: Vec<LogDir>,
-    /// Of each directory: which appends are refused. Shared with the partitions that lie in it.
+    /// Which appends each log directory refuses. Shared with the partitions that lie in it.
     spaces: Vec<Arc<DirSpace>>,
     state: Mutex<LogDirs>,
     /// Of each directory: it gets no new partitions (`cordoned.log.dirs`, KIP-1066).
@@ -46,7 +46,7 @@ pub struct Directories {
     /// As in `state`, for requests, which take no lock.
     metadata_waits: AtomicBool,
     is_metadata_blocked: AtomicBool,
-    /// Of each directory: [`ANSWERS`], [`HANGS`] or [`RETURNS`].
+    /// The state of each log directory's disk: [`ANSWERS`], [`HANGS`] or [`RETURNS`].
     hung: Vec<AtomicU8>,
     /// Counts changes of any directory's state.
     changes: watch::Sender<u64>,

@@ -24,9 +24,9 @@ const PIECE_BYTES: usize = 256 << 10;
 /// What a walk does at something that looks wrong.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Doubt {
-    /// It gives up. It may have begun at a wrong index entry, or have believed a wrong offset.
+    /// The walk gives up. It may have begun at a wrong index entry, or have believed a wrong offset.
     GiveUp,
-    /// It finds out which bytes are damaged. It must begin at a place that is known to be right.
+    /// The walk finds out which bytes are damaged. It must begin at a place that is known to be right.
     Resolve,
 }
 

@@ -174,7 +174,7 @@ fn damage_beside_damage_costs_the_batches_that_it_is_in() {
     assert!(lost.is_empty(), "{lost:#?}");
 }
 
-/// It lies outside the CRC, so only the batches around it tell.
+/// A batch's leader epoch lies outside the CRC, so only the batches around it tell.
 #[test]
 fn a_damaged_leader_epoch_costs_only_its_batch() {
     let (disk, batches) = closed_log();
