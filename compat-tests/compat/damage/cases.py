@@ -74,6 +74,18 @@ ROUNDS = {
         *starts(3),
         step("read"),
     ],
+    "bits that flip under a running leader do not reach a new replica": [
+        step("stop", 2),
+        *starts(2),
+        step("await_check", 2),
+        step("rejoin"),
+        step("prefer"),
+        step("stop", 3),
+        step("replace_disk", 3),
+        step("damage", 2, NUMBERED[1], "bit in a base offset"),
+        step("damage", 2, f"{LEDGER}-0", "bit in a payload"),
+        *starts(3),
+    ],
 }
 
 

@@ -25,6 +25,7 @@ from .plan import Step
 
 OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_state", "__remote_log_metadata"
 DAMAGED = "ottla_damaged_replicas"
+CHECKED = "ottla_log_checked_bytes_total"
 SEGMENT_BYTES = "internal.segment.bytes"
 SETTINGS = {
     "auto.create.topics.enable": "false",
@@ -126,6 +127,12 @@ class Stage:
 
     def rejoin(self) -> None:
         until(self.out_of_sync)
+
+    def await_check(self, id: int) -> None:
+        """The background pass of a node that has just started has read its logs."""
+        uncompacted = [name for name in self.partitions if name.startswith((NUMBERS, LEDGER))]
+        size = sum(path.stat().st_size for name in uncompacted for path in segments.files(self.replica(id, name)))
+        until(lambda: (self.metric(id, CHECKED) or 0) < size and f"node {id} has not checked {size} bytes")
 
     def prefer(self) -> None:
         """The election may fail: a preferred leader can be down or out of sync."""

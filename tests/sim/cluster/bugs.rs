@@ -99,7 +99,7 @@ pub enum Bug {
     /// A start takes the lost end of a segment for a hole that compaction has made.
     LossTakenForCompaction,
 
-    /// A follower asks again at once for records that it cannot append.
+    /// A follower asks again at once after an answer that has not moved it.
     RetriesAtOnce,
     /// Brokers report no logs, so the last replica that was in sync leads, however short its log.
     LogsUnreported,
@@ -113,6 +113,8 @@ pub enum Bug {
     DamagedLeaderStays,
     /// A follower cuts off committed records on its leader's word.
     FollowerGivesWay,
+    /// A leader sends bytes again without a check, although a follower has refused them.
+    ResentUnchecked,
 }
 
 impl Bug {
@@ -172,7 +174,7 @@ impl Bug {
     ];
 
     /// The same, with seeds of damage.
-    pub const OF_DAMAGE: [(Bug, u64); 7] = [
+    pub const OF_DAMAGE: [(Bug, u64); 8] = [
         (Bug::RetriesAtOnce, 219),
         (Bug::LogsUnreported, 0),
         (Bug::ShortLogUntold, 1),
@@ -180,6 +182,7 @@ impl Bug {
         (Bug::FollowerExpires, 2),
         (Bug::DamagedLeaderStays, 6),
         (Bug::FollowerGivesWay, 8),
+        (Bug::ResentUnchecked, 1563),
     ];
 
     /// By its name, as `scripts/sim --bug` takes it.

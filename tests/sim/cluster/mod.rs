@@ -174,10 +174,15 @@ const EVERYTHING: &[&str] = &[
 
 fn run(load: Load, seed: u64, bug: Option<Bug>) -> Outcome {
     let mut world = World::new(load, seed, bug);
+    let node_log = || tracing_subscriber::fmt().without_time().with_target(false).with_test_writer().finish();
+    let _logging = world.print.then(|| tracing::subscriber::set_default(node_log()));
     let failure = match catch_unwind(AssertUnwindSafe(|| world.run())) {
         Ok(result) => result.err(),
         Err(_) => Some("a panic".to_owned()),
     };
+    if world.print && failure.is_some() {
+        world.print_logs();
+    }
     let mut seen = world.seen();
     // The other seeds answer for the faults.
     seen.retain(|what, _| load == Load::Plain || !EVERYTHING.contains(what));

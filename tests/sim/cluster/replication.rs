@@ -405,13 +405,16 @@ impl World {
         let position = self.machine(id).replica(key).and_then(|replica| replica.partition.fetch_position());
         if let Some(obstacle) = Obstacle::after_news(&asked, position).filter(|_| !is_empty) {
             self.note(id, || format!("waits because of {obstacle}"));
-            self.check_pace(id, key)?;
-            if bug != Some(Bug::RetriesAtOnce) {
-                return self.leave_out(id, leader, key);
-            }
+            return self.wait_after_answer(id, leader, key);
         }
         self.process(id)?.fetchers.entry(leader).or_default().delays.forget(key);
         Ok(())
+    }
+
+    /// Leaves a replica out whose leader's answer has not moved it.
+    fn wait_after_answer(&mut self, id: i32, leader: i32, key: Key) -> Run {
+        self.check_pace(id, key)?;
+        if self.bug == Some(Bug::RetriesAtOnce) { Ok(()) } else { self.leave_out(id, leader, key) }
     }
 
     /// Lets a replica make something of what its leader says. `None` if the disk refuses that: it is left out for a while.
@@ -443,7 +446,7 @@ impl World {
     fn follow(&mut self, id: i32, key: Key, asked: &FetchPosition, follow: Follow) -> Run {
         let offset = match follow {
             Follow::On => return Ok(()),
-            Follow::Wait => return self.leave_out(id, asked.leader, key),
+            Follow::Wait => return self.wait_after_answer(id, asked.leader, key),
             Follow::Repair => return self.repair(id, key, asked),
             Follow::Truncate(offset) => offset,
         };
@@ -616,6 +619,7 @@ impl World {
         is_stuck: bool,
     ) -> Run<Result<(FetchedPartition, i64), KafkaError>> {
         let history = self.machine(id).histories.get(&key).copied();
+        let is_careless = self.bug == Some(Bug::ResentUnchecked);
         let process = self.process(id)?;
         let is_replica = process.image.partition(key.0, key.1).is_some_and(|p| p.replicas.contains(&request.broker));
         let Some(replica) = process.replicas.get_mut(&key) else { return Ok(Err(KafkaError::NotLeaderOrFollower)) };
@@ -633,7 +637,14 @@ impl World {
             Err(error) => return Ok(Err(error)),
         };
         if parts_at.is_none() {
-            match view.log.read(asked.fetch_offset, bytes_max, end, true) {
+            let read = || view.log.read(asked.fetch_offset, bytes_max, end, true);
+            let plan = read().and_then(|plan| {
+                match is_careless || view.log.may_send(request.broker, asked.fetch_offset, &plan) {
+                    true => Ok(plan),
+                    false => view.log.check_read(asked.fetch_offset, bytes_max, end, false).and_then(|_| read()),
+                }
+            });
+            match plan {
                 Ok(plan) => records = plan.read_all()?,
                 Err(ReadError::OutOfRange { .. }) => return Ok(Err(KafkaError::OffsetOutOfRange)),
                 Err(error) => {
@@ -665,8 +676,8 @@ impl World {
             Some(replica) => replica.partition.view(),
             None => return Ok(Err(KafkaError::NotLeaderOrFollower)),
         };
-        let fetched =
-            Fetched { records, high_watermark: view.log.high_watermark, log_start_offset, diverging: parts_at };
+        let high_watermark = view.high_watermark_for(parts_at.map_or(asked.fetch_offset, |_| i64::MAX));
+        let fetched = Fetched { records, high_watermark, log_start_offset, diverging: parts_at };
         Ok(Ok((FetchedPartition { fetched, history }, end)))
     }
 

@@ -529,7 +529,10 @@ impl World {
         let history = self.history_of(id, key);
         let is_harmed = self.damage.is_harmed(id, key);
         let World { machines, truth, now, whole_since, load, .. } = self;
-        let Machine { process: Some(process), disk, .. } = &mut machines[id as usize - 1] else { return Ok(()) };
+        let mut disks: Vec<_> =
+            machines.iter().filter(|_| is_harmed).map(|it| (it.id != id, it.disk.clone())).collect();
+        disks.sort_by_key(|(is_other, _)| *is_other);
+        let Machine { process: Some(process), .. } = &mut machines[id as usize - 1] else { return Ok(()) };
         let is_leaving = process.is_leaving();
         let Some(replica) = process.replicas.get_mut(&key) else { return Ok(()) };
         let view = replica.partition.view();
@@ -570,7 +573,7 @@ impl World {
         }
         let batches = match (is_harmed, view.is_leader) {
             (false, _) => read_batches(&view.log, replica.compared.max(start), mark, 1 << 20)?,
-            (true, true) => committed.news_on(disk, mark)?,
+            (true, true) => committed.news_on(disks.iter().map(|(_, disk)| disk), &view.log, mark)?,
             (true, false) => Vec::new(),
         };
         for batch in batches {

@@ -159,7 +159,7 @@ pub struct World {
     pub stalls: Stalls,
     seen: BTreeMap<&'static str, u64>,
     trace: u64,
-    print: bool,
+    pub print: bool,
 }
 
 impl World {

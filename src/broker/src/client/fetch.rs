@@ -194,7 +194,14 @@ mod tests {
     const LIMITS: Limits = Limits { wait_ms_max: 500, bytes_min: 1, bytes_max: 10, partition_bytes_max: 5 };
 
     fn at(fetch_offset: i64) -> FetchPosition {
-        FetchPosition { leader: 1, leader_epoch: 3, fetch_offset, last_fetched_epoch: Some(2), log_start_offset: 0 }
+        FetchPosition {
+            leader: 1,
+            leader_epoch: 3,
+            fetch_offset,
+            last_fetched_epoch: Some(2),
+            log_start_offset: 0,
+            is_confirming: false,
+        }
     }
 
     fn named(request: &FetchRequest) -> Vec<(u128, i32, i64)> {

@@ -32,6 +32,8 @@ struct Candidate {
     id: i32,
     lost: i64,
     end: LogEnd,
+    /// From where on its leader epoch is damaged.
+    unknown_from: Option<i64>,
     was_leader: bool,
 }
 
@@ -85,6 +87,11 @@ impl Candidates<'_> {
                 id: *id,
                 lost: report.lost,
                 end: without_impossible_epochs(end, self.leader_epoch),
+                unknown_from: end
+                    .epochs
+                    .last()
+                    .filter(|(epoch, _)| *epoch > self.leader_epoch)
+                    .map(|(_, start)| *start),
                 was_leader: self.last_known == [*id],
             }),
             _ => None,
@@ -112,6 +119,10 @@ impl Candidate {
     /// that where a leader has committed its predecessor's records without writing any, or where all records are deleted.
     fn outdoes(&self, other: &Candidate) -> bool {
         let common = common_end(&self.end, &other.end);
+        if self.unknown_from.is_some_and(|start| start <= common) && self.end.offset <= other.end.offset {
+            // The other may have the same records with their true epoch.
+            return false;
+        }
         // What the last leader holds is the partition's history, even if a damaged epoch makes another log look newer.
         if self.was_leader {
             self.end.uncommitted > common
@@ -209,5 +220,7 @@ mod tests {
     #[test]
     fn an_epoch_that_the_partition_never_had_counts_for_nothing() {
         assert_eq!(best(1, &[Some((&[(0, 0), (65_536, 90)], 100, 0, 0)), Some((&[(0, 0)], 3000, 0, 0))]), Some(2));
+        let damaged: Told = (&[(0, 0), (1025, 6)], 7, 7, 0);
+        assert_eq!(best(1, &[Some(damaged), Some((&[(0, 0), (1, 6)], 7, 6, 0))]), Some(2));
     }
 }

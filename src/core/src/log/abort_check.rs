@@ -11,7 +11,7 @@ use super::files::{TXN_INDEX_SUFFIX, file_name};
 use super::producers::EndTxnMarker;
 use super::segment::Segment;
 use super::txn_index::AbortedTxn;
-use super::{Log, LogSnapshot};
+use super::{Log, LogSnapshot, LostOffsets};
 use ottla_record::batch::{BatchHeader, RECORDS_OFFSET};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -60,6 +60,15 @@ impl LogSnapshot {
     /// Makes sure that the indexes are right for the old transactional batches among `offsets` that checks have met.
     pub(super) fn check_old_aborts(&self, offsets: Range<i64>) -> Result<(), ReadError> {
         self.unchecked_aborts(offsets).try_for_each(|(check, offsets)| self.check_aborts(&check, offsets).map(drop))
+    }
+
+    /// Has the indexes compared anew for the segments with `offsets`, before a read_committed reader gets any of them.
+    pub(super) fn doubt_aborts(&self, offsets: Range<i64>) {
+        for check in self.segment_checks(offsets) {
+            let mut checked = check.segment.checked();
+            checked.transactional = check.segment.base_offset..check.bound;
+            checked.aborts = LostOffsets::default();
+        }
     }
 
     /// What [`Self::check_old_aborts`] has to do.

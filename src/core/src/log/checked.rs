@@ -61,6 +61,8 @@ pub(super) struct Checked {
     pub aborts: LostOffsets,
     /// The index of aborted transactions was corrected in memory.
     pub has_corrected_aborts: bool,
+    /// Where a replay has stepped over damage that no check has looked at since.
+    pub stepped_over: Option<u64>,
     /// Entries that are to replace those of wrong indexes.
     pub rebuilt: Option<Box<IndexEntries>>,
 }

@@ -34,6 +34,7 @@ use super::abort_check::{self, Correction};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
 use super::flush::FlushRequest;
+use super::manifest::ListedSegment;
 use super::reader::{BatchReader, Next};
 use super::segment::{SCAN_BYTES, Segment};
 use super::{Log, LogConfig, LogEffect, LogSnapshot};
@@ -43,6 +44,7 @@ use ottla_base::storage::File;
 use ottla_record::batch::BatchHeader;
 use ottla_record::batch::record::records;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use thiserror::Error;
@@ -334,6 +336,7 @@ impl Log {
 
     /// Whoever cleans the log stops. What had not taken its place yet is gone when this returns.
     pub fn abort_cleaning(&mut self) {
+        self.manifest.iter_mut().for_each(|manifest| manifest.replacing = None);
         let Some(guard) = self.cleaning.upgrade() else { return };
         guard.aborted.store(true, Ordering::Release);
         if let Some(segment) = lock(&guard.pending).take() {
@@ -374,7 +377,7 @@ impl Log {
             }
             Ok(())
         });
-        let renamed = renamed.and_then(|()| self.unlist(0..0));
+        let renamed = renamed.and_then(|()| self.list_replacing(None));
         // Half a replacement: only a restart can tell what is there, and it completes it.
         self.offline |= renamed.is_err();
         renamed?;
@@ -466,8 +469,10 @@ impl Cleaning {
             // Nothing has been written yet.
             Stage::Write => Stage::Write,
             Stage::Written(new) => {
-                let last = self.groups.front().and_then(|group| group.last()).unwrap_or(&new);
-                log.unlist(new.base_offset..last.base_offset + 1)?;
+                let last_base = self.groups.front().and_then(|group| group.last()).unwrap_or(&new).base_offset;
+                let end = log.segments.iter().map(|it| it.base_offset).find(|base| *base > last_base);
+                let offsets = new.read_next_offset()?..end.unwrap_or(last_base);
+                log.list_replacing(Some(ListedSegment { base_offset: new.base_offset, size: new.size(), offsets }))?;
                 if let Err(error) = new.rename_files(SWAP_SUFFIX) {
                     // The next start would put a .swap file in the place of what the log holds by then.
                     log.offline |= new.remove_files().is_err();
@@ -738,6 +743,10 @@ struct Batches<'a> {
     reader: BatchReader,
     guard: Arc<Guard>,
     since_pace: usize,
+    /// The offsets that the next batch can have.
+    possible: Range<i64>,
+    /// The leader epoch of the batch before.
+    epoch: i32,
 }
 
 impl<'a> Batches<'a> {
@@ -754,7 +763,17 @@ impl<'a> Batches<'a> {
             start => segment.locate(start, size)?.map_or(size, |batch| batch.position),
         };
         let file = segment.log_file().map_err(|e| segment.error(e))?;
-        Ok(Batches { log, segment, reader: BatchReader::from(file, size, position), guard, since_pace: 0 })
+        let next_base = log.segments.get(log.segments.partition_point(|it| it.base_offset <= segment.base_offset));
+        let next_base = next_base.map(|next| next.base_offset);
+        Ok(Batches {
+            log,
+            segment,
+            reader: BatchReader::from(file, size, position),
+            guard,
+            since_pace: 0,
+            possible: segment.base_offset..next_base.unwrap_or(log.log_end_offset),
+            epoch: -1,
+        })
     }
 
     fn next(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<Option<(BatchHeader, &[u8])>, CleanError> {
@@ -767,17 +786,27 @@ impl<'a> Batches<'a> {
         }
         match self.reader.next().map_err(|e| self.segment.error(e))? {
             Next::End => Ok(None),
-            Next::Bad(reason) => {
-                let error = self.segment.corrupt(self.reader.position(), reason);
-                self.log.examine(&error);
-                self.log.refuse_lost(self.log.local_start_offset..self.log.log_end_offset)?;
-                Err(error.into())
-            }
+            Next::Bad(reason) => Err(self.examine(reason)?.into()),
             Next::Batch(found) => {
+                // With the batches around it gone, a damaged offset or leader epoch would look right.
+                let header = &found.header;
+                let is_in_place =
+                    header.base_offset >= self.possible.start && header.next_offset() <= self.possible.end;
+                if !is_in_place || (0..self.epoch).contains(&header.partition_leader_epoch) {
+                    self.examine(format!("offset {}", header.base_offset))?;
+                }
+                (self.possible.start, self.epoch) = (header.next_offset(), header.partition_leader_epoch);
                 self.since_pace += found.header.size_in_bytes();
                 Ok(Some((found.header, self.reader.batch())))
             }
         }
+    }
+
+    /// Looks for damage at the current batch, and fails if offsets are lost. Otherwise returns what was suspected.
+    fn examine(&self, reason: String) -> Result<ReadError, ReadError> {
+        let error = self.segment.corrupt(self.reader.position(), reason);
+        self.log.examine(&error);
+        self.log.refuse_lost(self.log.local_start_offset..self.log.log_end_offset).map(|()| error)
     }
 }
 

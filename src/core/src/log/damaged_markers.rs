@@ -16,10 +16,9 @@ use std::ops::Range;
 /// The size of every marker that still has records to decide on.
 const MARKER_BYTES: usize = 78;
 
-/// Whether a header, which may have a wrong bit, can be that of a transaction's marker.
+/// Whether a header, which may have a wrong bit or be zeroed behind its length, can be that of a transaction's marker.
 pub(super) fn may_be_marker(header: &BatchHeader) -> bool {
-    (header.is_control() && header.has_producer_id())
-        || (header.is_transactional() && header.size_in_bytes() == MARKER_BYTES)
+    (header.is_control() && header.has_producer_id()) || header.size_in_bytes() == MARKER_BYTES
 }
 
 /// Ends the transactions whose markers were among `offsets`, in whose place `segment` has damage at `positions`.

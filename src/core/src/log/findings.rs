@@ -7,10 +7,11 @@ use super::checked::{DamagedBytes, IndexEntries};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name};
 use super::manifest::ListedSegment;
+use super::resent::Sent;
 use super::segment::Segment;
-use super::{Log, LogSnapshot, LostOffsets};
-use std::sync::Arc;
+use super::{Log, LogSnapshot};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 /// What checks of a log have done, for the metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +32,7 @@ pub(super) struct Findings {
     bytes: AtomicU64,
     losses: AtomicU64,
     rebuilt_indexes: AtomicU64,
+    pub sent: Mutex<Sent>,
 }
 
 impl Findings {
@@ -108,6 +110,7 @@ impl Log {
         if self.offline || !files.findings.is_pending.swap(false, Ordering::SeqCst) {
             return Ok(());
         }
+        self.examine_stepped_over();
         let listed = match files.findings.lacks_files.swap(false, Ordering::SeqCst) {
             true => self.find_shrunk().and_then(|()| self.discard_unreadable_aborts()),
             false => Ok(()),
@@ -119,6 +122,15 @@ impl Log {
         }
         let segments = Arc::clone(&self.segments);
         segments.iter().try_for_each(|segment| self.write_corrected_indexes(segment)).and(listed)
+    }
+
+    fn examine_stepped_over(&mut self) {
+        for segment in Arc::clone(&self.segments).iter() {
+            let position = segment.checked().stepped_over.take();
+            if let Some(position) = position {
+                self.snapshot().examine(&segment.corrupt(position, "a replay has stepped over it".to_owned()));
+            }
+        }
     }
 
     /// Notes the offsets of all damage as lost. Returns how each segment with new damage would be if it were put back.
@@ -166,14 +178,10 @@ impl Log {
     /// read_committed reader, or the background pass, rebuilds them from the markers.
     fn discard_unreadable_aborts(&mut self) -> Result<(), StorageError> {
         let log = self.snapshot();
-        for (index, segment) in log.segments.iter().enumerate() {
+        for segment in log.segments.iter() {
             if segment.aborted().is_err_and(|error| error.damage() == Damage::Log) {
                 // Its transactions may have begun in any earlier segment.
-                for check in (0..=index).map(|earlier| log.segment_check(earlier)) {
-                    let mut checked = check.segment.checked();
-                    checked.transactional = check.segment.base_offset..check.bound;
-                    checked.aborts = LostOffsets::default();
-                }
+                log.doubt_aborts(0..segment.base_offset + 1);
                 segment.with_indexes(|indexes, files| indexes.txn.discard(files))?;
                 self.note_change(None);
             }

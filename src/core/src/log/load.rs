@@ -155,9 +155,11 @@ impl Log {
         } else {
             log.segments.iter().for_each(|segment| *segment.checked() = Checked::new(0));
         }
+        log.end_deleted_transactions(Log::lacks_a_batch)?;
         if params.clean_shutdown {
             log.check_newest_aborts()?;
         }
+        log.note_findings()?;
         // A node has more logs than it writes to.
         log.release_idle();
         log.check_after_change();
@@ -278,6 +280,7 @@ impl Loader<'_> {
             Some(last) => Some(self.end_of(&last, &mut segments)?),
             None => None,
         };
+        self.keep_epochs_of_damage(&before, &mut epochs);
         let start = self.params.log_start_offset;
         let log_end = log_end.filter(|end| {
             let reaches = *end >= start;

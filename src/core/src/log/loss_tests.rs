@@ -300,6 +300,44 @@ fn no_stop_during_compaction_retention_or_truncation_looks_like_a_loss() {
 }
 
 #[test]
+fn a_segment_that_is_lost_after_a_kill_during_compaction_is_missed() {
+    let mut whole = World::with_gaps();
+    for offset in [0, 1, 12, 13, 14, 15, 30] {
+        whole.put(&format!("key {offset:02}"));
+    }
+    whole.roll();
+    let mut cleaned = whole.restart(true, |_| {});
+    assert!(cleaned.compact());
+    let (live, _) = cleaned.consume(0);
+    for op in 0.. {
+        let mut world = whole.restart(true, |_| {});
+        world.disk.stop_at(world.disk.ops() + op);
+        world.compact();
+        let World { disk, log } = world;
+        let is_over = !disk.is_stopped();
+        drop(log);
+        disk.kill();
+        let names = disk.read_dir(Path::new(DIR)).unwrap().into_iter().filter(|it| it.len > 0).map(|it| it.name);
+        for name in names.filter(|name| name.ends_with(".log") || name.ends_with(".log.swap")) {
+            let disk = disk.fork();
+            disk.remove_file(&Path::new(DIR).join(&name)).unwrap();
+            remove(&disk, files::offset_of_name(&name).unwrap(), &ALL_FILES[1..]);
+            let params = OpenParams { clean_shutdown: false, is_replicated: true, ..OpenParams::default() };
+            let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), compacted(), params, now(6)).unwrap();
+            let mut world = World { disk, log };
+            for &offset in live.iter().filter(|offset| **offset < 45) {
+                assert!(offset >= world.log.log_start_offset(), "operation {op}, {name}: the start has moved");
+                let is_missed = world.log.lost().overlaps(offset..offset + 1);
+                assert!(is_missed || world.consume(offset).0.first() == Some(&offset), "operation {op}, {name}");
+            }
+        }
+        if is_over {
+            break;
+        }
+    }
+}
+
+#[test]
 fn no_wrong_bit_of_an_old_batch_is_served() {
     let mut whole = World::filled(plain());
     let size = whole.batch_size();
@@ -460,6 +498,89 @@ fn a_transaction_whose_marker_may_be_lost_is_not_shown_as_committed() {
 }
 
 #[test]
+fn a_marker_that_is_zeroed_behind_its_magic_byte_keeps_its_abort() {
+    let mut world = with_an_abort().restart(true, |disk| {
+        disk.open(&path(2, ".log"), OpenMode::ReadWrite).unwrap().write_all_at(&[0; 61], 17).unwrap();
+    });
+    let log = world.log.snapshot();
+    drop(log.check_read(0, 1000, 5, true));
+    assert_eq!(log.indexed_aborts(0, 2).unwrap().len(), 1);
+}
+
+#[test]
+fn damage_that_a_replay_steps_over_is_lost_at_once() {
+    let mut whole = World::filled(plain());
+    let position = whole.batch_size();
+    let mut world = whole.restart(true, |disk| {
+        disk.open(&path(40, ".log"), OpenMode::ReadWrite).unwrap().write_all_at(&[0; 30], position).unwrap();
+    });
+    world.put_transactional(7);
+    world.log.truncate_to(44, now(5)).unwrap();
+    assert_eq!(world.log.lost().to_string(), "41 to 41");
+}
+
+#[test]
+fn compaction_does_not_hide_an_offset_or_epoch_that_has_gone_bad_under_the_process() {
+    for (offset, byte, bit) in [(1, 7, 0), (9, 7, 2), (4, 15, 1), (4, 15, 2)] {
+        let mut world = World::filled(compacted());
+        world.disk.flip_bit(&path(0, ".log"), offset * world.batch_size() + byte, bit).unwrap();
+        assert!(!world.compact(), "bit {bit} of byte {byte}");
+        world.log.note_findings().unwrap();
+        assert_eq!(world.log.lost().to_string(), format!("{offset} to {offset}"));
+    }
+}
+
+#[test]
+fn a_recovery_keeps_the_leader_epoch_that_begins_with_a_damaged_batch() {
+    let mut whole = World::new(plain());
+    whole.put("of epoch 3");
+    whole.roll();
+    for offset in [1, 2] {
+        let batch = BatchBuilder::new(offset).partition_leader_epoch(4).append_kv(TIME, None, Some(b"a value")).build();
+        whole.log.append_as_follower(&batch.unwrap(), 4, now(1)).unwrap();
+    }
+    let world = whole.restart(false, |disk| disk.flip_bit(&path(1, ".log"), 70, 0).unwrap());
+    assert_eq!((world.log.lost().to_string().as_str(), world.log.epochs().epoch_for_offset(1)), ("1 to 1", Some(4)));
+}
+
+#[test]
+fn a_transaction_is_undecided_where_a_follower_has_gone_on_behind_lost_offsets() {
+    let mut world = World::new(plain());
+    world.put_transactional(7);
+    world.log.skip_lost(3, now(2)).unwrap();
+    world.put("last");
+    let log = world.log.snapshot();
+    assert!(log.needs_check(0, 1000, 4, true));
+    let checked = log.check_read(0, 1000, 4, true);
+    assert!(matches!(&checked, Err(ReadError::Lost { offsets, .. }) if *offsets == (0..3)), "{checked:?}");
+}
+
+#[test]
+fn a_deleted_transaction_stays_ended_only_if_its_marker_may_be_lost() {
+    let mut open = World::new(plain());
+    open.put_transactional(7);
+    open.put("deleted");
+    open.put("kept");
+    let mut with_loss = with_an_abort().restart(true, |disk| remove(disk, 2, ALL_FILES));
+    // Without a snapshot behind it, a start has only the marker to go by.
+    let with_loss =
+        with_loss.restart(false, |disk| [3, 5].into_iter().for_each(|base| remove(disk, base, &[".snapshot"])));
+    for (mut world, start, stays_open) in [(open, 2, true), (with_loss, 4, false)] {
+        let is_open = |world: &World| world.log.producer(7).is_some_and(|it| it.current_txn_first_offset.is_some());
+        assert!(is_open(&world));
+        world.log.increment_log_start_offset(start).unwrap();
+        assert_eq!(is_open(&world), stays_open);
+        let params = OpenParams { clean_shutdown: false, log_start_offset: start, ..OpenParams::default() };
+        let disk = world.disk.fork();
+        let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), plain(), params, now(4)).unwrap();
+        let mut world = World { disk, log };
+        assert_eq!(is_open(&world), stays_open, "after a kill");
+        world.log.truncate_to(start, now(5)).unwrap();
+        assert_eq!(is_open(&world), stays_open, "after a truncation");
+    }
+}
+
+#[test]
 fn a_log_with_a_loss_is_not_compacted() {
     let mut whole = World::filled(compacted());
     let mut world = whole.restart(true, |disk| disk.flip_bit(&path(10, ".log"), 13, 0).unwrap());
@@ -489,7 +610,6 @@ fn a_repair_is_judged_by_its_files_and_other_losses_stay() {
     let size = whole.batch_size() as usize;
     let bytes = [10, 20].map(|base| whole.disk.read(&path(base, ".log")).unwrap()).concat();
     let mut world = whole.restart(true, |disk| [0, 20].into_iter().for_each(|base| remove(disk, base, ALL_FILES)));
-    world.log.before_repair(10..30).unwrap();
     assert_eq!(world.restart(true, |_| {}).log.lost().ranges(), [0..10, 20..30], "it has not come to the swap");
     let with_gap = [&bytes[..size], &bytes[15 * size..]].concat();
     let world = world.restart(true, |disk| disk.write_atomically(&path(10, ".log.swap"), &with_gap).unwrap());

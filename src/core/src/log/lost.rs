@@ -3,7 +3,7 @@
 //! Readers get an error for a lost offset, never the batch behind it. The log start offset does not move because of a loss.
 //! The log's owner keeps them, and the [manifest](super::manifest) remembers them for the next start.
 
-use super::{Log, StorageError};
+use super::Log;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -105,13 +105,6 @@ impl Log {
             segment.checked().damage.retain(|it| !it.bytes.is_empty() || !offsets.contains(&it.offsets.start));
         }
         self.change_lost(|lost| lost.remove(offsets));
-    }
-
-    /// Precedes the replacement of the segments that have `offsets`: the next opening judges these by the files alone.
-    /// What is lost among them stays lost if it then lies in damage or between two segments.
-    pub(super) fn before_repair(&mut self, offsets: Range<i64>) -> Result<(), StorageError> {
-        self.abort_cleaning();
-        self.unlist(offsets)
     }
 
     /// Where a truncation to `offset` has to cut. A log must not end with lost offsets: the next append would hide them

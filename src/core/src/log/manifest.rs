@@ -5,7 +5,8 @@
 //! log: it is never stale after they have had the directory.
 //!
 //! Invariants
-//! - A segment leaves the manifest before its file is removed, cut or replaced.
+//! - A segment leaves the manifest before its file is removed or cut. It stays while it is being replaced: it can be lost
+//!   then too.
 //! - Each line has a checksum and is true by itself. A torn or missing file only tells less.
 
 use super::Log;
@@ -29,7 +30,8 @@ pub(super) struct ListedSegment {
 pub(super) struct Listing {
     /// The closed segments.
     pub segments: Vec<ListedSegment>,
-    /// Segments as they were before a loss. If one is put back, a gap at its end is as legal as it was.
+    /// Segments as they were before a loss, or as they are about to be. If such a file is there, a gap among its
+    /// `offsets` is legal.
     pub wanted: Vec<ListedSegment>,
     pub lost: Vec<Range<i64>>,
 }
@@ -78,8 +80,8 @@ fn checksum(text: &str) -> String {
 pub(super) struct Manifest {
     /// See [`Listing::wanted`].
     pub wanted: Vec<ListedSegment>,
-    /// The segments with these offsets are being replaced.
-    pub unlisted: Range<i64>,
+    /// The last of the segments that are taking the place of others, with the offsets of the gap that it leaves.
+    pub replacing: Option<ListedSegment>,
     /// The CRC of the file; that of nothing if there is none.
     pub written: u32,
     /// The last write has failed.
@@ -114,10 +116,10 @@ impl Log {
         }
     }
 
-    /// Takes the segments with these offsets out of the manifest, and puts back those that were taken out before.
-    pub(super) fn unlist(&mut self, offsets: Range<i64>) -> Result<(), StorageError> {
+    /// Precedes an exchange of segments, and follows it with `None`. See [`Manifest::replacing`].
+    pub(super) fn list_replacing(&mut self, segment: Option<ListedSegment>) -> Result<(), StorageError> {
         if let Some(manifest) = &mut self.manifest {
-            manifest.unlisted = offsets;
+            manifest.replacing = segment;
         }
         self.write_manifest()
     }
@@ -130,10 +132,8 @@ impl Log {
             size: pair[0].size(),
             offsets: pair[0].base_offset..pair[1].base_offset,
         });
-        let unlisted = &manifest.unlisted;
-        let is_listed = |it: &ListedSegment| it.offsets.start.max(unlisted.start) >= it.offsets.end.min(unlisted.end);
-        let (segments, wanted) = (closed.filter(is_listed).collect(), manifest.wanted.clone());
-        let text = Listing { segments, wanted, lost: self.lost.ranges().to_vec() }.encode();
+        let wanted = manifest.wanted.iter().chain(&manifest.replacing).cloned().collect();
+        let text = Listing { segments: closed.collect(), wanted, lost: self.lost.ranges().to_vec() }.encode();
         let crc = crc32c::crc32c(text.as_bytes());
         manifest.is_behind = crc != manifest.written;
         if !manifest.is_behind {

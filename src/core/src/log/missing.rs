@@ -8,6 +8,7 @@
 //! Invariant: a gap alone is no loss, for compaction leaves gaps.
 
 use super::check::indexed_behind;
+use super::epochs::EpochEntry;
 use super::error::{LogError, ReadError, log_error_of_read};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX,
@@ -30,7 +31,7 @@ const INDEX_SUFFIXES: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SU
 pub(super) struct Suspicion {
     manifest: Manifest,
     listing: Listing,
-    /// The offsets of wanted segments that are back. They are checked, but a gap among them is no loss.
+    /// The offsets of wanted segments that are there. They are checked, but a gap among them is no loss.
     returned: Vec<Range<i64>>,
     offsets: LostOffsets,
     /// The base offsets of indexes that tell of a missing segment. They stay until the manifest has the loss.
@@ -129,6 +130,20 @@ impl Loader<'_> {
         if let (true, Some(first), Some(earliest)) = (is_witness, segments.first(), epochs.earliest()) {
             self.suspicion.add(earliest.start_offset..first.base_offset);
         }
+    }
+
+    /// A recovery takes leader epochs from whole batches. One that begins in damage is known only to the checkpoint, and
+    /// a leader without it would have whole replicas cut these records off.
+    pub(super) fn keep_epochs_of_damage(&self, checkpointed: &EpochCache, epochs: &mut EpochCache) {
+        let is_hidden = |entry: &&EpochEntry| {
+            let next = epochs.entries().iter().find(|it| it.start_offset > entry.start_offset);
+            self.suspicion.offsets.overlaps(entry.start_offset..entry.start_offset.saturating_add(1))
+                && self.was_flushed(entry.start_offset)
+                && epochs.epoch_for_offset(entry.start_offset) < Some(entry.epoch)
+                && next.is_none_or(|next| next.epoch >= entry.epoch)
+        };
+        let hidden: Vec<EpochEntry> = checkpointed.entries().iter().filter(is_hidden).copied().collect();
+        epochs.merge(&hidden);
     }
 
     /// A power cut may shorten a segment that was not flushed. A sole replica has not promised to keep that.

@@ -213,16 +213,18 @@ impl Loader<'_> {
                 Next::Batch(found) => {
                     let header = &found.header;
                     let belongs_to_next = next_segment.is_some_and(|base| header.base_offset >= base);
-                    // In a log without gaps, a batch behind one has a damaged offset, and what it stood for is missing.
-                    let is_shifted =
-                        header.base_offset > next_offset && self.params.is_replicated && !self.config.compact;
+                    // In a log without gaps, a batch behind one has a damaged offset, and what it stood for is missing. In a
+                    // compacted log that may be so if offsets are left before the next segment.
+                    let may_be_missing = !self.config.compact || next_segment > Some(next_offset);
+                    let is_shifted = header.base_offset > next_offset && self.params.is_replicated && may_be_missing;
                     if belongs_to_next && !is_flushed && !is_shifted {
                         // A truncation that the disk has forgotten: the next segment is the newer one.
                         overlap = true;
                         break None;
                     }
                     let epoch = header.partition_leader_epoch;
-                    let is_last = next_segment.is_none() && walk.reader.end_of_current() == Some(segment.size());
+                    // A torn write behind it is no witness of its offset.
+                    let is_last = next_segment.is_none() && walk.next_epoch()?.is_none();
                     match walk.misplaced(&found)? {
                         Some(reason) => Err(reason),
                         // Damage right before the last batch accounts for its gap.
@@ -309,6 +311,9 @@ impl Loader<'_> {
             if add_entry {
                 last_index_entry = position;
             }
+            if is_damaged {
+                self.suspicion.add(next_offset..header.base_offset);
+            }
             aborts.pass_damage(producers, segment, next_offset..header.base_offset)?;
             producers.replay_reaches(header.base_offset);
             if header.has_producer_id() {
@@ -329,6 +334,9 @@ impl Loader<'_> {
         let (valid, next_offset) = (walk.reader.position(), walk.next_offset);
         producers.set_map_end_offset(next_offset);
         let behind = next_segment.unwrap_or(self.params.recovery_point).max(next_offset + 1);
+        if is_damaged && bad.is_none() {
+            self.suspicion.add(next_offset..behind);
+        }
         aborts.pass_damage(producers, segment, next_offset..behind)?;
         let cut = bad.is_some();
         if let Some(reason) = bad {

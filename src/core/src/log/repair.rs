@@ -14,6 +14,7 @@ use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, SWAP_SUFFIX,
     file_name, remove_if_exists,
 };
+use super::manifest::ListedSegment;
 use super::producers::decode_snapshot;
 use super::reader::{BatchReader, Next};
 use super::segment::Segment;
@@ -215,15 +216,22 @@ impl Log {
         }
         let (mut still_lost, fetched) = (self.lost().clone(), &replacement.patch.fetched);
         fetched.ranges().iter().for_each(|range| still_lost.remove(range.clone()));
-        if let Some((first_base, _)) = replacement.new.first() {
+        if let Some((base_offset, last)) = replacement.new.last() {
             self.close_clean(now)?;
             // Damage that only the merge has found leaves no trace in the new segments.
             for range in replacement.lost.ranges() {
                 self.note_lost(range.clone());
             }
-            self.before_repair(*first_base..replacement.old_end.max(replacement.next_offset))?;
+            // The next opening judges the old segments' offsets by the files: what lies between two new ones is lost.
+            let offsets = replacement.next_offset..replacement.old_end;
+            let is_gap = !offsets.is_empty() && !replacement.lost.overlaps(offsets.clone());
+            self.list_replacing(is_gap.then_some(ListedSegment {
+                base_offset: *base_offset,
+                size: last.size,
+                offsets,
+            }))?;
             if !replacement.lost.is_empty() && self.manifest.as_ref().is_some_and(|manifest| manifest.is_behind) {
-                self.unlist(0..0)?;
+                self.list_replacing(None)?;
                 return Err(LogError::Refused(format!("{}: the manifest cannot be written", self.label)));
             }
             if let Err(error) = self.swap_in(&replacement, now) {
@@ -238,6 +246,10 @@ impl Log {
         fetched.ranges().iter().for_each(|range| self.forget_lost(range.clone()));
         for range in replacement.lost.ranges() {
             self.note_lost(range.clone());
+        }
+        if !replacement.new.is_empty() {
+            // The leader may have sent an offset or a leader epoch that had gone bad there.
+            self.note_damage();
         }
         tracing::info!("[UnifiedLog partition={}] Repaired offsets {fetched} with the leader's records", self.label);
         Ok(true)
@@ -278,6 +290,13 @@ impl Log {
             old.rename_files(DELETED_SUFFIX)?;
         }
         self.reopen(self.log_end_offset.max(replacement.next_offset), now)?;
+        // A replay forgets an open transaction whose first batch is missing, even if a snapshot has it.
+        let is_told_right = |open: &BTreeMap<i64, i64>| {
+            open.values().all(|first| {
+                *first >= self.local_start_offset() && !replacement.patch.fetched.overlaps(*first..*first + 1)
+            })
+        };
+        let open_before = open_before.filter(is_told_right);
         if replacement.patch.has_transactions
             && old_end < self.log_end_offset
             && (open_before.is_none() || open_before != self.open_transactions_at(old_end))
@@ -338,6 +357,10 @@ impl Log {
         self.roll(Some(offset), now)?;
         self.log_end_offset = offset;
         self.snapshot = None;
+        if let Some((first, _)) = self.producers.open_transactions(0..lost.start).first() {
+            // Their markers may be among the lost offsets.
+            self.snapshot().doubt_aborts(*first..lost.start);
+        }
         let flush = self.flush_request(offset)?;
         self.effects.extend(flush.map(super::LogEffect::Flush));
         self.note_lost(lost);
@@ -386,7 +409,10 @@ impl Replacement {
             return Ok(());
         }
         let mut walk = match Walk::new(segment, Some(bound)) {
-            Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => return Ok(()),
+            Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                self.note_damage(segment.base_offset, bound);
+                return Ok(());
+            }
             walk => walk?,
         };
         // The file may have been cut under the running process.

@@ -85,6 +85,9 @@ pub(super) fn replay_segment(
             Ok(batch) => batch.filter(|(header, _)| header.base_offset < end),
             Err(ReadError::Corrupt { position, .. }) => {
                 damage.push(position);
+                // A marker may have been there, so the producers may be wrong until the log is repaired.
+                segment.checked().stepped_over.get_or_insert(position);
+                segment.files.findings.set_pending();
                 continue;
             }
             Err(error) => return Err(error),
@@ -156,13 +159,17 @@ pub(super) fn epochs_of_batches(segments: &[Arc<Segment>], end: i64) -> EpochCac
     let mut cache = EpochCache::default();
     // If the batch before has begun an epoch: its offset, and the epochs from the previous one up to its own.
     let mut begun: Option<(i64, Range<i32>)> = None;
-    for segment in segments {
+    for (index, segment) in segments.iter().enumerate() {
         if segment.is_legacy() {
             continue;
         }
+        let possible = segment.base_offset..segments.get(index + 1).map_or(i64::MAX, |next| next.base_offset);
         let Ok(mut scan) = segment.scan(0, segment.size()) else { break };
         while let Ok(Some(batch)) = scan.next_whole() {
             let (offset, epoch) = (batch.header.base_offset, batch.header.partition_leader_epoch);
+            if !possible.contains(&offset) {
+                continue;
+            }
             // Epochs do not go back, so one that is above that of the next batch is damaged. It would hide all later ones.
             if let Some((start, _)) = begun.take().filter(|(_, skipped)| skipped.contains(&epoch)) {
                 cache.truncate_from_end(start);

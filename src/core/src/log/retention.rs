@@ -27,9 +27,8 @@ impl Log {
         // Kafka raises the recovery point too. But a crash may bring an older start back, and what lies between has
         // perhaps not been flushed.
         self.log_start_offset = offset;
-        if self.lost().overlaps(0..offset) {
-            self.end_deleted_transactions(offset)?;
-        }
+        let lost = self.lost().clone();
+        self.end_deleted_transactions(|_, deleted| Ok(lost.overlaps(deleted)))?;
         self.forget_lost(0..offset);
         tracing::info!("[UnifiedLog partition={}] Incremented log start offset to {offset}", self.label);
         self.producers.on_log_start_incremented(offset);
@@ -39,22 +38,6 @@ impl Log {
         }
         self.check_after_change();
         Ok(true)
-    }
-
-    /// Lost offsets below `start` are never repaired, and a marker may be among them. Its transaction would hold up
-    /// read_committed readers for ever, although all its records are deleted.
-    fn end_deleted_transactions(&mut self, start: i64) -> Result<(), StorageError> {
-        let mut deleted = self.producers.open_transactions(0..start);
-        deleted.retain(|(_, id)| self.producers.get(*id).is_some_and(|producer| producer.last_data_offset() < start));
-        if deleted.is_empty() {
-            return Ok(());
-        }
-        deleted.into_iter().for_each(|(first_offset, _)| self.producers.move_transaction(first_offset, None));
-        // These snapshots would open the transactions again at the next start. A tiered log cannot do without its first.
-        let first = self.segments.first().filter(|_| self.config.tiering.is_some()).map_or(0, |it| it.base_offset + 1);
-        let removed = self.producers.remove_snapshots(&self.files, first..);
-        self.note_change(None);
-        removed.map_err(|error| self.files.error("producer snapshot", error))
     }
 
     /// Deletes the segments below the log start offset and, with `cleanup.policy=delete`, those beyond

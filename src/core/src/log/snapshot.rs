@@ -5,6 +5,7 @@
 //! unchecked bytes ([`super::check`]), and ends before a lost offset.
 
 use super::check::SegmentCheck;
+use super::checked::Checked;
 use super::epochs::{EpochCache, OffsetAndEpoch};
 use super::error::{ReadError, StorageError};
 use super::lost::LostOffsets;
@@ -197,6 +198,7 @@ impl LogSnapshot {
     /// Checks what a read would serve, and for a read_committed reader its aborted transactions. Returns the read's
     /// size.
     pub fn check_read(&self, offset: i64, max_bytes: u32, bound: i64, is_committed: bool) -> Result<u64, ReadError> {
+        self.check_doubted(offset)?;
         let plan = self.read(offset, max_bytes, bound, true)?;
         if is_committed && plan.size > 0 {
             self.check_old_aborts(offset..self.upper_bound_of(&plan).min(bound))?;
@@ -206,11 +208,13 @@ impl LogSnapshot {
 
     /// Whether [`Self::check_read`] has anything to do.
     pub fn needs_check(&self, offset: i64, max_bytes: u32, bound: i64, is_committed: bool) -> bool {
-        let is_old = self.segment_checks(offset..offset + 1).any(|it| it.segment.checked().old_end() > 0);
+        let is_doubtful = |checked: &Checked| checked.old_end() > 0 || !checked.transactional.is_empty();
+        let may_need = self.segment_checks(offset..offset + 1).any(|it| is_doubtful(&it.segment.checked()));
         let has_unchecked_aborts = |plan: FetchPlan| {
             is_committed && self.unchecked_aborts(offset..self.upper_bound_of(&plan).min(bound)).next().is_some()
         };
-        is_old && self.try_read(offset, max_bytes, bound, true).is_ok_and(|plan| plan.is_none_or(has_unchecked_aborts))
+        may_need
+            && self.try_read(offset, max_bytes, bound, true).is_ok_and(|plan| plan.is_none_or(has_unchecked_aborts))
     }
 
     fn plan(&self, wanted: Wanted, unchecked: Unchecked) -> Result<Option<FetchPlan>, ReadError> {

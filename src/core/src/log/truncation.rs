@@ -121,6 +121,7 @@ impl Log {
         self.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
         self.log_start_offset = self.log_start_offset.min(offset);
         restore_producer_state(&mut self.producers, &self.files, &self.segments, self.log_start_offset..offset, now)?;
+        self.end_deleted_transactions(Log::lacks_a_batch)?;
         self.high_watermark = self.high_watermark.min(offset);
         // Transactions that end below the high watermark are decided, also those that were just replayed.
         self.producers.on_high_watermark(self.high_watermark);
@@ -129,7 +130,7 @@ impl Log {
         for suffix in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX] {
             self.note_change(Some(file_name(segment.base_offset, suffix)));
         }
-        Ok(())
+        Ok(self.note_findings()?)
     }
 
     /// Syncs the last truncation, if that is still due. This must precede the next append: otherwise a power cut could

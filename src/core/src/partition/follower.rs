@@ -12,6 +12,7 @@
 //!   log, and otherwise keeps them aside.
 //! - An answer counts only for the role, epoch and position that it was asked for.
 
+use super::misfit::{LogEnd, first_misfit};
 use super::{FetchWait, Partition, ReadBound, Role};
 use crate::log::{AppendError, EpochCache, LogError, OffsetAndEpoch, ReadError, StorageError};
 use bytes::Bytes;
@@ -32,6 +33,8 @@ pub struct FetchPosition {
     /// Epoch of its last record; `None` of an empty log.
     pub last_fetched_epoch: Option<i32>,
     pub log_start_offset: i64,
+    /// It has refused one answer for this offset, and asks again at once.
+    pub is_confirming: bool,
 }
 
 /// A leader's answer to a fetch, without an error.
@@ -100,6 +103,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             fetch_offset: repair_offset.unwrap_or(end),
             last_fetched_epoch: self.log.latest_epoch().filter(|_| !is_settled),
             log_start_offset: self.log.log_start_offset(),
+            is_confirming: self.repair.misfit.is_some_and(|misfit| misfit.is_refused_at(end)),
         })
     }
 
@@ -120,8 +124,9 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         (self.repair.is_end_confirmed, self.refuses_truncation) = (true, false);
         let before = self.log.log_end_offset();
-        if !fetched.records.is_empty() {
-            self.append_fetched(fetched, asked.leader_epoch, now)?;
+        let records = self.fitting(asked, fetched);
+        if !records.is_empty() {
+            self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now)?;
         }
         // What is committed once stays so: a new leader may know less of it than this replica.
         let high_watermark = fetched.high_watermark.min(self.log.log_end_offset()).max(self.log.high_watermark());
@@ -149,6 +154,23 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         let next = BatchHeader::parse_stored(&fetched.records).ok()?;
         (next.partition_leader_epoch > asked.last_fetched_epoch?).then_some(Follow::Truncate(committed))
+    }
+
+    /// What is to be appended of the fetched records for now ([`super::misfit`]).
+    fn fitting(&mut self, asked: &FetchPosition, fetched: &Fetched) -> Bytes {
+        let (records, start) = (&fetched.records, self.log.log_start_offset().max(fetched.log_start_offset));
+        let end = LogEnd {
+            offset: asked.fetch_offset,
+            epoch: self.log.latest_epoch().filter(|_| start < asked.fetch_offset),
+            leader_epoch: asked.leader_epoch,
+            high_watermark: fetched.high_watermark,
+            has_gaps: self.log.config().compact || self.repair.has_confirmed_gap,
+        };
+        let misfit = first_misfit(records, end, self.repair.misfit);
+        self.repair.misfit = misfit.map(|(_, misfit)| misfit).or(self.repair.misfit);
+        let taken = records.slice(..misfit.map_or(records.len(), |(position, _)| position));
+        self.repair.has_confirmed_gap |= BatchHeader::parse_stored(&taken).is_ok_and(|it| it.base_offset > end.offset);
+        taken
     }
 
     fn append_fetched(&mut self, fetched: &Fetched, leader_epoch: i32, now: Now) -> Result<(), FollowError> {

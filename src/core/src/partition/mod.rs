@@ -36,7 +36,8 @@ pub mod follower;
 mod handover_tests;
 mod invariants;
 pub mod leader;
-pub mod peers;
+pub mod misfit;
+mod peers;
 mod repair;
 #[cfg(test)]
 mod repair_tests;
@@ -164,6 +165,7 @@ pub struct PartitionView {
     pub is_leader: bool,
     /// Where its epoch began, when it leads.
     pub leader_start_offset: i64,
+    pub is_compacted: bool,
 }
 
 impl PartitionView {
@@ -173,6 +175,7 @@ impl PartitionView {
             && self.leader_epoch == other.leader_epoch
             && self.is_leader == other.is_leader
             && self.leader_start_offset == other.leader_start_offset
+            && self.is_compacted == other.is_compacted
     }
 
     /// The offset that `bound` stands for.
@@ -313,6 +316,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             leader_epoch,
             is_leader,
             leader_start_offset,
+            is_compacted: self.log.config().compact,
         }
     }
 

@@ -6,6 +6,7 @@
 //!   same history as what it keeps.
 //! - What a leader lacks too is not asked for again in its epoch. The follower goes on behind it, and may lead in its turn.
 
+use super::misfit::Misfit;
 use super::{FetchPosition, FetchWait, Fetched, Follow, FollowError, Partition, Role};
 use crate::log::repair::{Patch, Replacement};
 use crate::log::{AppendError, LogError, LostOffsets, OffsetAndEpoch};
@@ -27,6 +28,10 @@ pub(super) struct RepairState {
     pub is_replacing: bool,
     /// The offset at which the leader has no records to give, and since when.
     blocked: Option<(i64, u64)>,
+    /// The last batch that was not taken at once.
+    pub misfit: Option<Misfit>,
+    /// The leader has stood by a gap in its log.
+    pub has_confirmed_gap: bool,
     /// What was repaired last, when, and for which time in a row.
     last: Option<(LostOffsets, u64, u32)>,
 }

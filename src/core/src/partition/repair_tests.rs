@@ -81,6 +81,10 @@ impl Replica {
     fn fetch(&mut self, leader: &mut Replica, bytes_max: u32, now: Now) -> Outcome<()> {
         let asked = self.partition.fetch_position().ok_or("it follows nobody")?;
         let log = leader.partition.view().log;
+        let offset = asked.fetch_offset;
+        if log.read(offset, bytes_max, END, true).is_ok_and(|plan| !log.may_send(1, offset, &plan)) {
+            drop(log.check_read(offset, bytes_max, END, false));
+        }
         let lost = log.lost.first_from(asked.fetch_offset);
         let follow = match log.lost_from(asked.fetch_offset) {
             Some(lost) => self.partition.on_leader_damaged(&asked, Some(lost), now)?,
@@ -172,6 +176,15 @@ fn two_damaged_replicas_keep_all_that_either_has() {
 }
 
 #[test]
+fn a_segment_that_vanishes_before_its_repair_is_copied_whole() {
+    let (mut leader, mut follower) = (Replica::new(10, false), Replica::new(10, false));
+    follower.partition.log_mut().note_lost(24..25);
+    follower.disk.remove_file(&follower.segment(20)).unwrap();
+    follower.repair_from(&mut leader, 300).unwrap();
+    assert_eq!(follower.whole(), Vec::from_iter(0..END));
+}
+
+#[test]
 fn a_compacted_log_takes_nothing_from_a_damaged_leader() {
     let ((mut leader, _), (mut follower, lost)) =
         (damaged(true, &mut Rng::from_seed(1)), damaged(true, &mut Rng::from_seed(2)));
@@ -191,6 +204,54 @@ fn a_follower_goes_on_behind_what_its_leader_has_lost_and_knows_that_it_lacks_it
     }
     assert_eq!(follower.partition.log().lost().ranges(), [lost]);
     assert_eq!(follower.whole(), leader.whole());
+}
+
+#[test]
+fn bits_that_flip_after_the_leaders_check_are_not_copied_and_the_leader_finds_them() {
+    // The low bytes of the offset and of the leader epoch, and one of the records.
+    let flips = [(7, 0), (7, 1), (7, 3), (6, 0), (15, 0), (15, 4), (70, 1)];
+    for ((byte, bit), offset) in flips.into_iter().flat_map(|flip| [20, 23, 29].map(|offset| (flip, offset))) {
+        for bytes_max in [300, 1 << 20] {
+            let case = format!("bit {bit} of byte {byte} at offset {offset}, {bytes_max} bytes");
+            let (mut leader, mut follower) = (Replica::new(10, false), Replica::new(10, false));
+            assert_eq!(leader.whole().len() as i64, END);
+            leader
+                .disk
+                .flip_bit(&leader.segment(20), (offset - 20) as u64 * batch(0).len() as u64 + byte, bit)
+                .unwrap();
+            follower.partition.log_mut().truncate_to(0, NOW).unwrap();
+            follower.partition.follow(2, 8);
+            for _ in 0..END {
+                if let Err(error) = follower.fetch(&mut leader, bytes_max, NOW)
+                    && let Some(error) = error.downcast_ref()
+                {
+                    leader.partition.log_mut().note_read_error(error).unwrap();
+                }
+            }
+            leader.partition.log_mut().note_findings().unwrap();
+            assert!(leader.partition.log().lost().overlaps(offset..offset + 1), "{case}");
+            let end = follower.partition.log().log_end_offset();
+            assert_eq!((end, follower.whole()), (offset, Vec::from_iter(0..offset)), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_follower_believes_a_gap_when_it_has_asked_twice() {
+    let mut follower = Replica::new(10, false);
+    for end in [END, END + 6] {
+        let asked = follower.partition.fetch_position().unwrap();
+        let fetched = Fetched { records: batch(END + 5), high_watermark: END, log_start_offset: 0, diverging: None };
+        assert_eq!(follower.partition.on_fetched(&asked, &fetched, NOW).unwrap(), Follow::On);
+        assert_eq!(follower.partition.log().log_end_offset(), end);
+    }
+}
+
+#[test]
+fn a_damaged_leader_does_not_make_a_follower_doubt_what_only_that_has() {
+    let (mut leader, lost) = damaged(true, &mut Rng::from_seed(1));
+    let view = leader.partition.view();
+    assert_eq!([lost.start, lost.end].map(|offset| view.high_watermark_for(offset)), [END, lost.end]);
 }
 
 #[test]

@@ -24,6 +24,17 @@ impl PartitionView {
         Ok(())
     }
 
+    /// The high watermark for a follower that has everything below `fetch_offset`. One that hears of a higher one may cut
+    /// its compacted log back and copy it again, which must not be asked of it while it has what is lost here.
+    pub fn high_watermark_for(&self, fetch_offset: i64) -> i64 {
+        let high_watermark = self.log.high_watermark;
+        if self.is_compacted && self.log.lost.overlaps(0..fetch_offset) {
+            high_watermark.min(fetch_offset)
+        } else {
+            high_watermark
+        }
+    }
+
     /// Where the reader's log parts from this one, if it does (KIP-595): our end of the epoch that its last record is of.
     pub fn diverging(
         &self,

@@ -12,6 +12,7 @@ use super::super::{Load, Run, ensure};
 use super::files;
 use crate::sim::model::Batch;
 use ottla_base::storage::SimStorage;
+use ottla_core::log::LogSnapshot;
 use ottla_record::batch::BatchHeader;
 
 /// More answers without progress than this, within a second, are a spin.
@@ -85,11 +86,21 @@ impl World {
 }
 
 impl Committed {
-    /// What a harmed leader's high watermark has passed and no other's has.
-    pub fn news_on(&self, disk: &SimStorage, high_watermark: i64) -> Run<Vec<Batch>> {
+    /// What a harmed leader's high watermark has passed and no other's has. Its own disk is the first. What it knows to
+    /// have lost may be committed through its followers' copies.
+    pub fn news_on<'a>(
+        &self,
+        disks: impl Iterator<Item = &'a SimStorage> + Clone,
+        log: &LogSnapshot,
+        high_watermark: i64,
+    ) -> Run<Vec<Batch>> {
         let (mut news, mut next) = (Vec::new(), self.end);
         while next < high_watermark {
-            let batch = files::batch_at(disk, &self.topic, next)?;
+            let mut disks = disks.clone().take(if log.lost.overlaps(next..next + 1) { usize::MAX } else { 1 });
+            let is_of_epoch = |batch: &Batch| log.epochs.epoch_for_offset(next) == Some(batch.epoch);
+            let own = disks.next().map(|disk| files::batch_at(disk, &self.topic, next)).transpose()?.flatten();
+            let batch = own
+                .or_else(|| disks.find_map(|disk| files::batch_at(disk, &self.topic, next).ok()?.filter(is_of_epoch)));
             let batch = batch.ok_or_else(|| format!("{next} of {} is committed and not on the leader", self.topic))?;
             next = batch.last + 1;
             news.push(batch);

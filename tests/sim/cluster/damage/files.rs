@@ -1,5 +1,6 @@
 //! What the segments on a disk hold, read without the log's code: looking must not make a replica notice its damage.
 
+use super::super::world::World;
 use crate::sim::Run;
 use crate::sim::model::Batch;
 use crate::sim::node::dir_of;
@@ -9,6 +10,9 @@ use std::path::PathBuf;
 
 /// Where a batch has its magic byte.
 const MAGIC_AT: usize = 16;
+/// Of an entry in a `.txnindex`.
+const ABORT_BYTES: usize = 34;
+const MANIFEST: &str = ".ottla-manifest.deleted";
 
 /// One `.log` file.
 pub struct SegmentFile {
@@ -58,12 +62,50 @@ pub fn segments(disk: &SimStorage, topic: &str) -> Run<Vec<SegmentFile>> {
     paths(disk, topic, ".log").into_iter().map(|path| SegmentFile::read(disk, path)).collect()
 }
 
+impl World {
+    /// Prints each replica's batches with their leader epochs, its aborts and its notes.
+    pub fn print_logs(&self) {
+        for (topic, machine) in
+            self.truth.partitions.values().flat_map(|it| self.machines.iter().map(move |m| (&it.topic, m)))
+        {
+            let (id, disk) = (machine.id, &machine.disk);
+            for segment in segments(disk, topic).unwrap_or_default() {
+                let batches: Vec<String> = segment.batches.iter().map(|(_, batch)| describe(batch)).collect();
+                let aborts = disk.read(&segment.path.with_extension("txnindex")).unwrap_or_default();
+                let (path, size, aborts) = (segment.path.display(), segment.size, aborts.len() / ABORT_BYTES);
+                println!("{id} {path}: {size} bytes, {aborts} aborts: {}", batches.join(", "));
+            }
+            for path in ["leader-epoch-checkpoint", MANIFEST].iter().flat_map(|name| paths(disk, topic, name)) {
+                println!(
+                    "{id} {}: {:?}",
+                    path.display(),
+                    String::from_utf8_lossy(&disk.read(&path).unwrap_or_default())
+                );
+            }
+        }
+    }
+}
+
+fn describe(batch: &Batch) -> String {
+    let kind = match (batch.is_control, batch.is_transactional) {
+        (true, _) => format!(" marker of {}", batch.producer_id),
+        (_, true) => format!(" of {}", batch.producer_id),
+        _ => String::new(),
+    };
+    format!("{}-{}@{}{kind}", batch.base, batch.last, batch.epoch)
+}
+
 /// Whether a start can tell that this segment is gone or short. A power cut may take the manifest's last change.
 pub fn is_accounted_for(disk: &SimStorage, topic: &str, segment: &SegmentFile) -> bool {
     let base = segment.path.file_stem().and_then(|stem| stem.to_str()?.parse::<i64>().ok()).unwrap_or(-1);
-    let manifest = disk.read(&dir_of_topic(topic).join(".ottla-manifest.deleted")).unwrap_or_default();
+    let manifest = disk.read(&dir_of_topic(topic).join(MANIFEST)).unwrap_or_default();
+    let is_checksum = |word: &str| word.len() == 8 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_whole = |line: &&str| line.split(' ').nth(5).is_some_and(is_checksum);
     paths(disk, topic, ".log").last() == Some(&segment.path)
-        || String::from_utf8_lossy(&manifest).lines().any(|line| line.starts_with(&format!("segment {base} ")))
+        || String::from_utf8_lossy(&manifest)
+            .lines()
+            .filter(is_whole)
+            .any(|line| line.starts_with(&format!("segment {base} ")))
 }
 
 /// The batch that begins at `offset`. An older one with a damaged base offset may claim so too, so the search runs backwards.

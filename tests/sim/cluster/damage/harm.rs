@@ -13,6 +13,7 @@ use crate::sim::model::Batch;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_core::log_dirs::checkpoints::{self, RECOVERY_POINT, REPLICATION_OFFSET};
+use ottla_core::metadata::LeaderRecoveryState;
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::Path;
@@ -201,6 +202,8 @@ impl World {
                 "abort indexes lost"
             }
             Harm::LostSegment | Harm::ShortSegment if !files::is_accounted_for(&disk, &topic, segment) => return Ok(()),
+            // A loss of what no other replica has stays one, although it was never committed.
+            Harm::LostSegment | Harm::ShortSegment if self.has_the_only_copy(id, &topic, segment, end) => return Ok(()),
             Harm::LostSegment => {
                 self.remove_segment(&disk, segment)?;
                 match at {
@@ -238,6 +241,10 @@ impl World {
         let committed = &self.truth.partitions[&key];
         let name = (committed.topic.clone(), key.1);
         let paths = files::paths(&disk, &name.0, "");
+        if paths.iter().any(|path| path.extension().is_some_and(|it| it == "swap")) {
+            // The next start would bring a part of the log back.
+            return Ok(());
+        }
         let base_of = |path: &Path| path.file_stem()?.to_str()?.parse::<i64>().ok();
         let mut bases = files::paths(&disk, &name.0, ".log").into_iter().filter_map(|path| base_of(&path));
         let Some(end) = bases.find(|base| *base > committed.deleted_to) else { return Ok(()) };
@@ -246,7 +253,9 @@ impl World {
             !self.damage.is_harmed(*other, key) && marks.is_ok_and(|marks| marks.get(&name).is_some_and(|at| *at > end))
         };
         let are_all_wary = committed.registration.replicas.iter().filter(|other| **other != id).all(knows_more);
-        if !are_all_wary || min_isr(self.truth.image(), &name.0) < 2 || !self.is_whole_elsewhere(id, key) {
+        // Followers give way to a leader that has won a comparison of logs, until one has caught up with it.
+        let is_obeyed = committed.registration.leader_recovery_state == LeaderRecoveryState::Recovering;
+        if !are_all_wary || is_obeyed || min_isr(self.truth.image(), &name.0) < 2 || !self.is_whole_elsewhere(id, key) {
             return Ok(());
         }
         for path in paths.iter().filter(|path| base_of(path).is_some_and(|base| base >= end)) {
@@ -259,6 +268,18 @@ impl World {
         self.damage.unaware.insert((id, key));
         self.did(id, "log cut without a trace", &files::dir_of_topic(&name.0));
         Ok(())
+    }
+
+    /// Whether `segment` ends with a batch that is not committed, was synced, and is on no other disk.
+    fn has_the_only_copy(&self, id: i32, topic: &str, segment: &SegmentFile, committed_end: i64) -> bool {
+        let Some((_, last)) = segment.batches.last().filter(|(_, last)| last.last >= committed_end) else {
+            return false;
+        };
+        let points = checkpoints::read(&self.machines[id as usize - 1].disk, Path::new(LOG_DIR), RECOVERY_POINT);
+        let has_it =
+            |disk| files::batch_at(disk, topic, last.base).is_ok_and(|it| it.is_some_and(|it| it.bytes == last.bytes));
+        points.is_ok_and(|points| points.get(&(topic.to_owned(), 0)).is_some_and(|point| *point > committed_end))
+            && !self.machines.iter().any(|other| other.id != id && has_it(&other.disk))
     }
 
     /// With its indexes, or without.
@@ -275,6 +296,8 @@ impl World {
         let disk = self.machine(id).disk.clone();
         let at = segment.batches.partition_point(|(position, _)| *position < batch.start);
         let around = segment.batches.get(at.saturating_sub(1)..at + 2).filter(|around| around.len() == 3);
+        // What is not committed may be replaced by batches among which the damage fits.
+        let around = around.filter(|around| around[2].1.last < self.truth.partitions[&key].end);
         let are_all = |holds: fn(&Batch, &Batch) -> bool| {
             around.is_some_and(|around| around.windows(2).all(|pair| holds(&pair[0].1, &pair[1].1)))
         };
@@ -283,7 +306,7 @@ impl World {
         let (what, mut field) = FIELDS[first + self.rng.below((FIELDS.len() - first) as u64) as usize].clone();
         if field == EPOCH && !are_all(|a, b| a.epoch == b.epoch) {
             field.end -= 1;
-            if at + 1 == segment.batches.len() {
+            if segment.batches.get(at + 1).is_none_or(|(position, _)| *position != batch.end) {
                 // At the end of a log, only the leader can tell that it never had such an epoch.
                 self.damage.rotten.insert((id, key));
             }

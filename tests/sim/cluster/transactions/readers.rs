@@ -144,8 +144,11 @@ impl World {
         let (ledger, topic, log) = (&self.txn.ledger, &*replica.name.0, replica.partition.log());
         let Some(written) = ledger.topics.get(topic) else { return Ok(()) };
         // A snapshot of producers does not say whether a marker was replicated, but its transaction is decided then.
-        let may_have_marker =
-            |n: usize| ledger.attempts[n].decision.is_some() && log.log_end_offset() > log.high_watermark();
+        // Compaction may have gone by such a marker before it was cut off.
+        let may_have_marker = |n: usize| {
+            ledger.attempts[n].decision.is_some()
+                && (log.log_end_offset() > log.high_watermark() || log.config().compact)
+        };
         let stable = log.last_stable_offset();
         let passed = written.open.range(log.log_start_offset()..stable).find(|(_, n)| !may_have_marker(**n));
         ensure!(

@@ -76,6 +76,8 @@ impl Read {
 struct Allowance {
     bytes: i32,
     min_one_message: bool,
+    /// An earlier pass has got records of this partition, and nothing has been sent since.
+    is_read_again: bool,
 }
 
 impl Reads {
@@ -88,13 +90,14 @@ impl Reads {
         // In Kafka's order: what was read, ids that are unknown, partitions that are unknown or denied.
         let mut unknown_ids = Vec::new();
         let mut unknown_partitions = Vec::new();
-        let mut allowance = Allowance { bytes: params.max_bytes, min_one_message: true };
+        let mut allowance = Allowance { bytes: params.max_bytes, min_one_message: true, is_read_again: false };
         let mut rights = Rights::of(context, params);
         self.order.retain(|&at| {
             if self.all[at].as_ref().is_some_and(|read| read.found == Found::Settled) {
                 allowance.bytes = allowance.bytes.max(0);
                 return true;
             }
+            allowance.is_read_again = self.all[at].as_ref().is_some_and(|read| read.response.size() > 0);
             let wanted = &mut opened.partitions[at];
             let replica = rights.check(&wanted.partition).and_then(|()| replica_of(context, wanted));
             if let Err(
@@ -296,6 +299,10 @@ fn read_one(
                         None => plan = None,
                     }
                 }
+                if from_follower && !is_throttled && !allowance.is_read_again {
+                    plan =
+                        plan.filter(|it| it.first_entry_incomplete || view.log.may_send(params.replica_id, offset, it));
+                }
                 if !is_throttled && plan.is_none() {
                     found = Found::Unchecked;
                 }
@@ -326,6 +333,7 @@ fn read_one(
     if params.bound == ReadBound::LastStableOffset && out.aborted.is_none() {
         out.aborted = Some(Vec::new());
     }
+    out.high_watermark = view.log.high_watermark;
     if from_follower && out.diverging_epoch.is_none() {
         context.connection.follower.store(params.replica_id, Ordering::Relaxed);
         replica.on_follower_fetch(FollowerFetch {
@@ -341,8 +349,8 @@ fn read_one(
         if view.leader_epoch != asked_in {
             return Err(KafkaError::NotLeaderOrFollower);
         }
+        out.high_watermark = view.high_watermark_for(asked.fetch_offset);
     }
-    out.high_watermark = view.log.high_watermark;
     out.last_stable_offset = view.log.last_stable_offset;
     Ok((out, found))
 }

@@ -1,0 +1,58 @@
+//! Bytes that go bad after this process has written or checked them are served as they are. A follower refuses them and
+//! asks for the same offset again, which has them checked once more.
+
+use super::error::ReadError;
+use super::files::lock;
+use super::{FetchPlan, LogSnapshot, PlanPart};
+use std::collections::BTreeMap;
+
+/// For each follower, the offset from which it was last sent bytes of a file.
+pub(super) type Sent = BTreeMap<i32, (i64, Sending)>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sending {
+    First,
+    Doubted,
+    CheckedAgain,
+}
+
+impl LogSnapshot {
+    /// Notes that `follower` is about to get `plan`, read from `offset`. False if it has had that before, and
+    /// [`Self::check_read`] has to run first.
+    pub fn may_send(&self, follower: i32, offset: i64, plan: &FetchPlan) -> bool {
+        let (Some(PlanPart::FileRange { .. }), Some(segment)) = (plan.parts.first(), self.segments.first()) else {
+            return true;
+        };
+        let mut sent = lock(&segment.files.findings.sent);
+        let sending = match sent.get(&follower).filter(|(before, _)| *before == offset) {
+            None => Sending::First,
+            Some((_, Sending::First | Sending::Doubted)) => Sending::Doubted,
+            Some((_, Sending::CheckedAgain)) => Sending::CheckedAgain,
+        };
+        sent.insert(follower, (offset, sending));
+        sending != Sending::Doubted
+    }
+
+    /// Checks the batches from `offset` to the first one that a read gets, if a follower has asked for it again.
+    pub(super) fn check_doubted(&self, offset: i64) -> Result<(), ReadError> {
+        let Some(sent) = self.segments.first().map(|segment| &segment.files.findings.sent) else { return Ok(()) };
+        let doubted = (offset, Sending::Doubted);
+        if !lock(sent).values().any(|it| *it == doubted) {
+            return Ok(());
+        }
+        let mut end = offset;
+        for check in self.segment_checks(offset..self.log_end_offset).filter(|check| check.size > 0) {
+            let found = check.segment.locate(offset, check.size)?;
+            let position = found.as_ref().map_or(check.size - 1, |batch| batch.position);
+            check.check_again(position..position + 1)?;
+            if let Some(batch) = found {
+                end = batch.header.base_offset.clamp(offset, check.bound.max(offset + 1) - 1) + 1;
+                break;
+            }
+        }
+        // A read that finds its place through the tail knows of damage only when the log's owner does.
+        self.refuse_lost(offset..end)?;
+        lock(sent).values_mut().filter(|it| **it == doubted).for_each(|it| it.1 = Sending::CheckedAgain);
+        Ok(())
+    }
+}

@@ -1,0 +1,115 @@
+//! No CRC covers a batch's offset or leader epoch, and a copy with a wrong one would never be checked again. So a follower
+//! compares both with the batches around. It asks once more for a batch that does not fit, which has its leader check it,
+//! and then believes the leader.
+
+use ottla_record::batch::BatchHeader;
+use std::cmp::Ordering;
+
+/// The end of the log that fetched batches are to continue.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LogEnd {
+    pub offset: i64,
+    /// `None` if it has no records that the leader has.
+    pub epoch: Option<i32>,
+    /// The epoch in which the leader is followed.
+    pub leader_epoch: i32,
+    /// The leader's.
+    pub high_watermark: i64,
+    /// The log is compacted, or has been.
+    pub has_gaps: bool,
+}
+
+/// A batch that did not fit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Misfit {
+    /// The offset that it should have had.
+    offset: i64,
+    /// Its offset and leader epoch, if an answer began with it.
+    refused: Option<(i64, i32)>,
+    /// A leader's search passes over a batch whose offset has become too low, so the next answer may begin with a gap.
+    is_too_low: bool,
+}
+
+impl Misfit {
+    /// Whether an answer for `offset` has been refused because of it.
+    pub fn is_refused_at(self, offset: i64) -> bool {
+        self.offset == offset && self.refused.is_some()
+    }
+}
+
+/// The first whole batch in `records` that does not fit, with its position. `earlier` is that of an earlier answer.
+pub(super) fn first_misfit(records: &[u8], mut end: LogEnd, earlier: Option<Misfit>) -> Option<(usize, Misfit)> {
+    let earlier = earlier.filter(|it| it.offset == end.offset);
+    let mut may_follow_gap = end.has_gaps && !earlier.is_some_and(|it| it.is_too_low);
+    let header_at = |position: usize| BatchHeader::parse_stored(records.get(position..)?).ok();
+    let (mut position, mut next) = (0, header_at(0));
+    while let Some(header) = next.filter(|header| position + header.size_in_bytes() <= records.len()) {
+        next = header_at(position + header.size_in_bytes());
+        let refused = (position == 0).then_some((header.base_offset, header.partition_leader_epoch));
+        let is_confirmed = refused.is_some() && earlier.is_some_and(|it| it.refused == refused);
+        if !is_confirmed && !fits(&header, &end, next.as_ref(), may_follow_gap) {
+            return Some((
+                position,
+                Misfit { offset: end.offset, refused, is_too_low: header.base_offset < end.offset },
+            ));
+        }
+        position += header.size_in_bytes();
+        (end.offset, end.epoch, may_follow_gap) = (header.next_offset(), Some(header.partition_leader_epoch), true);
+    }
+    None
+}
+
+fn fits(header: &BatchHeader, end: &LogEnd, next: Option<&BatchHeader>, may_follow_gap: bool) -> bool {
+    let is_next_behind = next.map(|next| next.base_offset >= header.next_offset());
+    let offset_fits = match header.base_offset.cmp(&end.offset) {
+        Ordering::Equal => is_next_behind.unwrap_or(true),
+        // The leader's log may start inside a batch.
+        Ordering::Less => end.epoch.is_none(),
+        Ordering::Greater => may_follow_gap && is_next_behind.unwrap_or(false),
+    };
+    let epoch = header.partition_leader_epoch;
+    // The first records of a new leader need no second look.
+    let is_news = epoch == end.leader_epoch && header.next_offset() >= end.high_watermark;
+    let epoch_fits = end.epoch == Some(epoch)
+        || end.epoch.is_none_or(|before| before < epoch)
+            && next.map_or(is_news, |next| epoch <= next.partition_leader_epoch);
+    offset_fits && (epoch_fits || header.is_legacy())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_record::batch::BatchBuilder;
+
+    #[test]
+    fn a_batch_fits_unless_its_neighbours_speak_against_it_or_none_speaks_for_it() {
+        // Offset and epoch of each batch; whether the log has gaps; the first batch that does not fit.
+        let cases: [(&[(i64, i32)], bool, Option<usize>); 10] = [
+            (&[(10, 3), (11, 4), (12, 7)], false, None),
+            (&[(10, 7)], false, None),
+            (&[(13, 3), (20, 3), (21, 3)], true, None),
+            (&[(13, 3), (14, 3)], false, Some(0)),
+            (&[(10, 3), (15, 3), (12, 3)], false, Some(1)),
+            (&[(10, 3), (15, 3)], true, Some(1)),
+            (&[(10, 3), (11, 3), (9, 3)], false, Some(1)),
+            (&[(10, 2), (11, 3)], false, Some(0)),
+            (&[(10, 3), (11, 7), (12, 3)], false, Some(1)),
+            (&[(10, 3), (11, 4)], false, Some(1)),
+        ];
+        for (batches, has_gaps, misfit) in cases {
+            let build = |&(offset, epoch)| {
+                BatchBuilder::new(offset).partition_leader_epoch(epoch).append_kv(0, None, None).build().unwrap()
+            };
+            let (built, end) = (
+                Vec::from_iter(batches.iter().map(build)),
+                LogEnd { offset: 10, epoch: Some(3), leader_epoch: 7, high_watermark: 11, has_gaps },
+            );
+            let found = first_misfit(&built.concat(), end, None);
+            assert_eq!(found.map(|(position, _)| position / built[0].len()), misfit, "{batches:?}");
+            if let Some((0, earlier)) = found {
+                assert_ne!(first_misfit(&built.concat(), end, Some(earlier)), found, "{batches:?} again");
+                assert!(first_misfit(&build(&(30, 1)), end, Some(earlier)).is_some(), "another than {batches:?}");
+            }
+        }
+    }
+}
