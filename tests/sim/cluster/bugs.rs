@@ -175,7 +175,7 @@ impl Bug {
 
     /// The same, with seeds of damage.
     pub const OF_DAMAGE: [(Bug, u64); 8] = [
-        (Bug::RetriesAtOnce, 219),
+        (Bug::RetriesAtOnce, 47),
         (Bug::LogsUnreported, 0),
         (Bug::ShortLogUntold, 1),
         (Bug::LossForgotten, 0),

@@ -405,16 +405,16 @@ impl World {
         let position = self.machine(id).replica(key).and_then(|replica| replica.partition.fetch_position());
         if let Some(obstacle) = Obstacle::after_news(&asked, position).filter(|_| !is_empty) {
             self.note(id, || format!("waits because of {obstacle}"));
-            return self.wait_after_answer(id, leader, key);
+            return self.wait_after_answer(id, key, &asked);
         }
         self.process(id)?.fetchers.entry(leader).or_default().delays.forget(key);
         Ok(())
     }
 
     /// Leaves a replica out whose leader's answer has not moved it.
-    fn wait_after_answer(&mut self, id: i32, leader: i32, key: Key) -> Run {
-        self.check_pace(id, key)?;
-        if self.bug == Some(Bug::RetriesAtOnce) { Ok(()) } else { self.leave_out(id, leader, key) }
+    fn wait_after_answer(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
+        self.check_pace(id, key, asked)?;
+        if self.bug == Some(Bug::RetriesAtOnce) { Ok(()) } else { self.leave_out(id, asked.leader, key) }
     }
 
     /// Lets a replica make something of what its leader says. `None` if the disk refuses that: it is left out for a while.
@@ -446,7 +446,7 @@ impl World {
     fn follow(&mut self, id: i32, key: Key, asked: &FetchPosition, follow: Follow) -> Run {
         let offset = match follow {
             Follow::On => return Ok(()),
-            Follow::Wait => return self.wait_after_answer(id, asked.leader, key),
+            Follow::Wait => return self.wait_after_answer(id, key, asked),
             Follow::Repair => return self.repair(id, key, asked),
             Follow::Truncate(offset) => offset,
         };

@@ -13,10 +13,12 @@ use super::files;
 use crate::sim::model::Batch;
 use ottla_base::storage::SimStorage;
 use ottla_core::log::LogSnapshot;
+use ottla_core::partition::FetchPosition;
 use ottla_record::batch::BatchHeader;
 
-/// More answers without progress than this, within a second, are a spin.
-const FRUITLESS_MAX: usize = 40;
+/// More answers without progress than this, for one position within [`FRUITLESS_MS`], are a spin. Waits that double allow six.
+const FRUITLESS_MAX: usize = 10;
+const FRUITLESS_MS: u64 = 200;
 
 impl World {
     /// One fetch of a consumer, from anywhere in any replica.
@@ -61,10 +63,10 @@ impl World {
     }
 
     /// A follower has had an answer that did not move it.
-    pub fn check_pace(&mut self, id: i32, key: Key) -> Run {
+    pub fn check_pace(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
         let (now, times) = (self.now, self.damage.fruitless.entry((id, key)).or_default());
-        times.retain(|at| at + 1_000 > now);
-        times.push(now);
+        times.retain(|(at, position)| at + FRUITLESS_MS > now && position == asked);
+        times.push((now, *asked));
         ensure!(times.len() <= FRUITLESS_MAX, "{id} spins on what it fetches of {key:?}");
         Ok(())
     }

@@ -15,7 +15,7 @@ use super::network::Key;
 use super::world::{HEALING_MS, World};
 use super::{Run, Topic};
 use harm::Harm;
-use ottla_core::partition::Acks;
+use ottla_core::partition::{Acks, FetchPosition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `retention.ms`. Nothing gets so old, except by a wrong clock.
@@ -66,7 +66,7 @@ pub struct Damage {
     /// Those that have lost their end and cannot know it. They may lead, as long as nobody follows them.
     unaware: BTreeSet<(i32, Key)>,
     /// When each replica has lately had an answer that did not move it.
-    fruitless: BTreeMap<(i32, Key), Vec<u64>>,
+    fruitless: BTreeMap<(i32, Key), Vec<(u64, FetchPosition)>>,
     /// Machines that do not start.
     kept_down: BTreeSet<i32>,
 }
