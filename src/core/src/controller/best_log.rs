@@ -32,7 +32,7 @@ struct Candidate {
     id: i32,
     lost: i64,
     end: LogEnd,
-    /// From where on its leader epoch is damaged.
+    /// The offset from which the log's leader epoch is damaged.
     unknown_from: Option<i64>,
     was_leader: bool,
 }

@@ -33,7 +33,7 @@ pub struct FetchPosition {
     /// Epoch of its last record; `None` of an empty log.
     pub last_fetched_epoch: Option<i32>,
     pub log_start_offset: i64,
-    /// It has refused one answer for this offset, and asks again at once.
+    /// The follower has refused one answer for this offset, and asks again at once.
     pub is_confirming: bool,
 }
 

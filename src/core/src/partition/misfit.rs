@@ -9,11 +9,11 @@ use std::cmp::Ordering;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogEnd {
     pub offset: i64,
-    /// `None` if it has no records that the leader has.
+    /// The leader epoch of the log's last record. `None` if the log has no records that the leader has.
     pub epoch: Option<i32>,
     /// The epoch in which the leader is followed.
     pub leader_epoch: i32,
-    /// The leader's.
+    /// The leader's high watermark.
     pub high_watermark: i64,
     /// The log is compacted, or has been.
     pub has_gaps: bool,

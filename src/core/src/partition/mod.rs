@@ -13,7 +13,8 @@
 //!
 //! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`] (what
 //! a follower makes of its leader's answers), [`fetcher`] (when it asks again), `repair` (of lost offsets), [`report`]
-//! (for the controller), `serving` (what a reader is checked for), `space` (full disks), [`peers`], `invariants`.
+//! (for the controller), `misfit` (fetched batches that are doubted), `serving` (what a reader is checked for), `space`
+//! (full disks), [`peers`], `invariants`.
 //!
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
 
@@ -36,8 +37,8 @@ pub mod follower;
 mod handover_tests;
 mod invariants;
 pub mod leader;
-pub mod misfit;
-mod peers;
+mod misfit;
+pub mod peers;
 mod repair;
 #[cfg(test)]
 mod repair_tests;
