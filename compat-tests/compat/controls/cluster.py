@@ -128,7 +128,10 @@ def a_reset_and_a_snapshot_reach_every_replica(stage: Stage) -> None:
     producer = stage.producer()
     producer.write("orders", "done")
     stage.commit_to("orders", "billing", "done")
-    open_transaction(stage, "orders").ask("abort")
+    aborting = open_transaction(stage, "orders")
+    aborting.ask("abort")
+    # A connected producer may look for its coordinator after the reset, which makes __transaction_state again.
+    aborting.close().result(PATIENCE_SECONDS)
     producer.send(*to_each("orders", "seed"))
     until(lambda: offsets(stage, "stable", "orders") == [4, 1, 1], lambda: offsets(stage, "stable", "orders"))
     stage.broker.post("snapshots", 1, name="seeded")

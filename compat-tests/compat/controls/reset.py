@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from .. import nodes
 from .faults import PROTOCOLS, a_successor_commits_alone, open_transaction
-from .programs import Client, Producer, record, until
+from .programs import PATIENCE_SECONDS, Client, Producer, record, until
 from .stage import DAY, HOUR, Stage, case, same
 
 WAYS = ("reset", "deletion")
@@ -23,9 +23,11 @@ def a_reset_leaves_nothing(stage: Stage) -> None:
     stage.create("orders", partitions=2, max_message_bytes=500)
     stage.producer().write("orders", "old")
     stage.commit_to("orders", "billing", "old")
-    open_transaction(stage, "orders")
+    # A connected producer may look for its coordinator at any time, which makes __transaction_state again.
+    open_transaction(stage, "orders").close(wait_ms=0).result(PATIENCE_SECONDS)
     broker.fault("Produce", error="INVALID_RECORD")
     broker.advance(1000)
+    assert "Ongoing" in broker.tool("kafka-transactions list")
     broker.post("reset")
     same(stage.admin.topics(), [])
     same((broker.call("GET", "faults")["faults"], broker.call("GET", "clock")["ahead_ms"]), ([], 0))
