@@ -707,13 +707,15 @@ impl World {
         let is_harmed = self.damage.is_harmed(id, key);
         let Some(replica) = self.process(id)?.replicas.get_mut(&key) else { return Ok(()) };
         let mark = replica.partition.log().high_watermark();
+        // The history of a deleted topic is forgotten, and with it an unclean election that explains the cut.
+        let may_differ = committed.is_none() || history != committed;
         ensure!(
-            offset >= mark || history != committed || is_harmed,
+            offset >= mark || may_differ || is_harmed,
             "{id} truncates {} to {offset}, its high watermark is {mark}",
             replica.name.0
         );
         replica.compared = replica.compared.min(offset);
-        if history != committed {
+        if may_differ {
             replica.seen = (-1, 0);
         }
         Ok(())
