@@ -1,7 +1,7 @@
 //! TLS and SASL as Kafka's keys configure them, for listeners and for whoever connects.
 //!
-//! In reading order: [`keys`] and `java` (what is configured), [`jaas`], [`tls`] (stores, trust, names), [`sasl`] (the mechanisms), `http` (where
-//! tokens and their keys come from). Frames and sockets are the callers' matter.
+//! In reading order: [`keys`] and `java` (what is configured), [`jaas`], [`tls`] (stores, trust, names), [`sasl`] (the
+//! mechanisms), [`http`] (the HTTP client). The frames and sockets of Kafka's protocol are the callers' matter.
 //!
 //! Whatever reads a configuration may block: it reads files, and perhaps an address.
 //!
@@ -21,7 +21,7 @@ macro_rules! opaque {
     )*};
 }
 
-mod http;
+pub mod http;
 pub mod jaas;
 mod java;
 pub mod keys;

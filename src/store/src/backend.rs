@@ -10,6 +10,7 @@ use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::{BackoffConfig, CredentialProvider, ObjectStore, RetryConfig};
 use ottla_base::config::{ConfigError, STORAGE_URL, properties};
+use ottla_security::http::{Client, Proxies};
 use ottla_security::{JavaOptions, Keys};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -44,7 +45,8 @@ impl Backend {
         let (scheme, place, prefix) = location(settings)?;
         let name = format!("{scheme}://{place}");
         let variable = |name: &str| environment.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
-        let http = Connector::new(Keys::new(settings.below("storage."), JavaOptions::of(variable)));
+        let keys = Keys::new(settings.below("storage."), JavaOptions::of(variable));
+        let http = Connector(Arc::new(Client::new(keys, Proxies::new(variable))));
         let (objects, directory) = match scheme {
             "s3" => (s3(settings, environment, &place, http)?, None),
             "gs" => (gcs(settings, environment, &place, http)?, None),

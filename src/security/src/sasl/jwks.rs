@@ -4,7 +4,8 @@
 //! While the address does not answer, the last keys count.
 
 use super::jwt::Jwt;
-use crate::http::{Failure, Url};
+use super::provider::Url;
+use crate::http::Failure;
 use crate::jaas::Module;
 use crate::{Keys, Result};
 use aws_lc_rs::signature::{self as sig, RsaPublicKeyComponents, UnparsedPublicKey};

@@ -7,6 +7,7 @@ mod client;
 mod jwks;
 mod jwt;
 mod oauthbearer;
+mod provider;
 mod scram;
 mod server;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The message of OAUTHBEARER (RFC 7628), and where a client gets its token.
 
+use super::provider::{Form, Url};
 use super::tokens::Tokens;
-use crate::http::{Form, Url};
 use crate::jaas::Module;
 use crate::{Keys, Result};
 use base64::Engine;

@@ -4,7 +4,8 @@
 //! growing intervals. The last token is used until it expires. Nothing here waits for the provider but that thread.
 
 use super::jwt::Jwt;
-use crate::http::{Failure, Form, Url};
+use super::provider::{Form, Url};
+use crate::http::Failure;
 use ottla_base::clock::{Clock, SystemClock};
 use parking_lot::Mutex;
 use serde_json::Value;

@@ -182,6 +182,13 @@ impl Client {
     }
 }
 
+/// A configuration for an HTTP client that makes no TLS connection. It reads no file.
+pub(crate) fn trusting_nobody() -> std::result::Result<ClientConfig, rustls::Error> {
+    let builder =
+        ClientConfig::builder_with_provider(Arc::new(cryptography())).with_safe_default_protocol_versions()?;
+    Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(Trust::new(&[], true))).with_no_client_auth())
+}
+
 /// What rustls asks of a host's name, beyond what Java does.
 const HOSTS: &str = "TLS takes no name of a host that is malformed or whose last part has only digits";
 

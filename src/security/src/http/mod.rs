@@ -1,0 +1,177 @@
+//! The one HTTP client, for object stores, identity providers and schema registries: reqwest, with the TLS rules of all
+//! other connections and the usual proxy variables. It runs on tokio.
+//!
+//! Invariants
+//! - No redirect is followed, and no request is repeated.
+//! - No [`Failure`] contains a URL, since a query or a login may be a secret.
+
+mod proxy;
+#[cfg(test)]
+mod tests;
+
+pub use proxy::Proxies;
+pub use reqwest::{Body, Method, Request, Response, StatusCode, Url, header};
+
+use crate::{Keys, tls};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
+use std::error::Error;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
+/// S3 closes a connection that is idle for 20 s, and a router may forget one silently.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// Keeps connections for reuse. They belong to the runtime on which they were opened.
+pub struct Client {
+    keys: Keys,
+    proxies: Arc<Proxies>,
+    /// Read when it is first needed: a machine may have no authorities, and a server no TLS.
+    tls: OnceLock<tls::Client>,
+    plain: Mutex<Option<reqwest::Client>>,
+    secure: Mutex<Option<reqwest::Client>>,
+}
+
+opaque!(Client);
+
+/// A response with its whole body.
+#[derive(Debug)]
+pub struct Answer {
+    pub status: StatusCode,
+    pub body: Vec<u8>,
+}
+
+/// Why a request has no answer.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    pub why: String,
+    /// Asking again at once would not help.
+    pub is_final: bool,
+}
+
+impl Client {
+    /// The `ssl.` keys among `keys` say whom to trust, and with which key to log in.
+    pub fn new(keys: Keys, proxies: Proxies) -> Client {
+        let proxies = Arc::new(proxies);
+        Client { keys, proxies, tls: OnceLock::new(), plain: Mutex::default(), secure: Mutex::default() }
+    }
+
+    /// Reads the key store and the trust store now. Otherwise the first request with TLS does.
+    pub fn load_tls(&self) -> crate::Result<&tls::Client> {
+        if let Some(tls) = self.tls.get() {
+            return Ok(tls);
+        }
+        let tls = tls::Client::new(&self.keys)?;
+        Ok(self.tls.get_or_init(|| tls))
+    }
+
+    /// Makes later requests open new connections. Requests that are under way go on.
+    pub fn forget_connections(&self) {
+        self.plain.lock().take();
+        self.secure.lock().take();
+    }
+
+    /// Sends a request and reads its answer, whatever the status. `time_max` covers both.
+    pub async fn call(&self, mut request: Request, bytes_max: usize, time_max: Duration) -> Result<Answer, Failure> {
+        *request.timeout_mut() = Some(time_max);
+        let failure = |error: reqwest::Error| match error.is_timeout() && !error.is_connect() {
+            true => Failure { why: format!("it does not answer within {time_max:?}"), is_final: false },
+            false => Failure::from(error),
+        };
+        let mut response = self.pool(request.url())?.execute(request).await.map_err(failure)?;
+        let framing = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING];
+        let ends_with_connection = !framing.iter().any(|name| response.headers().contains_key(name));
+        let mut body = Vec::new();
+        loop {
+            match response.chunk().await {
+                Ok(Some(chunk)) if body.len() + chunk.len() > bytes_max => {
+                    return Err(Failure { why: format!("its answer is above {bytes_max} bytes"), is_final: true });
+                }
+                Ok(Some(chunk)) => body.extend_from_slice(&chunk),
+                Ok(None) => break,
+                // Many servers close without TLS's close_notify, and Java accepts that.
+                Err(error) if ends_with_connection && causes(&error).any(is_unexpected_end) => break,
+                Err(error) => return Err(failure(error)),
+            }
+        }
+        Ok(Answer { status: response.status(), body })
+    }
+
+    /// Sends a request and returns the head of its answer. The caller has to bound the time and the body.
+    pub async fn send(&self, request: Request) -> Result<Response, Failure> {
+        Ok(self.pool(request.url())?.execute(request).await?)
+    }
+
+    fn pool(&self, url: &Url) -> Result<reqwest::Client, Failure> {
+        let unusable = |why: String| Failure { why, is_final: true };
+        let proxy = self.proxies.of(url).map_err(unusable)?;
+        let has_tls = url.scheme() == "https" || proxy.is_some_and(|proxy| proxy.scheme() == "https");
+        let mut pool = if has_tls { self.secure.lock() } else { self.plain.lock() };
+        if let Some(pool) = &*pool {
+            return Ok(pool.clone());
+        }
+        let tls = match has_tls {
+            true => rustls::ClientConfig::clone(&self.load_tls().map_err(|error| unusable(error.0))?.config()),
+            false => tls::trusting_nobody().map_err(|error| unusable(error.to_string()))?,
+        };
+        let proxies = Arc::clone(&self.proxies);
+        let builder = reqwest::Client::builder()
+            .tls_backend_preconfigured(tls)
+            .proxy(reqwest::Proxy::custom(move |url| proxies.of(url).ok().flatten().cloned()))
+            .redirect(reqwest::redirect::Policy::none())
+            .retry(reqwest::retry::never())
+            .connect_timeout(CONNECT_TIME_MAX)
+            .pool_idle_timeout(IDLE_TIME_MAX)
+            .user_agent(concat!("ottla/", env!("CARGO_PKG_VERSION")));
+        Ok(pool.insert(builder.build()?).clone())
+    }
+}
+
+/// A request without a body. A login in `url` becomes the header `Authorization`.
+pub fn request(method: Method, mut url: Url) -> Result<Request, Failure> {
+    let mut headers = header::HeaderMap::new();
+    if !url.username().is_empty() || url.password().is_some() {
+        let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+        let login: Vec<u8> = percent_encoding::percent_decode_str(&login).collect();
+        let value = format!("Basic {}", STANDARD.encode(login)).parse();
+        let malformed = || Failure { why: "the login in its URL is malformed".to_owned(), is_final: true };
+        headers.insert(header::AUTHORIZATION, value.map_err(|_| malformed())?);
+        url.set_username("").and(url.set_password(None)).map_err(|()| malformed())?;
+    }
+    let mut request = Request::new(method, url);
+    *request.headers_mut() = headers;
+    Ok(request)
+}
+
+impl From<reqwest::Error> for Failure {
+    fn from(error: reqwest::Error) -> Failure {
+        let error = error.without_url();
+        let is_final = error.is_builder() || causes(&error).any(|cause| cause.is::<rustls::Error>());
+        // The outer errors only name the layers of reqwest and hyper.
+        let root = causes(&error).last().map(ToString::to_string).unwrap_or_default();
+        Failure { why: if error.is_connect() { format!("cannot connect: {root}") } else { root }, is_final }
+    }
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.why)
+    }
+}
+
+impl Error for Failure {}
+
+/// An error and its causes, including those that an `io::Error` wraps, which its `source` skips.
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&error| match error.downcast_ref::<io::Error>() {
+        Some(error) => error.get_ref().map(|inner| inner as &(dyn Error + 'static)),
+        None => error.source(),
+    })
+}
+
+fn is_unexpected_end(error: &(dyn Error + 'static)) -> bool {
+    error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::UnexpectedEof)
+}

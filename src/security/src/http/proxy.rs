@@ -1,0 +1,69 @@
+//! Which proxy a request takes: `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`, in lower or upper case.
+//!
+//! Invariant: loopback and a cloud's instance metadata are always reached directly. A proxy would reach its own, and
+//! would see the credentials in the answer.
+
+use hyper_util::client::proxy::matcher::Matcher;
+use reqwest::Url;
+
+const SCHEMES: [&str; 6] = ["http", "https", "socks4", "socks4a", "socks5", "socks5h"];
+/// Loopback, the link-local networks, and the other addresses of AWS's and Google's metadata services.
+const ALWAYS_DIRECT: &str = "localhost,127.0.0.0/8,0.0.0.0,::1,::ffff:127.0.0.0/104,169.254.0.0/16,fe80::/10,\
+    fd00:ec2::/32,fd20:ce::254,metadata.google.internal,metadata.google.internal.,metadata.goog,metadata";
+
+/// A proxy's URL, or why its variable cannot be used.
+type Choice = Option<Result<Url, String>>;
+
+pub struct Proxies {
+    http: Choice,
+    https: Choice,
+    /// Intercepts the hosts that are not exempt.
+    hosts: Matcher,
+}
+
+opaque!(Proxies);
+
+impl Proxies {
+    /// Reads the variables of this process.
+    pub fn of_process() -> Proxies {
+        Proxies::new(|name| std::env::var(name).ok())
+    }
+
+    /// As in curl, a variable in lower case comes first.
+    pub fn new(variable: impl Fn(&str) -> Option<String>) -> Proxies {
+        let find = |name: &str| {
+            let mut names = [name.to_owned(), name.to_uppercase()].into_iter();
+            names.find_map(|name| variable(&name).filter(|value| !value.trim().is_empty()).map(|value| (name, value)))
+        };
+        let exempt = find("no_proxy").map(|(_, list)| list).unwrap_or_default();
+        let exempt: Vec<&str> = exempt.split([',', ' ']).map(|host| host.trim_start_matches("*.")).collect();
+        let choice = |name: &str| {
+            let (name, value) = find(name).or_else(|| find("all_proxy")).filter(|_| !exempt.contains(&"*"))?;
+            Some(parse(&name, value.trim()))
+        };
+        let hosts = Matcher::builder().all("http://proxy").no(format!("{ALWAYS_DIRECT},{}", exempt.join(","))).build();
+        Proxies { http: choice("http_proxy"), https: choice("https_proxy"), hosts }
+    }
+
+    /// The proxy for `url`, if it takes one.
+    pub fn of(&self, url: &Url) -> Result<Option<&Url>, String> {
+        let choice = if url.scheme() == "https" { &self.https } else { &self.http };
+        let Some(choice) = choice else { return Ok(None) };
+        let host = format!("http://{}", url.host_str().unwrap_or_default());
+        if host.parse().is_ok_and(|host| self.hosts.intercept(&host).is_none()) {
+            return Ok(None);
+        }
+        choice.as_ref().map(Some).map_err(String::clone)
+    }
+}
+
+/// The error leaves the value out, which may contain a password.
+fn parse(name: &str, value: &str) -> Result<Url, String> {
+    let url = if value.contains("://") { Url::parse(value) } else { Url::parse(&format!("http://{value}")) };
+    url.ok().filter(|url| url.has_host() && SCHEMES.contains(&url.scheme())).ok_or_else(|| {
+        format!(
+            "{name} is no URL of a proxy: allowed is SCHEME://[USER:PASSWORD@]HOST:PORT, with {}",
+            SCHEMES.join(", ")
+        )
+    })
+}

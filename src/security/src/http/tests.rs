@@ -1,0 +1,78 @@
+//! The choice of a proxy, and requests to a server on loopback.
+
+use super::*;
+use crate::JavaOptions;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::thread::JoinHandle;
+
+fn proxies(variables: &[(&str, &str)]) -> Proxies {
+    Proxies::new(|name| variables.iter().find(|(own, _)| *own == name).map(|(_, value)| (*value).to_owned()))
+}
+
+/// Answers one request. Returns its own address, and a thread that returns the head of the request.
+fn server(answer: &'static str) -> (String, JoinHandle<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let serve = move || {
+        let mut stream = BufReader::new(listener.accept().unwrap().0);
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert!(stream.read_line(&mut head).unwrap() > 0);
+        }
+        stream.get_mut().write_all(answer.as_bytes()).unwrap();
+        head
+    };
+    (address, std::thread::spawn(serve))
+}
+
+async fn get(url: &str, variables: &[(&str, &str)]) -> Result<Answer, Failure> {
+    let client = Client::new(Keys::new(Default::default(), JavaOptions::default()), proxies(variables));
+    client.call(Request::new(Method::GET, url.parse().unwrap()), 4, Duration::from_secs(600)).await
+}
+
+#[test]
+fn the_variables_choose_a_proxy_except_for_loopback_and_instance_metadata() {
+    let choose = |variables: &[(&str, &str)], url: &str| {
+        proxies(variables).of(&url.parse().unwrap()).map(|proxy| proxy.map(|proxy| proxy.authority().to_owned()))
+    };
+    let set = [
+        ("https_proxy", "lower:1"),
+        ("HTTPS_PROXY", "http://upper:1"),
+        ("http_proxy", ""),
+        ("ALL_PROXY", "socks5h://all:1"),
+        ("NO_PROXY", "*.a.test, .b.test,10.0.0.0/8"),
+    ];
+    assert_eq!(choose(&set, "https://store.test"), Ok(Some("lower:1".to_owned())));
+    assert_eq!(choose(&set, "http://not-a.test"), Ok(Some("all:1".to_owned())));
+    let direct = "x.a.test b.test 10.1.2.3 localhost:9000 127.0.0.2 [::1] 169.254.169.254 169.254.170.2 \
+                  [fd00:ec2::254] metadata.google.internal";
+    for host in direct.split(' ') {
+        assert_eq!(choose(&set, &format!("http://{host}/")), Ok(None), "{host}");
+    }
+    assert_eq!(choose(&[("ALL_PROXY", "all:1"), ("no_proxy", "*")], "http://192.0.2.1"), Ok(None));
+    let refusal = choose(&[("HTTP_PROXY", "ftp://user:secret@host")], "http://store.test").unwrap_err();
+    assert!(refusal.starts_with("HTTP_PROXY is no URL") && !refusal.contains("secret"), "{refusal}");
+}
+
+#[tokio::test]
+async fn a_request_goes_through_the_proxy_with_its_login() {
+    let (address, proxy) = server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok");
+    let answer = get("http://store.invalid/a", &[("HTTP_PROXY", &format!("http://a:b@{address}"))]).await;
+    assert_eq!(answer.unwrap().body, b"ok");
+    let head = proxy.join().unwrap();
+    assert!(head.starts_with("GET http://store.invalid/a ") && head.contains("authorization: Basic YTpi"), "{head}");
+
+    let (address, proxy) = server("HTTP/1.1 403 Forbidden\r\n\r\n");
+    let failure = get("https://store.invalid/?sig=secret", &[("HTTPS_PROXY", &address)]).await.unwrap_err();
+    assert!(failure.why.starts_with("cannot connect") && !failure.why.contains("secret"), "{failure}");
+    assert!(proxy.join().unwrap().starts_with("CONNECT store.invalid:443 "));
+}
+
+#[tokio::test]
+async fn an_answer_that_is_too_long_or_cut_short_is_a_failure() {
+    let (address, _) = server("HTTP/1.1 200 OK\r\n\r\n12345");
+    assert_eq!(get(&format!("http://{address}"), &[]).await.unwrap_err().why, "its answer is above 4 bytes");
+    let (address, _) = server("HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\n12");
+    assert!(!get(&format!("http://{address}"), &[]).await.unwrap_err().is_final);
+}

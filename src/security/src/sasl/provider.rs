@@ -1,0 +1,109 @@
+//! An address of an identity provider: a file, or one HTTP request. It blocks.
+//!
+//! Invariant: only addresses that `org.apache.kafka.sasl.oauthbearer.allowed.urls` lists are read (CVE-2025-27817), and
+//! no redirect is followed.
+
+use crate::http::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use crate::http::{self, Answer, Client, Failure, Method, Proxies, Request};
+use crate::jaas::Module;
+use crate::{Keys, Result};
+use serde_json::Value;
+use std::io;
+use std::time::Duration;
+
+const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// For one request, from the look-up of its host to the end of its answer.
+const TIME_MAX: Duration = Duration::from_secs(10);
+/// Of a provider's reason for a refusal.
+const REASON_CHARS_MAX: usize = 500;
+
+pub enum Url {
+    File(String),
+    Http(Box<Client>, http::Url),
+}
+
+/// What is posted.
+pub struct Form {
+    pub authorization: String,
+    pub fields: String,
+}
+
+impl Url {
+    /// The value of `key`. The `ssl.` options of the login module say whom to trust.
+    pub fn of(keys: &Keys, key: &str, module: &Module) -> Result<Url> {
+        let url = keys.get(key).ok_or_else(|| keys.invalid(key, "it has to be set"))?;
+        if !keys.java.get(ALLOWED).unwrap_or_default().split(',').any(|allowed| allowed.trim() == url) {
+            let why = format!(
+                "The URL cannot be accessed due to restrictions. Update the system property '{ALLOWED}' to allow the URL to be accessed."
+            );
+            return Err(keys.invalid(key, why));
+        }
+        let malformed = || keys.invalid(key, "it is a URL of http, https or file");
+        let (scheme, rest) = url.split_once(':').ok_or_else(malformed)?;
+        if scheme.eq_ignore_ascii_case("file") {
+            return Ok(Url::File(rest.strip_prefix("//").unwrap_or(rest).to_owned()));
+        }
+        let url = http::Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = url.ok_or_else(malformed)?;
+        let client = Client::new(Keys::new(module.options.clone(), keys.java.clone()), Proxies::of_process());
+        if url.scheme() == "https" {
+            client.load_tls()?;
+        }
+        Ok(Url::Http(Box::new(client), url))
+    }
+
+    /// What is there; with `form`, what a POST is answered with.
+    pub fn read(&self, form: Option<&Form>) -> std::result::Result<Vec<u8>, Failure> {
+        let (client, url) = match self {
+            Url::File(path) => {
+                return crate::read_file(path).map_err(|error| Failure { why: error.to_string(), is_final: true });
+            }
+            Url::Http(client, url) => (client, url),
+        };
+        let mut request = http::request(if form.is_some() { Method::POST } else { Method::GET }, url.clone())?;
+        let headers = request.headers_mut();
+        headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
+        if let Some(Form { authorization, fields }) = form {
+            let authorization = HeaderValue::from_str(authorization)
+                .map_err(|error| Failure { why: error.to_string(), is_final: true })?;
+            headers.insert(AUTHORIZATION, authorization);
+            headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
+            *request.body_mut() = Some(fields.clone().into());
+        }
+        let Answer { status, body } = call_blocking(client, request)?;
+        match status.as_u16() {
+            200..300 => Ok(body),
+            status => Err(Failure {
+                why: format!("it answers with the status {status}{}", reason(&body)),
+                is_final: !matches!(status, 408 | 429 | 500 | 502..=504 | 506..),
+            }),
+        }
+    }
+}
+
+/// Uses a thread and a runtime of its own, because the caller may be inside a runtime already.
+fn call_blocking(client: &Client, request: Request) -> std::result::Result<Answer, Failure> {
+    let call = || -> io::Result<_> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
+        let answer = runtime.block_on(client.call(request, ANSWER_BYTES_MAX, TIME_MAX));
+        client.forget_connections();
+        // A look-up of the host that still hangs is not waited for.
+        runtime.shutdown_background();
+        Ok(answer)
+    };
+    let answer = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("provider".into()).spawn_scoped(scope, call)?;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    });
+    answer.map_err(|error| Failure { why: error.to_string(), is_final: false })?
+}
+
+/// What a provider says of a refusal, in the fields of RFC 6749, 5.2, or in Okta's. These hold no secret.
+fn reason(body: &[u8]) -> String {
+    let answer = serde_json::from_slice::<Value>(body).unwrap_or_default();
+    let fields = ["error", "error_description", "errorCode", "errorSummary"];
+    let said: String = fields.iter().filter_map(|field| Some(format!(": {}", answer[field].as_str()?))).collect();
+    said.chars().take(REASON_CHARS_MAX).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
