@@ -793,7 +793,11 @@ impl<'a> Batches<'a> {
                 let is_in_place =
                     header.base_offset >= self.possible.start && header.next_offset() <= self.possible.end;
                 if !is_in_place || (0..self.epoch).contains(&header.partition_leader_epoch) {
-                    self.examine(format!("offset {}", header.base_offset))?;
+                    let error = self.examine(format!("offset {}", header.base_offset))?;
+                    // Damage below the log's start is no loss, but its copy could bring a deleted record back.
+                    if !self.segment.checked().damage.is_empty() {
+                        return Err(error.into());
+                    }
                 }
                 (self.possible.start, self.epoch) = (header.next_offset(), header.partition_leader_epoch);
                 self.since_pace += found.header.size_in_bytes();

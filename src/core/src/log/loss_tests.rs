@@ -531,6 +531,36 @@ fn compaction_does_not_hide_an_offset_or_epoch_that_has_gone_bad_under_the_proce
 }
 
 #[test]
+fn compaction_does_not_copy_damage_below_the_start() {
+    let mut world = World::filled(compacted());
+    world.log.increment_log_start_offset(3).unwrap();
+    // Offset 1 becomes 9.
+    world.disk.flip_bit(&path(0, ".log"), world.batch_size() + 7, 3).unwrap();
+    assert!(!world.compact());
+    assert_eq!(world.consume(3), (Vec::from_iter(3..END), None));
+    world.log.increment_log_start_offset(10).unwrap();
+    world.log.delete_old_segments(now(2)).unwrap();
+    assert!(world.compact());
+}
+
+#[test]
+fn a_recovery_keeps_a_leader_epoch_whose_only_batch_has_a_wrong_one() {
+    let mut whole = World::new(plain());
+    for (offset, epoch) in [(0, 3), (1, 3), (2, 4), (3, 5), (4, 5)] {
+        let mut batch = BatchBuilder::new(offset);
+        batch.partition_leader_epoch(epoch).append_kv(TIME, None, Some(b"a value"));
+        whole.log.append_as_follower(&batch.build().unwrap(), 5, now(1)).unwrap();
+    }
+    let position = whole.disk.read(&path(0, ".log")).unwrap().len() as u64 / 5 * 2;
+    // Epoch 4 becomes 68, or 0.
+    for bit in [6, 2] {
+        let world = whole.restart(false, |disk| disk.flip_bit(&path(0, ".log"), position + 15, bit).unwrap());
+        assert_eq!(world.log.lost().to_string(), "2 to 2", "bit {bit}");
+        assert_eq!(world.log.epochs().epoch_for_offset(2), Some(4), "bit {bit}");
+    }
+}
+
+#[test]
 fn a_recovery_keeps_the_leader_epoch_that_begins_with_a_damaged_batch() {
     let mut whole = World::new(plain());
     whole.put("of epoch 3");

@@ -294,6 +294,10 @@ impl Loader<'_> {
             let is_epoch_damaged = is_flushed
                 && next_epoch(&mut walk)?
                     .is_some_and(|next| (last_epoch..header.partition_leader_epoch).contains(&next));
+            let goes_back = header.partition_leader_epoch < last_epoch && !header.is_legacy();
+            if is_epoch_damaged || goes_back && is_flushed {
+                self.suspicion.add(header.base_offset..header.next_offset());
+            }
             if !is_epoch_damaged && header.partition_leader_epoch > last_epoch {
                 last_epoch = header.partition_leader_epoch;
                 if epochs.latest_epoch().is_none_or(|latest| last_epoch > latest) {

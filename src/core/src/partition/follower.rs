@@ -97,13 +97,14 @@ impl<P, F: FetchWait> Partition<P, F> {
         // The epoch of a lost offset may not be known here.
         let is_settled =
             repair_offset.is_some() || self.repair.is_end_confirmed && self.log.lost().overlaps(end - 1..end);
+        let fetch_offset = repair_offset.unwrap_or(end);
         Some(FetchPosition {
             leader,
             leader_epoch: epoch,
-            fetch_offset: repair_offset.unwrap_or(end),
+            fetch_offset,
             last_fetched_epoch: self.log.latest_epoch().filter(|_| !is_settled),
             log_start_offset: self.log.log_start_offset(),
-            is_confirming: self.repair.misfit.is_some_and(|misfit| misfit.is_refused_at(end)),
+            is_confirming: self.repair.misfit.is_some_and(|misfit| misfit.is_refused_at(fetch_offset)),
         })
     }
 
@@ -124,7 +125,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         (self.repair.is_end_confirmed, self.refuses_truncation) = (true, false);
         let before = self.log.log_end_offset();
-        let records = self.fitting(asked, fetched);
+        let records = self.fitting(asked, fetched, self.log.latest_epoch());
         if !records.is_empty() {
             self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now)?;
         }
@@ -156,12 +157,12 @@ impl<P, F: FetchWait> Partition<P, F> {
         (next.partition_leader_epoch > asked.last_fetched_epoch?).then_some(Follow::Truncate(committed))
     }
 
-    /// What is to be appended of the fetched records for now ([`super::misfit`]).
-    fn fitting(&mut self, asked: &FetchPosition, fetched: &Fetched) -> Bytes {
+    /// What is taken of the fetched records for now ([`super::misfit`]). `epoch` is that of the record before them.
+    pub(super) fn fitting(&mut self, asked: &FetchPosition, fetched: &Fetched, epoch: Option<i32>) -> Bytes {
         let (records, start) = (&fetched.records, self.log.log_start_offset().max(fetched.log_start_offset));
         let end = LogEnd {
             offset: asked.fetch_offset,
-            epoch: self.log.latest_epoch().filter(|_| start < asked.fetch_offset),
+            epoch: epoch.filter(|_| start < asked.fetch_offset),
             leader_epoch: asked.leader_epoch,
             high_watermark: fetched.high_watermark,
             has_gaps: self.log.config().compact || self.repair.has_confirmed_gap,

@@ -77,7 +77,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         fetched: &Fetched,
         now: Now,
     ) -> Result<Follow, FollowError> {
-        if fetched.records.is_empty() {
+        let records = self.fitting(asked, fetched, self.log.epochs().epoch_for_offset(asked.fetch_offset - 1));
+        if records.is_empty() {
             return Ok(Follow::On);
         }
         let mut patch = match self.repair.patch.take().filter(|patch| self.log.takes(patch)) {
@@ -85,7 +86,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             None => self.log.begin_patch(asked.fetch_offset)?,
         };
         let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.go_on_with(patch)) };
-        if let Err(error) = self.log.add_to_patch(&mut patch, &fetched.records, asked.leader_epoch, wanted.end) {
+        if let Err(error) = self.log.add_to_patch(&mut patch, &records, asked.leader_epoch, wanted.end) {
             // A patch must not keep the room that the disk lacks.
             if matches!(error, AppendError::Storage(_)) {
                 return Err(error.into());

@@ -237,6 +237,29 @@ fn bits_that_flip_after_the_leaders_check_are_not_copied_and_the_leader_finds_th
 }
 
 #[test]
+fn a_repair_takes_no_gap_from_an_offset_that_has_gone_bad_at_the_leader() {
+    for compact in [false, true] {
+        let mut leader = Replica::new(10, compact);
+        assert_eq!(leader.whole().len() as i64, END);
+        // Offset 19, the last of its segment, becomes 51.
+        leader.disk.flip_bit(&leader.segment(10), 9 * batch(0).len() as u64 + 7, 5).unwrap();
+        let mut follower = Replica::new(10, compact);
+        follower.disk.remove_file(&follower.segment(10)).unwrap();
+        follower.restart(true);
+        follower.partition.log_mut().note_lost(10..20);
+        for _ in 0..END {
+            if let Err(error) = follower.fetch(&mut leader, 1 << 20, NOW)
+                && let Some(error) = error.downcast_ref()
+            {
+                leader.partition.log_mut().note_read_error(error).unwrap();
+            }
+        }
+        assert!(follower.partition.log().lost().overlaps(19..20), "compacted: {compact}");
+        assert!(leader.partition.log().lost().overlaps(19..20), "compacted: {compact}");
+    }
+}
+
+#[test]
 fn a_follower_believes_a_gap_when_it_has_asked_twice() {
     let mut follower = Replica::new(10, false);
     for end in [END, END + 6] {
