@@ -86,6 +86,19 @@ module.exports = {
     await showsSchema(page, /message Payment/)
   },
 
+  async 'schemas of another context never decode a record'({ start, tab, page }) {
+    const broker = await start(WITH_REGISTRY)
+    await register(broker, 'people-value', { schema: record('Person', { name: 'age', type: 'int' }) })
+    await register(broker, ':.team:pay-value', { schema: record('Payment', { name: 'cents', type: 'int' }) })
+    await broker.topic('pay', [{ key: framed(1, [84]), value: framed(1, [84]) }])
+    await tab.visit(broker.url, 'topics/pay?from=earliest')
+    await tab.shows('Records', ['Key', 'Value'], [['hex 00 00 00 00 01 54', '{"cents":42}']])
+    await tab.click('button', 'Offset 0 of partition 0')
+    await tab.sees('The context has to be named')
+    await tab.click('link', 'schema 1')
+    await showsSchema(page, /"Payment"/)
+  },
+
   async 'schemas with markup, odd names and much text stay text, and fit a narrow window'({ start, tab, page }) {
     const broker = await start(WITH_REGISTRY)
     const subject = `${MARKUP}/a?b#${'w'.repeat(100)}`

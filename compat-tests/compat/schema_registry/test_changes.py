@@ -2,7 +2,7 @@
 
 import json
 
-from .stage import avro, compact, has, json_schema, proto, reference, same
+from .stage import Stage, avro, compact, has, json_schema, proto, reference, same
 
 A, B, C = avro(a="int"), avro(a="long"), avro(a="double")
 INCOMPATIBLE = avro(a="boolean")
@@ -69,12 +69,36 @@ def test_a_subject_is_deleted_in_two_steps(stage):
     same(registry.call("DELETE /subjects/s"), [1, 2])
     registry.refuses(40404, "DELETE /subjects/s")
     has(registry.get("/schemas/ids/2"), **B)
+    has(registry.get("/config/s"), compatibilityLevel="NONE")
     same(registry.call("DELETE /subjects/s?permanent=true"), [1, 2])
     registry.refuses(40401, "DELETE /subjects/s")
     registry.refuses(40408, "GET /config/s")
     registry.refuses(40403, "GET /schemas/ids/2")
     has(registry.get("/schemas/ids/1"), **A)
     has(registry.call("POST /subjects/s/versions", C), id=3, version=1)
+
+
+def test_a_subject_that_refers_to_itself_is_deleted_as_a_whole(stage: Stage) -> None:
+    registry = stage.registry()
+    registry.level("NONE")
+    for body in (CUSTOMER, ORDER):
+        registry.register("customers", body)
+    registry.refuses(42206, "DELETE /subjects/customers/versions/1")
+    for query in ("", "?permanent=true"):
+        same(registry.call(f"DELETE /subjects/customers{query}"), [1, 2])
+
+
+def test_version_minus_one_makes_an_earlier_schema_the_latest(stage: Stage) -> None:
+    registry = stage.registry()
+    registry.level("NONE")
+    owned = {"metadata": {"properties": {"owner": "billing"}}}
+    for body in (A, B):
+        registry.register("s", body | owned)
+    for _ in range(2):
+        has(registry.call("POST /subjects/s/versions", A | owned | {"version": -1}), version=3, id=3)
+    has(registry.get("/subjects/s/versions/latest"), **A)
+    answer = registry.call("POST /subjects/s/versions", C)
+    same(answer["metadata"]["properties"], {"owner": "billing", "confluent:version": "4"})
 
 
 def test_references_of_each_type_hold_their_version(stage):

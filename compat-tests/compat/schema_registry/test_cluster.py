@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPException
 
 from . import records
-from .stage import IS_FULL, Registry, avro, has, same, until
+from .stage import IS_FULL, Registry, Stage, avro, has, same, until
 
 KILLS = 10 if IS_FULL else 2
 # Of each writer, between two kills.
@@ -32,6 +32,23 @@ def test_every_node_reads_what_another_has_just_written(stage):
         same(writer.register(f"s{number}", body := avro(f"Order{number}")), number)
         has(reader.get(f"/schemas/ids/{number}"), **body)
         reader.refuses(40901, f"POST /subjects/s{number}/versions", avro("Other"))
+
+
+def test_the_last_node_serves_ids(stage: Stage) -> None:
+    nodes, registries = cluster(stage)
+    for subject in ("first", ":.team:second", "third"):
+        registries[0].register(subject, avro(subject.split(":")[-1]))
+    described = until(
+        lambda: re.search(r"Leader: (\d).*Isr: \d,\d,\d", nodes.tool("kafka-topics --describe --topic _schemas")),
+        "three replicas in sync",
+    )
+    # A follower learns with the next write at the latest that a record is committed.
+    registries[0].register("fourth", avro())
+    last = int(described[1]) % 3 + 1
+    for other in {1, 2, 3} - {last}:
+        nodes.ottla("cluster", "kill", str(other), "--dir", nodes.home / "cluster")
+    has(registries[last - 1].get("/schemas/ids/1?subject=first"), **avro("first"))
+    has(registries[last - 1].get("/schemas/ids/1?subject=second"), **avro("second"))
 
 
 def test_writers_go_on_through_kills_of_the_leader(stage):

@@ -118,6 +118,9 @@ def test_a_compatibility_group_compares_only_its_own_versions(stage):
     registry.call("PUT /config/s", {"compatibility": "BACKWARD", "compatibilityGroup": "major"})
     for kind, major, is_allowed in [("int", "1", True), ("string", "1", False), ("string", "2", True)]:
         expect(registry, "s", avro(a=kind) | {"metadata": {"properties": {"major": major}}}, is_allowed)
+    # Without metadata a schema inherits the latest group. Without the property it is in a group of its own.
+    expect(registry, "s", avro(a="boolean"), False)
+    expect(registry, "s", avro(a="boolean") | {"metadata": {"properties": {"owner": "billing"}}}, True)
 
 
 def test_a_lenient_policy_lets_an_open_model_gain_a_property(stage):

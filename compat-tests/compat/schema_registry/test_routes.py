@@ -7,7 +7,7 @@ import json
 import struct
 import uuid
 
-from .stage import MEDIA_TYPE, avro, compact, has, json_schema, proto, reference, same
+from .stage import MEDIA_TYPE, Stage, avro, compact, has, json_schema, proto, reference, same
 
 FIRST, SECOND = avro(item="string"), avro(item="string", count=("int", 1))
 
@@ -176,9 +176,8 @@ def test_names_of_subjects_are_percent_encoded(stage):
         registry.register(name, FIRST)
         has(registry.get(f"/subjects/{encoded}/versions/1"), subject=name)
         same(registry.get(f"/subjects?subjectPrefix={encoded}"), [name])
-    for name in ("a%00b", "a%0Ab", "__GLOBAL"):
+    for name in ("a%00b", "a%0Ab", "__GLOBAL", ":.team:", ":.__GLOBAL:s", ":.a::.b:s", ":.team:__ottla_highest_id"):
         registry.refuses(42208, f"POST /subjects/{name}/versions", FIRST)
-    registry.refuses(42208, "POST /subjects/:.other:orders/versions", FIRST, "context")
     same(registry.get("/subjects"), sorted(names))
 
 
@@ -220,3 +219,15 @@ def test_bad_requests_get_errors_in_json(stage):
     ):
         registry.refuses(42201, "POST /subjects/s/versions", body)
     same(registry.get("/subjects?deleted=true"), [])
+
+
+def test_what_is_not_honoured_is_refused(stage: Stage) -> None:
+    registry = filled(stage)
+    for path in ("/schemas?ruleType=CEL", "/schemas/ids/1?findTags=PII", "/schemas/ids/4?format=ignore_extensions"):
+        registry.refuses(400, f"GET {path}", None, *path.split("?")[1].split("="))
+    for name, value in {"schemaTagsToAdd": [{"tags": ["PII"]}], "propagateSchemaTags": True}.items():
+        registry.refuses(400, "POST /subjects/copy/versions", FIRST | {name: value}, name)
+    # Clients send what they know switched off, send their parameters on every route, and send answers back.
+    same(len(registry.get("/schemas?aliases=false&ruleType=&normalize=true")), 4)
+    same(registry.register("copy", FIRST | {"schemaTagsToAdd": [], "propagateSchemaTags": False}), 1)
+    same(registry.register("copy", registry.get("/subjects/copy/versions/1")), 1)

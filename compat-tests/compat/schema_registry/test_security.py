@@ -120,6 +120,10 @@ def test_each_change_needs_its_permission(stage):
         ("writer", "POST /subjects/orders-value/versions", A),
         ("writer", "POST /subjects/orders-key/versions", B),
         ("writer", "POST /subjects/orders/versions", avro()),
+        ("writer", "POST /contexts/.team/subjects/orders-value/versions", A),
+        ("setter", "PUT /config/:.team:orders-value", NONE),
+        ("deleter", "DELETE /subjects/:.team:orders-value", None),
+        ("operator", "PUT /contexts/.team/config", NONE),
         ("setter", "PUT /config/orders-value", NONE),
         ("setter", "DELETE /config/orders-value", None),
         ("deleter", "DELETE /subjects/orders-key/versions/1", None),
@@ -135,6 +139,7 @@ def test_each_change_needs_its_permission(stage):
             users[user].refuses(40301, line, body)
         users[allowed].call(line, body)
     users["writer"].refuses(40301, "POST /subjects/bills-value/versions", A, "bills")
+    users["deleter"].refuses(40301, "DELETE /contexts/.team")
     same(users["reader"].call("POST /subjects/orders-value", A)["id"], 1)
     assert users["reader"].call("POST /compatibility/subjects/orders-value/versions/latest", B)["is_compatible"]
     same(users["reader"].get("/subjects"), ["orders-value"])

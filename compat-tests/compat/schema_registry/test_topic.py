@@ -70,7 +70,7 @@ def test_another_registrys_topic_is_read_also_while_the_node_runs(stage):
     records.write(node, *foreign)
     for _ in range(2):
         registry = node.registry
-        same(registry.get("/subjects"), ["orders", "users"])
+        same(registry.get("/subjects"), [":.other:orders", "orders", "users"])
         same(registry.get("/subjects?deletedOnly=true"), ["soft"])
         has(registry.get("/schemas/ids/21"), **A)
         same(registry.get("/subjects/orders/versions/1/referencedby"), [23])

@@ -48,7 +48,7 @@ function viewer(title, field, file) {
   const bytes = decode(field);
   const text = asText(bytes, field.size);
   const json = text !== null && isJson(text) ? text : null;
-  const { decoded, decode_error, schema_id } = field;
+  const { decoded, decode_error, schema_id, schema_context } = field;
   let format = decoded ? "Decoded" : json ? "JSON" : text === null ? "Hex" : "Text";
   let shown = SHOWN_FIRST;
 
@@ -71,11 +71,12 @@ function viewer(title, field, file) {
     && footer(`${size(Math.min(shown, loaded))} of ${size(all)}`, button("Show more", shown < loaded && showMore));
   const draw = () => patch(element,
     h("div", { class: "heading" }, h("h3", {}, title, " ", absent(size(field.size)),
-      schema_id !== undefined && [absent(" · "), schemaLink(schema_id)]),
+      schema_id !== undefined && [absent(" · "), schemaLink(schema_id, schema_context)]),
       h("div", { class: "choices", role: "group", "aria-label": "Format" },
         decoded && choice("Decoded"), json && choice("JSON"), choice("Text"), choice("Hex")),
       button("Save", bytes.length === field.size && (() => save(bytes, file)))),
-    decode_error && problem(`Schema ${schema_id} cannot decode these bytes: ${decode_error}`),
+    decode_error && problem(schema_id === undefined ? `These bytes are not decoded. ${decode_error}`
+      : `Schema ${schema_id} cannot decode these bytes: ${decode_error}`),
     h("pre", { "data-key": format, class: format.toLowerCase(), tabindex: 0 }, content()),
     decoded && format === "Decoded" ? pager(decoded.length, decoded.length) : pager(bytes.length, field.size));
   draw();

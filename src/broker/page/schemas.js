@@ -17,7 +17,8 @@ const NEIGHBOURS = 8;
 /** A record names its schema by id alone, so `?id=` shows that one instead of the list. @param {Scope} scope */
 export function schemasView(scope) {
   const id = whole(scope.query, "id");
-  if (id !== undefined) return [heading(trail("schemas", "Schemas", `Id ${id}`)), schemaView(scope, { id })];
+  const context = scope.query.get("context") ?? undefined;
+  if (id !== undefined) return [heading(trail("schemas", "Schemas", `Id ${id}`)), schemaView(scope, { id, context })];
   return listView(scope, "Schemas", {
     none: "There are no subjects to show yet. One appears when a client registers a schema.",
     async load(page, signal) {
@@ -39,10 +40,11 @@ export function subjectView(scope, subject) {
   return [heading(trail("schemas", "Schemas", subject)), schemaView(scope, { subject, version })];
 }
 
-/** @param {number} id */
-export const schemaLink = (id) => h("a", { href: address("schemas", undefined, { id: `${id}` }) }, `schema ${id}`);
+/** @param {number} id @param {string} [context] */
+export const schemaLink = (id, context) =>
+  h("a", { href: address("schemas", undefined, { id: `${id}`, ...(context ? { context } : {}) }) }, `schema ${id}`);
 
-/** @param {Scope} scope @param {{ id: number } | { subject: string, version?: number }} which */
+/** @param {Scope} scope @param {{ id: number, context?: string } | { subject: string, version?: number }} which */
 function schemaView({ signal }, which) {
   let shown = SHOWN_FIRST;
   const showMore = () => {

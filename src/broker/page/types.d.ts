@@ -34,7 +34,9 @@ interface Topic { name: string; id: string; configs: { name: string; value: stri
  * `size` is that of the whole field, of which `base64` may be the beginning. One that begins with the id of a known
  * schema has `schema_id`, and may have `decoded`, which is JSON or the beginning of it.
  */
-interface Bytes { size: number; base64: string; schema_id?: number; decoded?: string; decode_error?: string }
+interface Bytes {
+  size: number; base64: string; schema_id?: number; schema_context?: string; decoded?: string; decode_error?: string;
+}
 interface KafkaRecord {
   partition: number; offset: number; timestamp: number; key: Bytes | null; value: Bytes | null;
   headers: { name: string; value: Bytes | null }[]; header_count: number; producer_id: number;

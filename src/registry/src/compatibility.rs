@@ -7,14 +7,17 @@ use crate::register::Brought;
 use crate::request::{Request, Version};
 use crate::settings::Level;
 use crate::state::State;
-use ottla_schema::Difference;
+use ottla_schema::{Difference, Work};
 use serde_json::{Value, json};
+
+/// The comparison with each version has a [`Work`] of its own. This bounds their sum, and so how long other calls wait.
+const HISTORY_STEPS_MAX: u64 = 10 * Work::STEPS_MAX;
 
 /// What stands against `brought`, from the newest version that it does not fit. `only` is in place of the level's choice.
 fn objections(
     state: &State,
     subject: &str,
-    brought: &mut Brought,
+    brought: &Brought,
     level: Level,
     only: Option<(i32, &Stored)>,
 ) -> Result<Vec<String>> {
@@ -24,15 +27,24 @@ fn objections(
     let text = |name| state.setting(subject, name).and_then(Value::as_str).filter(|text| !text.is_empty());
     let is_lenient = text("compatibilityPolicy").is_some_and(|policy| policy.eq_ignore_ascii_case("LENIENT"));
     let group = text("compatibilityGroup").map(|name| (name, brought.content.property(name)));
-    let is_in_group =
-        |it: &Stored| group.as_ref().is_none_or(|(name, own)| own.is_none() || it.content.property(name) == *own);
+    let is_in_group = |it: &Stored| group.as_ref().is_none_or(|(name, own)| it.content.property(name) == *own);
     let by_level = state.versions(subject, false).rev().filter(|(_, it)| only.is_none() && is_in_group(it));
-    for (version, stored) in only.into_iter().chain(by_level.take(if level.is_transitive() { usize::MAX } else { 1 })) {
+    let named = only.filter(|(_, it)| is_in_group(it));
+    let mut steps = 0;
+    for (version, stored) in named.into_iter().chain(by_level.take(if level.is_transitive() { usize::MAX } else { 1 }))
+    {
+        if steps > HISTORY_STEPS_MAX {
+            return Err(Code::TooLarge.says(format!(
+                "Comparing the schema with all versions of the subject {subject} takes more than {HISTORY_STEPS_MAX} \
+                 steps. Delete old versions, or choose another level"
+            )));
+        }
+        let mut work = Work::default();
         let unread = |why: crate::errors::Error| {
             why.code
                 .says(format!("Version {version} of the subject {subject} cannot be compared with. {}", why.message))
         };
-        let (old, new) = (Parsed::of(&stored.content, state, &mut brought.work).map_err(unread)?, &brought.parsed);
+        let (old, new) = (Parsed::of(&stored.content, state, &mut work).map_err(unread)?, &brought.parsed);
         let directions = [
             (level.is_backward(), new, &old, format!("the new schema as reader of version {version}")),
             (level.is_forward(), &old, new, format!("version {version} as reader of the new schema")),
@@ -40,16 +52,17 @@ fn objections(
         let mut found = Vec::new();
         for (_, reader, writer, who) in directions.iter().filter(|(is_asked, ..)| *is_asked) {
             let said = |Difference { rule, path, text }| format!("{rule} at {path}, with {who}: {text}");
-            found.extend(reader.differences(writer, is_lenient, &mut brought.work)?.into_iter().map(said));
+            found.extend(reader.differences(writer, is_lenient, &mut work)?.into_iter().map(said));
         }
         if !found.is_empty() {
             return Ok(found);
         }
+        steps += work.spent();
     }
     Ok(Vec::new())
 }
 
-pub fn require(state: &State, subject: &str, brought: &mut Brought, default_level: Level) -> Result<()> {
+pub fn require(state: &State, subject: &str, brought: &Brought, default_level: Level) -> Result<()> {
     let level = state.level(subject, default_level);
     match objections(state, subject, brought, level, None)?.join("; ") {
         none if none.is_empty() => Ok(()),
@@ -74,9 +87,10 @@ pub fn check(
         Some(version) => Some(state.find(subject, version, false)?),
     };
     let mut brought = Brought::of(state, request, subject, false)?;
-    let messages = objections(state, subject, &mut brought, state.level(subject, default_level), only)?;
+    brought.inherit(state, subject);
+    let messages = objections(state, subject, &brought, state.level(subject, default_level), only)?;
     let mut answer = json!({ "is_compatible": messages.is_empty() });
-    if request.flag("verbose") {
+    if request.parameters.verbose {
         answer["messages"] = messages.into();
     }
     Ok(answer)

@@ -1,11 +1,12 @@
-//! `/config` and `/mode`, of one subject or of all.
+//! `/config` and `/mode`, of a subject or of a context.
 
 use crate::deletion::tombstones;
 use crate::errors::{Code, Error, Result};
 use crate::machine::Decision;
+use crate::names::{self, DEFAULT, GLOBAL};
 use crate::records::Record;
-use crate::request::{self, Request};
-use crate::settings::{IMPORT, LEVEL, Level, MODES};
+use crate::request::Request;
+use crate::settings::{IMPORT, LEVEL, Level, MODES, scopes};
 use crate::state::State;
 use serde_json::{Map, Value, json};
 
@@ -26,18 +27,20 @@ pub fn config(
     defaults_to_global: bool,
     default_level: Level,
 ) -> Result<Value> {
-    let own = state.configs.get(subject).cloned();
-    if let Some(name) = subject.as_ref().filter(|_| !defaults_to_global) {
-        return own.map(Value::Object).ok_or_else(|| no_level(name));
+    if let Some(name) = subject.as_ref().filter(|name| !defaults_to_global && *name != GLOBAL) {
+        return state.configs.get(subject).cloned().map(Value::Object).ok_or_else(|| no_level(name));
     }
     let mut settings = Map::from_iter([(LEVEL.to_owned(), default_level.name().into())]);
-    settings.extend(state.configs.get(&None).cloned().into_iter().chain(own).flatten());
+    settings.extend(
+        scopes(subject.as_deref()).iter().rev().filter_map(|scope| state.configs.get(scope).cloned()).flatten(),
+    );
     Ok(settings.into())
 }
 
 /// Settings that the request does not name stay.
 pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let (mut asked, mut settings) = (request.body()?, state.configs.get(&subject).cloned().unwrap_or_default());
+    let (context, own_name) = names::split(subject.as_deref().unwrap_or(DEFAULT));
     for (name, value) in &mut asked {
         let shown = value.to_string();
         let invalid = |allowed: &str| Code::InvalidLevel.says(format!("{name} is {shown}: {allowed}"));
@@ -50,7 +53,9 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
                 settings.insert(LEVEL.to_owned(), value.clone());
                 continue;
             }
-            ("alias", Value::String(alias)) if subject.is_some() => *value = request::subject(alias)?.into(),
+            // An empty alias ends the one that was set.
+            ("alias", Value::String(alias)) if !own_name.is_empty() && alias.is_empty() => {}
+            ("alias", Value::String(alias)) if !own_name.is_empty() => *value = names::target(context, alias)?.into(),
             ("normalize", Value::Bool(_)) => {}
             ("compatibilityGroup", Value::String(group)) if group.len() <= GROUP_BYTES_MAX => {}
             ("compatibilityPolicy", Value::String(policy))
@@ -85,28 +90,27 @@ pub fn delete_config(state: &State, subject: Option<String>, default_level: Leve
 }
 
 pub fn mode(state: &State, subject: &Option<String>, defaults_to_global: bool) -> Result<Value> {
-    match subject.as_ref().filter(|_| !defaults_to_global) {
+    match subject.as_ref().filter(|name| !defaults_to_global && *name != GLOBAL) {
         Some(name) => Ok(json!({ "mode": state.modes.get(subject).ok_or_else(|| no_mode(name))? })),
         None => Ok(json!({ "mode": state.mode(subject.as_deref()) })),
     }
 }
 
 pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
-    let asked = request.body()?.get("mode").cloned().unwrap_or_default();
+    let asked = request.body_with(&["mode"])?.get("mode").cloned().unwrap_or_default();
     let mode = MODES.into_iter().find(|mode| asked.as_str().is_some_and(|name| name.eq_ignore_ascii_case(mode)));
     let mode =
         mode.ok_or_else(|| Code::InvalidMode.says(format!("mode is {asked}: allowed are {}", MODES.join(", "))))?;
     let mut records = Vec::new();
-    if mode == IMPORT && state.mode(subject.as_deref()) != IMPORT && !request.flag("force") {
-        let all = || state.in_scope(subject.as_deref());
+    if mode == IMPORT && state.mode(subject.as_deref()) != IMPORT && !request.parameters.force {
+        let scope = subject.as_deref().unwrap_or(DEFAULT);
+        let all = || state.in_scope(scope);
         if let Some(((name, _), _)) = all().find(|(_, stored)| !stored.is_deleted) {
             return Err(Code::NotPermitted
                 .says(format!("Cannot import while there are schemas, as in the subject {name}, unless force=true")));
         }
         // What is soft-deleted would stand in the way of the ids and versions that are to come.
-        let is_free = |place: &_| {
-            state.referrers(Clone::clone(place)).all(|((name, _), _)| subject.as_deref().is_none_or(|it| it == &**name))
-        };
+        let is_free = |place: &_| state.referrers(Clone::clone(place)).all(|((name, _), _)| names::covers(scope, name));
         records = tombstones(state, &Vec::from_iter(all().map(|(place, _)| place).filter(is_free)));
     }
     if state.modes.get(&subject).is_none_or(|before| before != mode) {
@@ -115,8 +119,12 @@ pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Re
     Ok(Decision { records, reply: json!({ "mode": mode }).into() })
 }
 
-pub fn delete_mode(state: &State, subject: Option<String>) -> Result<Decision> {
+/// With `recursive`, the subjects of a context lose their modes too.
+pub fn delete_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let before = mode(state, &subject, false).map_err(|it| Code::SubjectNotFound.says(it.message))?;
-    let records = state.modes.contains_key(&subject).then_some(Record::Mode { subject, mode: None });
-    Ok(Decision { records: records.into_iter().collect(), reply: before.into() })
+    let scope = subject.as_deref().unwrap_or(DEFAULT);
+    let is_covered = |own: &Option<String>| names::covers(scope, own.as_deref().unwrap_or(DEFAULT));
+    let deleted = state.modes.keys().filter(|own| **own == subject || request.parameters.recursive && is_covered(own));
+    let records = deleted.map(|own| Record::Mode { subject: own.clone(), mode: None });
+    Ok(Decision { records: records.collect(), reply: before.into() })
 }

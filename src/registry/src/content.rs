@@ -32,6 +32,8 @@ pub struct Content {
     pub kind: String,
     pub text: String,
     pub references: Vec<Reference>,
+    /// The context of its subjects, in which its references are resolved. Comparisons leave it out.
+    pub context: String,
     /// As compact JSON. The registry only keeps it, as it does the rules: clients act on both.
     pub metadata: Option<String>,
     pub rules: Option<String>,
@@ -62,6 +64,7 @@ impl Content {
             references: references.iter().map(Reference::of).collect::<Option<_>>()?,
             metadata: object("metadata")?,
             rules: object("ruleSet")?,
+            context: String::new(),
             identity: OnceLock::new(),
         })
     }

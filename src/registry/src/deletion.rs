@@ -1,11 +1,14 @@
 //! Soft and permanent deletion. A soft one hides versions and leaves their ids in force; a permanent one needs it first.
 
+use crate::call::Reply;
 use crate::errors::{Code, Result, no_subject};
 use crate::machine::Decision;
+use crate::names::{self, DEFAULT, GLOBAL};
 use crate::records::{Record, Stored};
 use crate::request::Version;
 use crate::state::{Place, State};
 use serde_json::json;
+use std::collections::BTreeSet;
 
 pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Result<Decision> {
     state.versions(subject, true).next().ok_or_else(|| no_subject(subject))?;
@@ -22,17 +25,15 @@ pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Resul
         _ => {}
     }
     let versions: Vec<i32> = state.versions(subject, is_permanent).map(|(version, _)| version).collect();
-    let places: Vec<Place> = versions.iter().map(|version| (subject.into(), *version)).collect();
-    places.iter().try_for_each(|place| check_unreferenced(state, place, is_permanent))?;
+    // The newest goes first, because it may refer to an older one.
+    let places: Vec<Place> = versions.iter().rev().map(|version| (subject.into(), *version)).collect();
+    places.iter().try_for_each(|place| check_unreferenced(state, place, is_permanent, Some(subject)))?;
     let records = if is_permanent {
-        tombstones(state, &places)
+        tombstones(state, &places).into_iter().chain(without_settings(state, subject)).collect()
     } else {
         // Of all its versions: this record takes the place of an earlier one, which may have reached further.
         let version = state.versions(subject, true).next_back().map_or(0, |(highest, _)| highest);
-        [Record::DeleteSubject { subject: subject.to_owned(), version }]
-            .into_iter()
-            .chain(without_settings(state, subject))
-            .collect()
+        vec![Record::DeleteSubject { subject: subject.to_owned(), version }]
     };
     Ok(Decision { records, reply: json!(versions).into() })
 }
@@ -54,24 +55,37 @@ pub fn delete_version(state: &State, subject: &str, version: Version, is_permane
         _ => {}
     }
     let place = (subject.into(), version);
-    check_unreferenced(state, &place, is_permanent)?;
+    check_unreferenced(state, &place, is_permanent, None)?;
     let records = if is_permanent {
-        tombstones(state, &[place])
+        let is_last = state.versions(subject, true).nth(1).is_none();
+        tombstones(state, &[place]).into_iter().chain(without_settings(state, subject).filter(|_| is_last)).collect()
     } else {
-        let hidden = Record::Schema {
-            subject: subject.to_owned(),
-            version,
-            stored: Some(Stored { is_deleted: true, ..stored.clone() }),
-        };
-        let is_last = state.versions(subject, false).nth(1).is_none();
-        [hidden].into_iter().chain(without_settings(state, subject).filter(|_| is_last)).collect()
+        let stored = Some(Stored { is_deleted: true, ..stored.clone() });
+        vec![Record::Schema { subject: subject.to_owned(), version, stored }]
     };
     Ok(Decision { records, reply: json!(version).into() })
 }
 
+/// The context keeps its configuration and its mode, as in Confluent, and its highest id.
+pub fn delete_context(state: &State, context: String) -> Result<Decision> {
+    if [DEFAULT, GLOBAL].contains(&context.as_str()) {
+        return Err(Code::NotPermitted.says(format!("The context {} cannot be deleted", names::shown(&context))));
+    }
+    if let Some(((subject, _), _)) = state.in_scope(&context).next() {
+        return Err(Code::ContextNotEmpty.says(format!(
+            "The context {} is not empty: delete its subjects permanently first, such as {subject}",
+            names::shown(&context)
+        )));
+    }
+    let records = state.context(&context).is_recorded.then_some(Record::Context { context, exists: false });
+    Ok(Decision { records: records.into_iter().collect(), reply: Reply { status: 204, body: "".into() } })
+}
+
 /// A soft-deleted version still has to be read by its id, so it keeps what it refers to from a permanent deletion.
-fn check_unreferenced(state: &State, place: &Place, is_permanent: bool) -> Result<()> {
-    match state.referrers(place.clone()).find(|(_, it)| is_permanent || !it.is_deleted) {
+/// References from the subject `going` do not count, because it is deleted too.
+fn check_unreferenced(state: &State, place: &Place, is_permanent: bool, going: Option<&str>) -> Result<()> {
+    let mut staying = state.referrers(place.clone()).filter(|((subject, _), _)| going != Some(&**subject));
+    match staying.find(|(_, it)| is_permanent || !it.is_deleted) {
         None => Ok(()),
         Some(((subject, version), _)) => Err(Code::Referenced.says(format!(
             "Version {} of the subject '{}' is referred to by version {version} of the subject '{subject}'",
@@ -80,15 +94,20 @@ fn check_unreferenced(state: &State, place: &Place, is_permanent: bool) -> Resul
     }
 }
 
-/// The highest id comes first: it must not be lost, wherever the records are divided into batches.
+/// The highest ids come first: they must not be lost, wherever the records are divided into batches.
 pub fn tombstones(state: &State, places: &[Place]) -> Vec<Record> {
-    let kept = (!places.is_empty() && state.kept_id < state.highest_id).then_some(Record::HighestId(state.highest_id));
+    let contexts = BTreeSet::from_iter(places.iter().map(|(subject, _)| names::context_of(subject)));
+    let kept = contexts.into_iter().filter_map(|name| {
+        let context = state.context(name);
+        let id = context.highest_id;
+        (context.kept_id < id).then(|| Record::HighestId { context: name.to_owned(), id })
+    });
     let tombstone =
         |(subject, version): &Place| Record::Schema { subject: subject.to_string(), version: *version, stored: None };
-    kept.into_iter().chain(places.iter().map(tombstone)).collect()
+    kept.chain(places.iter().map(tombstone)).collect()
 }
 
-/// A subject without live versions loses its configuration and its mode.
+/// A subject whose last version is deleted permanently loses its configuration and its mode.
 fn without_settings(state: &State, subject: &str) -> impl Iterator<Item = Record> + use<> {
     let subject = Some(subject.to_owned());
     let config =

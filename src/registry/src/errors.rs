@@ -23,6 +23,8 @@ pub enum Code {
     VersionNotSoftDeleted = 40407,
     NoLevel = 40408,
     NoMode = 40409,
+    /// Ottla's own code: several contexts have a schema that fits.
+    Ambiguous = 40490,
     Incompatible = 40901,
     InvalidSchema = 42201,
     InvalidVersion = 42202,
@@ -33,6 +35,7 @@ pub enum Code {
     IdDoesNotMatch = 42207,
     InvalidSubject = 42208,
     TooLarge = 42209,
+    ContextNotEmpty = 42211,
     Store = 50001,
     TimedOut = 50002,
     Forwarding = 50003,

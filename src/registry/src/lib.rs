@@ -1,14 +1,15 @@
 //! The schema registry, with Confluent's REST API and the records of its topic `_schemas`. Pure: a coordinator's state
 //! machine, which the broker runs at the leader of that topic's one partition.
 //!
-//! In reading order: [`call`] (what comes and goes), [`request`] (the routes), [`errors`], [`content`] (a schema as it is
-//! stored), [`records`], [`state`] (what they add up to), [`settings`], [`parsed`] (the three languages), then what
-//! decides: [`reads`], [`register`], [`compatibility`], [`deletion`], [`configuration`]; and [`machine`].
+//! In reading order: [`call`] (what comes and goes), [`names`] (subjects and contexts), [`request`] (the routes),
+//! [`parameters`], [`errors`], [`content`] (a schema as it is stored), [`records`], [`state`] (what they add up to),
+//! [`settings`], [`parsed`] (the three languages), then what decides: [`search`], [`reads`], [`register`],
+//! [`version_property`], [`compatibility`], [`deletion`], [`configuration`]; and [`machine`].
 //!
 //! Invariants
 //! - The state changes only when a record is replayed. What decides returns records.
 //! - Every answer, a refusal too, waits until all that it rests on is committed.
-//! - An id that was answered is never given to another schema, unless an import asks for that id.
+//! - An id that was answered is never given to another schema of its context, unless an import asks for that id.
 
 pub mod call;
 mod compatibility;
@@ -17,14 +18,18 @@ mod content;
 mod deletion;
 pub mod errors;
 pub mod machine;
+mod names;
+mod parameters;
 pub mod parsed;
 mod reads;
 pub mod records;
 mod register;
 pub mod request;
+mod search;
 pub mod settings;
 mod state;
 #[cfg(test)]
 mod tests;
+mod version_property;
 
 pub const TOPIC: &str = ottla_base::ids::SCHEMAS_TOPIC;

@@ -2,11 +2,12 @@
 
 use crate::call::Reply;
 use crate::errors::{Code, Result};
+use crate::names;
 use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
 use crate::settings::Level;
 use crate::state::State;
-use crate::{TOPIC, compatibility, configuration, deletion, reads, register};
+use crate::{TOPIC, compatibility, configuration, deletion, reads, register, search};
 use ottla_core::coordinator::entries::Entries;
 use ottla_core::coordinator::runtime::{Cx, Replay, ReplayEnv, RequestToken, STEPS_LARGE, StateMachine, WriteFailure};
 use ottla_core::errors::KafkaError;
@@ -32,8 +33,8 @@ pub struct Registry {
     /// How many records could not be read, and the offset of the first.
     unreadable: Option<(u64, i64)>,
     high_watermark: i64,
-    /// With the offset of the record that has given each.
-    uncommitted_ids: BTreeMap<i32, i64>,
+    /// Contexts and ids, with the offset of the record that has given each id.
+    uncommitted_ids: BTreeMap<(String, i32), i64>,
 }
 
 /// What is to be written, and answered once that is committed.
@@ -60,11 +61,23 @@ impl Registry {
         }
     }
 
-    /// Whether it asks for a schema whose id is committed. Consumers need those while nothing can be committed.
-    fn is_settled(&self, request: &Request) -> bool {
-        let Route::Schema(key, Aspect::Whole | Aspect::Text) = &request.route else { return false };
-        !request.flag("fetchMaxId")
-            && reads::by_key(&self.state, key).is_some_and(|it| !self.uncommitted_ids.contains_key(&it.id))
+    /// Whether the request asks for a schema whose id is committed, so that later records do not change the answer.
+    /// Consumers need those schemas while nothing can be committed.
+    pub fn is_settled(&self, request: &Request) -> bool {
+        let Route::Schema(key, _) = &request.route else { return false };
+        let asked = &request.parameters.subject;
+        request.is_for_unchanging_data()
+            && search::by_key(&self.state, key, asked).is_ok_and(|found| {
+                // If no subject of that name has the id yet, a later record may give it to one in another context.
+                let name = names::split(asked).1;
+                let is_certain = name.is_empty() || name == names::split(&found.subject).1 || !self.has_contexts();
+                is_certain
+                    && !self.uncommitted_ids.contains_key(&(found.stored.content.context.clone(), found.stored.id))
+            })
+    }
+
+    fn has_contexts(&self) -> bool {
+        self.state.contexts().nth(1).is_some()
     }
 
     pub fn decide(&self, request: &Request) -> Decision {
@@ -99,6 +112,8 @@ impl Registry {
             Route::ServerVersion => {
                 answer(Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": self.config.commit })))
             }
+            Route::Contexts => reads::contexts(state, request).map(Decision::answer),
+            Route::DeleteContext(context) => deletion::delete_context(state, context),
             Route::Subjects => reads::subjects(state, request).map(Decision::answer),
             Route::Schemas => reads::schemas(state, request).map(Decision::answer),
             Route::Schema(key, aspect) => reads::schema(state, request, &key, aspect).map(Decision::answer),
@@ -111,18 +126,20 @@ impl Registry {
             Route::Check(subject, version) => {
                 answer(compatibility::check(state, request, &real(&subject), version, level))
             }
-            Route::Delete(subject, None) => deletion::delete_subject(state, &real(&subject), request.flag("permanent")),
+            Route::Delete(subject, None) => {
+                deletion::delete_subject(state, &real(&subject), request.parameters.permanent)
+            }
             Route::Delete(subject, Some(version)) => {
-                deletion::delete_version(state, &real(&subject), version, request.flag("permanent"))
+                deletion::delete_version(state, &real(&subject), version, request.parameters.permanent)
             }
             Route::Config(subject) => {
-                answer(configuration::config(state, &subject, request.flag("defaultToGlobal"), level))
+                answer(configuration::config(state, &subject, request.parameters.default_to_global, level))
             }
             Route::SetConfig(subject) => configuration::set_config(state, request, subject),
             Route::DeleteConfig(subject) => configuration::delete_config(state, subject, level),
-            Route::Mode(subject) => answer(configuration::mode(state, &subject, request.flag("defaultToGlobal"))),
+            Route::Mode(subject) => answer(configuration::mode(state, &subject, request.parameters.default_to_global)),
             Route::SetMode(subject) => configuration::set_mode(state, request, subject),
-            Route::DeleteMode(subject) => configuration::delete_mode(state, subject),
+            Route::DeleteMode(subject) => configuration::delete_mode(state, request, subject),
         }
     }
 }
@@ -141,7 +158,7 @@ impl StateMachine for Registry {
     fn steps(&self, request: &Request, _: ottla_base::clock::Now) -> usize {
         match request.route {
             Route::Schema(_, Aspect::Whole) | Route::Version(_, _, Aspect::Whole)
-                if request.text("format").is_none() =>
+                if request.parameters.format.is_none() && !self.has_contexts() =>
             {
                 1
             }
@@ -163,11 +180,11 @@ impl StateMachine for Registry {
 
     fn replay(&mut self, offset: i64, _: i64, record: Record, _: &mut ReplayEnv<'_, Self>) {
         match &record {
-            Record::Unreadable(_) => self.unreadable.get_or_insert((0, offset)).0 += 1,
-            Record::Schema { stored: Some(Stored { id, .. }), .. }
-                if offset >= self.high_watermark && self.state.of_id(*id).next().is_none() =>
+            Record::Unreadable { .. } => self.unreadable.get_or_insert((0, offset)).0 += 1,
+            Record::Schema { stored: Some(Stored { id, content, .. }), .. }
+                if offset >= self.high_watermark && self.state.of_id(&content.context, *id).next().is_none() =>
             {
-                self.uncommitted_ids.insert(*id, offset);
+                self.uncommitted_ids.insert((content.context.clone(), *id), offset);
             }
             _ => {}
         }

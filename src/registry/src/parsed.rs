@@ -2,6 +2,7 @@
 
 use crate::content::{AVRO, Content, Reference};
 use crate::errors::{Code, Error, Result};
+use crate::names;
 use crate::state::State;
 use ottla_schema::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf};
 use serde_json::Value;
@@ -98,17 +99,18 @@ fn too_much(why: Invalid) -> Error {
 
 /// Each name once, and each schema behind those that it refers to. Of two versions under one name the nearer one counts.
 pub(crate) fn referenced<'a>(content: &'a Content, state: &'a State) -> Result<Vec<Referenced<'a>>> {
-    let (mut by_name, mut waiting, mut bytes) = (BTreeMap::new(), VecDeque::from_iter(&content.references), 0);
-    while let Some(Reference { name, subject, version }) = waiting.pop_front() {
+    let references_of = |it: &'a Content| it.references.iter().map(move |reference| (&it.context, reference));
+    let (mut by_name, mut waiting, mut bytes) = (BTreeMap::new(), VecDeque::from_iter(references_of(content)), 0);
+    while let Some((context, Reference { name, subject, version })) = waiting.pop_front() {
         if by_name.contains_key(name.as_str()) {
             continue;
         }
         let missing = || {
             Code::InvalidSchema.says(format!("Invalid schema: the reference {name:?} is to version {version} of the subject {subject:?}, which does not exist"))
         };
-        let found = &*state.at(subject, *version).ok_or_else(missing)?.content;
+        let found = &*state.at(&names::within(context, subject), *version).ok_or_else(missing)?.content;
         by_name.insert(name.as_str(), found);
-        waiting.extend(&found.references);
+        waiting.extend(references_of(found));
         bytes += found.bytes();
         if by_name.len() > REFERENCES_MAX || bytes > REFERENCED_BYTES_MAX {
             return Err(Code::TooLarge.says(format!(

@@ -3,11 +3,12 @@
 use crate::call::{REPLY_BYTES_MAX, Reply};
 use crate::content::Content;
 use crate::errors::{Code, Result, no_subject};
+use crate::names::{self, ANY, DEFAULT};
 use crate::parsed::{Parsed, referenced};
 use crate::records::Stored;
 use crate::request::{Aspect, Request, SchemaKey, Version};
+use crate::search::{self, Found};
 use crate::state::State;
-use ottla_base::ids::Uuid;
 use ottla_schema::Work;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -15,14 +16,26 @@ use std::collections::BTreeSet;
 /// In the `format` that is asked for.
 fn text(state: &State, request: &Request, content: &Content) -> Result<String> {
     let parsed = request
-        .text("format")
+        .parameters
+        .format
         .map(|format| Parsed::of(content, state, &mut Work::default()).map(|it| it.formatted(format)));
     Ok(parsed.transpose()?.flatten().unwrap_or_else(|| content.text.clone()))
 }
 
 /// A version, as most routes answer.
 pub fn described(state: &State, request: &Request, subject: &str, version: i32, stored: &Stored) -> Result<Value> {
-    Ok(with_text(subject, version, stored, &text(state, request, &stored.content)?))
+    let mut value = with_text(subject, version, stored, &text(state, request, &stored.content)?);
+    if request.parameters.qualifies_references || stored.content.context != request.context() {
+        qualify_references(&stored.content, &mut value);
+    }
+    Ok(value)
+}
+
+/// A client that has named another context would resolve the references there, and could find other schemas.
+fn qualify_references(content: &Content, answer: &mut Value) {
+    for (at, reference) in content.references.iter().enumerate() {
+        answer["references"][at]["subject"] = names::within(&content.context, &reference.subject).into();
+    }
 }
 
 fn with_text(subject: &str, version: i32, stored: &Stored, text: &str) -> Value {
@@ -39,37 +52,27 @@ fn bare(state: &State, request: &Request, content: &Content) -> Result<Reply> {
     Ok(Reply { status: 200, body: text(state, request, content)?.into() })
 }
 
-/// Whether the parameters `deleted` and `deletedOnly` ask for something that is soft-deleted, or is not.
-fn is_wanted(request: &Request, is_deleted: bool) -> bool {
-    if wants_only_deleted(request) { is_deleted } else { !is_deleted || request.flag("deleted") }
-}
-
-/// Confluent's Python client sends the second spelling.
-fn wants_only_deleted(request: &Request) -> bool {
-    request.flag("deletedOnly") || request.flag("deleted_only")
-}
-
-/// Without the marks of the default context and of all contexts.
-fn prefix(request: &Request) -> &str {
-    let prefix = request.text("subjectPrefix").unwrap_or("");
-    prefix.strip_prefix(":*:").or(prefix.strip_prefix(":.:")).unwrap_or(prefix)
+pub fn contexts(state: &State, request: &Request) -> Result<Reply> {
+    let wanted = state.contexts().map(names::shown).filter(|name| name.starts_with(&request.parameters.context_prefix));
+    list(request.parameters.page(wanted).map(|name| Ok(name.into())))
 }
 
 pub fn subjects(state: &State, request: &Request) -> Result<Reply> {
-    let wanted = state
-        .subjects(prefix(request))
-        .filter(|(_, all)| is_wanted(request, all.values().rev().all(|it| it.is_deleted)));
-    list(request.page(wanted)?.map(|(name, _)| Ok(json!(&**name))))
+    let parameters = &request.parameters;
+    let all = state.subjects(parameters.subject_prefix.as_deref().unwrap_or(ANY));
+    let wanted = all.filter(|(_, all)| parameters.wants(all.values().rev().all(|it| it.is_deleted)));
+    list(parameters.page(wanted).map(|(name, _)| Ok(json!(&**name))))
 }
 
 /// Always in the stored form: another `format` would have every schema parsed for one request.
 pub fn schemas(state: &State, request: &Request) -> Result<Reply> {
-    let (with_deleted, count) = (request.flag("deleted"), if request.flag("latestOnly") { 1 } else { usize::MAX });
-    let all = state.subjects(prefix(request)).flat_map(|(name, _)| {
-        let newest: Vec<_> = state.versions(name, with_deleted).rev().take(count).collect();
+    let parameters = &request.parameters;
+    let count = if parameters.latest_only { 1 } else { usize::MAX };
+    let all = state.subjects(parameters.subject_prefix.as_deref().unwrap_or(DEFAULT)).flat_map(|(name, _)| {
+        let newest: Vec<_> = state.versions(name, parameters.deleted).rev().take(count).collect();
         newest.into_iter().rev().map(move |(version, stored)| (name, version, stored))
     });
-    list(request.page(all)?.map(|(name, version, stored)| Ok(with_text(name, version, stored, &stored.content.text))))
+    list(parameters.page(all).map(|(name, version, stored)| Ok(with_text(name, version, stored, &stored.content.text))))
 }
 
 /// Written as it goes: the values of a long list would take many times its text.
@@ -88,63 +91,75 @@ fn list(items: impl Iterator<Item = Result<Value>>) -> Result<Reply> {
 }
 
 pub fn versions(state: &State, request: &Request, subject: &str) -> Result<Reply> {
-    let with_deleted = request.flag("deleted") || wants_only_deleted(request);
-    state.versions(subject, with_deleted).next().ok_or_else(|| no_subject(subject))?;
-    let wanted = state.versions(subject, true).filter(|(_, stored)| is_wanted(request, stored.is_deleted));
-    list(request.page(wanted)?.map(|(version, _)| Ok(version.into())))
+    let parameters = &request.parameters;
+    state.versions(subject, parameters.wants(true)).next().ok_or_else(|| no_subject(subject))?;
+    let wanted = state.versions(subject, true).filter(|(_, stored)| parameters.wants(stored.is_deleted));
+    list(parameters.page(wanted).map(|(version, _)| Ok(version.into())))
 }
 
 pub fn version(state: &State, request: &Request, subject: &str, version: Version, aspect: Aspect) -> Result<Reply> {
-    let (version, stored) = state.find(subject, version, request.flag("deleted"))?;
+    let parameters = &request.parameters;
+    let Found { subject, version, stored } = search::by_version(state, subject, version, parameters.deleted)?;
     match aspect {
         Aspect::Text => bare(state, request, &stored.content),
         Aspect::ReferencedBy => {
-            let live = state.referrers((subject.into(), version)).filter(|(_, it)| !it.is_deleted);
-            list(request.page(BTreeSet::from_iter(live.map(|(_, it)| it.id)).into_iter())?.map(|id| Ok(id.into())))
+            let wanted = state.referrers((subject.into(), version)).filter(|(_, it)| parameters.wants(it.is_deleted));
+            let ids = BTreeSet::from_iter(wanted.map(|(_, it)| it.id));
+            list(parameters.page(ids.into_iter()).map(|id| Ok(id.into())))
         }
-        _ => described(state, request, subject, version, stored).map(Reply::from),
-    }
-}
-
-pub fn by_key<'a>(state: &'a State, key: &SchemaKey) -> Option<&'a Stored> {
-    match key {
-        SchemaKey::Id(id) => Some(state.of_id(*id).next()?.1),
-        SchemaKey::Guid(guid) => Some(state.of_guid(Uuid::try_parse(guid).ok()?).next()?.1),
+        _ => described(state, request, &subject, version, stored).map(Reply::from),
     }
 }
 
 pub fn schema(state: &State, request: &Request, key: &SchemaKey, aspect: Aspect) -> Result<Reply> {
-    let name = match key {
-        SchemaKey::Id(id) => id.to_string(),
-        SchemaKey::Guid(guid) => guid.clone(),
+    let parameters = &request.parameters;
+    let found = search::by_key(state, key, &parameters.subject)?;
+    let Stored { id, content, .. } = found.stored;
+    let holders = || match key {
+        SchemaKey::Id(_) => Vec::from_iter(state.of_id(&content.context, *id)),
+        SchemaKey::Guid(_) => Vec::from_iter(state.of_guid(content.guid())),
     };
-    let Stored { id, content, .. } =
-        by_key(state, key).ok_or_else(|| Code::SchemaNotFound.says(format!("Schema {name} not found")))?;
-    let places = state.of_id(*id).filter(|(_, stored)| is_wanted(request, stored.is_deleted)).map(|(place, _)| place);
+    let places = || holders().into_iter().filter(|(_, it)| parameters.wants(it.is_deleted)).map(|(place, _)| place);
     match aspect {
         Aspect::Text => bare(state, request, content),
         Aspect::Subjects => {
-            let names = BTreeSet::from_iter(places.map(|(subject, _)| &**subject));
-            list(request.page(names.into_iter())?.map(|name| Ok(name.into())))
+            let subjects = BTreeSet::from_iter(places().map(|(subject, _)| &**subject));
+            list(parameters.page(subjects.into_iter()).map(|name| Ok(name.into())))
         }
-        Aspect::Versions => list(
-            request.page(places)?.map(|(subject, version)| Ok(json!({ "subject": &**subject, "version": version }))),
-        ),
-        _ => {
-            let mut value = json!({ "guid": content.guid().to_string() });
-            content.write(&text(state, request, content)?, &mut value);
-            if request.flag("fetchMaxId") {
-                value["maxId"] = state.highest_id.into();
-            }
-            // For the page, which decodes records.
-            if request.flag("withReferenced") {
-                value["id"] = (*id).into();
-                value["referenced"] = referenced(content, state)?
-                    .iter()
-                    .map(|it| json!({ "name": it.name, "schema": it.text }))
-                    .collect();
-            }
-            Ok(value.into())
+        Aspect::Versions => {
+            let page = parameters.page(places());
+            list(page.map(|(subject, version)| Ok(json!({ "subject": &**subject, "version": version }))))
         }
+        Aspect::Ids => {
+            let ids =
+                BTreeSet::from_iter(holders().into_iter().map(|(_, it)| (names::shown(&it.content.context), it.id)));
+            list(parameters.page(ids.into_iter()).map(|(context, id)| Ok(json!({ "context": context, "id": id }))))
+        }
+        Aspect::Whole | Aspect::ReferencedBy => whole_schema(state, request, key, &found).map(Reply::from),
     }
+}
+
+fn whole_schema(state: &State, request: &Request, key: &SchemaKey, found: &Found<'_>) -> Result<Value> {
+    let Stored { id, content, .. } = found.stored;
+    let mut value = json!({ "guid": content.guid().to_string() });
+    content.write(&text(state, request, content)?, &mut value);
+    // The client of a GUID does not say which context it reads in, and resolves the references there.
+    let is_by_id = matches!(key, SchemaKey::Id(_));
+    if request.parameters.qualifies_references || is_by_id && content.context != request.context() {
+        qualify_references(content, &mut value);
+    }
+    if is_by_id && content.context != DEFAULT {
+        value["subject"] = found.subject.as_str().into();
+        value["version"] = found.version.into();
+    }
+    if request.parameters.fetch_max_id {
+        value["maxId"] = state.context(&content.context).highest_id.into();
+    }
+    if request.parameters.with_referenced {
+        value["id"] = (*id).into();
+        value["context"] = names::shown(&content.context).into();
+        value["referenced"] =
+            referenced(content, state)?.iter().map(|it| json!({ "name": it.name, "schema": it.text })).collect();
+    }
+    Ok(value)
 }

@@ -1,16 +1,18 @@
 //! The records of `_schemas`, in Confluent's format. Keys have their fields in its order, because compaction compares bytes.
 
 use crate::content::{AVRO, Content, whole};
-use crate::request::has_context;
+use crate::names::{self, DEFAULT};
 use bytes::Bytes;
 use ottla_base::wire::WireError;
 use ottla_record::codec::CoordinatorRecordError;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-/// Its configuration has the highest id that was given. After a permanent deletion and compaction no other record would.
-/// Other registries take it for the configuration of a subject without schemas.
+/// The configuration of this subject has the highest id that its context has given. After a permanent deletion and
+/// compaction no other record would. Other registries take it for the configuration of a subject without schemas.
 const HIGHEST_ID_SUBJECT: &str = "__ottla_highest_id";
+/// Only Confluent's cloud has other tenants.
+const TENANT: &str = "default";
 
 /// One version of a subject.
 #[derive(Clone, Debug, PartialEq)]
@@ -20,7 +22,7 @@ pub struct Stored {
     pub(crate) is_deleted: bool,
 }
 
-/// A subject of `None` is all of them, and a value of `None` a tombstone.
+/// A subject of `None` is the default context, and a value of `None` a tombstone.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
     Schema {
@@ -41,15 +43,27 @@ pub enum Record {
         subject: String,
         version: i32,
     },
-    /// Its soft-deleted versions are forgotten. It is read, and never written: compaction can bring them back.
+    /// The soft-deleted versions of a subject, of a context, or with `None` of all contexts, are forgotten. This record
+    /// is read, and never written: compaction can bring them back.
     ClearSubject {
         subject: Option<String>,
     },
-    HighestId(i32),
-    /// Of another kind or another context. It stays in the topic.
+    /// Confluent's server lists and searches only the contexts that have this record.
+    Context {
+        context: String,
+        exists: bool,
+    },
+    HighestId {
+        context: String,
+        id: i32,
+    },
+    /// A record of another kind. It stays in the topic.
     Foreign,
-    /// If it names an id, that counts as given.
-    Unreadable(Option<i32>),
+    /// If the record names an id, that id counts as given.
+    Unreadable {
+        context: String,
+        id: Option<i32>,
+    },
 }
 
 impl Record {
@@ -57,23 +71,23 @@ impl Record {
         let key: Value = serde_json::from_slice(key).ok()?;
         let subject = key["subject"].as_str().map(str::to_owned);
         let kind = key["keytype"].as_str()?;
-        if !["SCHEMA", "CONFIG", "MODE", "DELETE_SUBJECT", "CLEAR_SUBJECT"].contains(&kind)
-            || subject.as_deref().is_some_and(has_context)
-        {
+        if !["SCHEMA", "CONFIG", "MODE", "DELETE_SUBJECT", "CLEAR_SUBJECT", "CONTEXT"].contains(&kind) {
             return Some(Record::Foreign);
         }
+        let (context, name) = names::split(key["subject"].as_str().unwrap_or_default());
         let value = value.filter(|bytes| !bytes.is_empty()).map(serde_json::from_slice::<Option<Map<String, Value>>>);
         Some(match (kind, value.transpose().ok()?.flatten()) {
             ("SCHEMA", value) => {
                 let read = |value: Map<String, Value>| {
                     let (id, is_deleted) = (whole(value.get("id")?)?, value.get("deleted") == Some(&Value::Bool(true)));
-                    Some(Stored { id, content: Arc::new(Content::of(&value)?), is_deleted })
+                    let content = Content { context: context.to_owned(), ..Content::of(&value)? };
+                    Some(Stored { id, content: Arc::new(content), is_deleted })
                 };
                 let stored = value.map_or(Some(None), |value| read(value).map(Some))?;
                 Record::Schema { subject: subject?, version: whole(&key["version"])?, stored }
             }
-            ("CONFIG", Some(value)) if subject.as_deref() == Some(HIGHEST_ID_SUBJECT) => {
-                Record::HighestId(whole(value.get("highestId")?)?)
+            ("CONFIG", Some(value)) if name == HIGHEST_ID_SUBJECT => {
+                Record::HighestId { context: context.to_owned(), id: whole(value.get("highestId")?)? }
             }
             ("CONFIG", mut settings) => {
                 let is_setting = |name: &str| !["subject", "offset", "ts"].contains(&name);
@@ -87,6 +101,9 @@ impl Record {
                 Record::DeleteSubject { subject: subject?, version: whole(value.get("version")?)? }
             }
             ("CLEAR_SUBJECT", Some(_)) => Record::ClearSubject { subject },
+            ("CONTEXT", value) if key["tenant"] == TENANT => {
+                Record::Context { context: names::context(key["context"].as_str()?).ok()?, exists: value.is_some() }
+            }
             _ => Record::Foreign,
         })
     }
@@ -123,11 +140,17 @@ impl Record {
             Record::DeleteSubject { subject, version } => {
                 (key("DELETE_SUBJECT", Some(subject)), Some(json!({ "subject": subject, "version": version })))
             }
-            Record::HighestId(id) => {
-                let value = json!({ "subject": HIGHEST_ID_SUBJECT, "compatibilityLevel": "NONE", "highestId": id });
-                (key("CONFIG", Some(HIGHEST_ID_SUBJECT)), Some(value))
+            Record::Context { context, exists } => {
+                let context = names::shown(context);
+                let key = json!({ "keytype": "CONTEXT", "tenant": TENANT, "context": context, "magic": 0 });
+                (key, exists.then(|| json!({ "tenant": TENANT, "context": context })))
             }
-            Record::ClearSubject { .. } | Record::Foreign | Record::Unreadable(_) => return None,
+            Record::HighestId { context, id } => {
+                let subject = format!("{context}{HIGHEST_ID_SUBJECT}");
+                let value = json!({ "subject": subject, "compatibilityLevel": "NONE", "highestId": id });
+                (key("CONFIG", Some(&subject)), Some(value))
+            }
+            Record::ClearSubject { .. } | Record::Foreign | Record::Unreadable { .. } => return None,
         })
     }
 }
@@ -140,8 +163,11 @@ impl ottla_core::coordinator::entries::Record for Record {
 
     /// Anybody may write to the topic, so a record that makes no sense does not take the registry away.
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, CoordinatorRecordError> {
-        let id = || whole(&serde_json::from_slice::<Value>(value?).ok()?["id"]);
-        Ok(Record::read(key, value).unwrap_or_else(|| Record::Unreadable(id())))
+        let json = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).unwrap_or_default();
+        Ok(Record::read(key, value).unwrap_or_else(|| Record::Unreadable {
+            context: json(key)["subject"].as_str().map_or(DEFAULT, names::context_of).to_owned(),
+            id: value.and_then(|value| whole(&json(value)["id"])),
+        }))
     }
 
     fn owner(&self) -> String {

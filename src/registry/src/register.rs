@@ -1,18 +1,32 @@
 //! A schema that a client brings: finding it in a subject, and registering it.
 
 use crate::compatibility;
-use crate::content::{AVRO, Content, hash, whole};
+use crate::content::{AVRO, Content, Reference, hash, whole};
 use crate::errors::{Code, Result, no_subject};
 use crate::machine::Decision;
+use crate::names::{self, DEFAULT};
 use crate::parsed::{Parsed, referenced};
 use crate::reads::described;
 use crate::records::{Record, Stored};
-use crate::request::{self, Request, Version};
+use crate::request::{Request, Version};
+use crate::search;
 use crate::settings::{IMPORT, Level};
 use crate::state::State;
+use crate::version_property;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
 use serde_json::{Map, Value};
 use std::sync::Arc;
+
+/// The first line is honoured. The second is what an answer says about a version, which clients send back.
+#[rustfmt::skip]
+const FIELDS: [&str; 11] = [
+    "schema", "schemaType", "references", "metadata", "ruleSet", "id", "version",
+    "subject", "guid", "ts", "deleted",
+];
+/// A search goes through all contexts.
+const CONTEXTS_MAX: usize = 1000;
+/// A look-up gives up after so many contexts in which the schema cannot be parsed.
+const FAILED_LOOK_UPS_MAX: u64 = 20;
 
 /// A schema of a request, in its stored form.
 #[derive(Debug)]
@@ -22,15 +36,18 @@ pub struct Brought {
     pub work: Work,
     /// For an import.
     id: Option<i32>,
-    version: Option<i32>,
+    /// `Latest` asks for a new version unless the latest one has the schema.
+    version: Option<Version>,
 }
 
 impl Brought {
     /// `with_deleted`: it may refer to versions that are soft-deleted.
     pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<Brought> {
-        let (body, invalid) = (request.body()?, |why: &str| Code::InvalidSchema.says(format!("Invalid schema: {why}")));
+        let (body, invalid) =
+            (request.body_with(&FIELDS)?, |why: &str| Code::InvalidSchema.says(format!("Invalid schema: {why}")));
         let types = "schema and schemaType are strings, references a list of {name, subject, version}, metadata and ruleSet objects";
         let mut content = Content::of(&body).ok_or_else(|| invalid(types))?;
+        content.context = names::context_of(subject).to_owned();
         if content.text.trim().is_empty() {
             // New metadata or rules for the latest schema.
             let latest = state
@@ -43,18 +60,17 @@ impl Brought {
         }
         check_size(&content)?;
         for reference in &mut content.references {
-            reference.subject = request::subject(&reference.subject)?;
+            reference.subject = names::target(&content.context, &reference.subject)?;
             let version = if reference.version == -1 { Version::Latest } else { Version::Number(reference.version) };
-            let found = state.find(&reference.subject, version, with_deleted && version != Version::Latest);
+            let target = names::within(&content.context, &reference.subject);
+            let found = state.find(&target, version, with_deleted && version != Version::Latest);
             let missing = |why: crate::errors::Error| {
-                invalid(&format!(
-                    "the reference {:?} to the subject {:?}: {}",
-                    reference.name, reference.subject, why.message
-                ))
+                invalid(&format!("the reference {:?} to the subject {target:?}: {}", reference.name, why.message))
             };
             reference.version = found.map_err(missing)?.0;
         }
-        let normalizes = request.flag("normalize") || state.setting(subject, "normalize") == Some(&Value::Bool(true));
+        let normalizes =
+            request.parameters.normalize || state.setting(subject, "normalize") == Some(&Value::Bool(true));
         if normalizes {
             content.references.sort();
             content.references.dedup();
@@ -63,7 +79,20 @@ impl Brought {
         let parsed = Parsed::of(&content, state, &mut work)?;
         content.text = parsed.stored(normalizes);
         check_size(&content)?;
-        Ok(Brought { content, parsed, work, id: positive(&body, "id")?, version: positive(&body, "version")? })
+        let version = match body.get("version").and_then(whole) {
+            Some(-1) => Some(Version::Latest),
+            _ => positive(&body, "version")?.map(Version::Number),
+        };
+        Ok(Brought { content, parsed, work, id: positive(&body, "id")?, version })
+    }
+
+    /// A new version has the metadata and the rules of the latest one, unless it brings its own.
+    pub fn inherit(&mut self, state: &State, subject: &str) {
+        if let Some((_, latest)) = state.versions(subject, false).next_back() {
+            let Content { metadata, rules, .. } = &mut self.content;
+            *metadata = metadata.take().or_else(|| latest.content.metadata.clone());
+            *rules = rules.take().or_else(|| latest.content.rules.clone());
+        }
     }
 
     /// The newest version that has it. Metadata and rules count only if they were brought.
@@ -71,13 +100,14 @@ impl Brought {
         let own = &self.content;
         let is_alike = |it: &Content| {
             it.kind == own.kind
-                && (own.metadata.is_none() || own.metadata == it.metadata)
+                && (own.metadata.is_none() || own.metadata == it.metadata || version_property::is_all_that_differs(own, it))
                 && (own.rules.is_none() || own.rules == it.rules)
                 // Avro with its references written out.
-                && (it.references == own.references || own.kind == AVRO && own.references.is_empty())
+                && (has_same_references(it, own) || own.kind == AVRO && own.references.is_empty())
         };
+        let asked = self.version.map(|asked| state.find(subject, asked, false).ok().map(|(version, _)| version));
         let is_asked = |version: i32, stored: &Stored| {
-            self.id.is_none_or(|id| id == stored.id) && self.version.is_none_or(|it| it == version)
+            self.id.is_none_or(|id| id == stored.id) && asked.is_none_or(|it| it == Some(version))
         };
         let alike = || {
             state
@@ -85,8 +115,7 @@ impl Brought {
                 .rev()
                 .filter(|(version, it)| is_asked(*version, it) && is_alike(&it.content))
         };
-        if let Some(same) =
-            alike().find(|(_, it)| it.content.text == own.text && it.content.references == own.references)
+        if let Some(same) = alike().find(|(_, it)| it.content.text == own.text && has_same_references(&it.content, own))
         {
             return Ok(Some(same));
         }
@@ -111,6 +140,12 @@ impl Brought {
     }
 }
 
+/// A reference within a context may be written with that context or without it.
+fn has_same_references(a: &Content, b: &Content) -> bool {
+    let target = |it: &Reference| (it.name.clone(), names::within(&a.context, &it.subject), it.version);
+    a.references.iter().map(target).eq(b.references.iter().map(target))
+}
+
 fn check_size(content: &Content) -> Result<()> {
     let beside = content.bytes() - content.text.len();
     match content.text.len().max(beside) {
@@ -129,16 +164,34 @@ fn positive(body: &Map<String, Value>, name: &str) -> Result<Option<i32>> {
     Ok(body.get(name).map(read).transpose()?.filter(|number| *number > 0))
 }
 
+/// Looks in the subject, and then in its namesakes in other contexts.
 pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value> {
-    let with_deleted = request.flag("deleted");
-    state.versions(subject, with_deleted).next().ok_or_else(|| no_subject(subject))?;
-    let found = Brought { id: None, version: None, ..Brought::of(state, request, subject, true)? }.find(
-        state,
-        subject,
-        with_deleted,
-    )?;
-    let (version, stored) = found.ok_or_else(|| Code::SchemaNotFound.says("Schema not found"))?;
-    described(state, request, subject, version, stored)
+    let with_deleted = request.parameters.deleted;
+    let subjects = std::iter::once(subject.to_owned()).chain(search::namesakes(state, subject));
+    let mut first_error = None;
+    let mut steps = 0;
+    for subject in subjects.filter(|it| state.versions(it, with_deleted).next().is_some()) {
+        if steps > Work::STEPS_MAX {
+            return Err(Code::TooLarge.says("Too many contexts have a subject of this name: name the context"));
+        }
+        let error = match Brought::of(state, request, &subject, true) {
+            Ok(brought) => {
+                let mut brought = Brought { id: None, version: None, ..brought };
+                if let Some((version, stored)) = brought.find(state, &subject, with_deleted)? {
+                    return described(state, request, &subject, version, stored);
+                }
+                steps += brought.work.spent();
+                Code::SchemaNotFound.says("Schema not found")
+            }
+            // The schema's references may exist in another context only.
+            Err(error) => {
+                steps += Work::STEPS_MAX / FAILED_LOOK_UPS_MAX;
+                error
+            }
+        };
+        first_error.get_or_insert(error);
+    }
+    Err(first_error.unwrap_or_else(|| no_subject(subject)))
 }
 
 pub fn register(state: &State, request: &Request, subject: &str, default_level: Level) -> Result<Decision> {
@@ -157,15 +210,16 @@ pub fn register(state: &State, request: &Request, subject: &str, default_level: 
         }
         (true, Some(_)) => {}
         (false, None) => {
-            if let Some((_, latest)) = state.versions(subject, false).next_back() {
-                let Content { metadata, rules, .. } = &mut brought.content;
-                *metadata = metadata.take().or_else(|| latest.content.metadata.clone());
-                *rules = rules.take().or_else(|| latest.content.rules.clone());
-            }
-            compatibility::require(state, subject, &mut brought, default_level)?;
+            brought.inherit(state, subject);
+            compatibility::require(state, subject, &brought, default_level)?;
         }
     }
-    let (id, version) = (id_of(state, &brought)?, version_of(state, subject, &brought, is_import)?);
+    let version = version_of(state, subject, &brought, is_import)?;
+    if !is_import {
+        version_property::update(state, subject, version, &mut brought.content);
+    }
+    let id = id_of(state, &brought)?;
+    let context = new_context(state, &brought.content.context)?;
     let stored = Stored { id, content: Arc::new(brought.content), is_deleted: false };
     let answer = described(state, request, subject, version, &stored)?;
     let record = |version, stored| Record::Schema { subject: subject.to_owned(), version, stored };
@@ -173,17 +227,29 @@ pub fn register(state: &State, request: &Request, subject: &str, default_level: 
         it.is_deleted && it.id == id && *older < version && state.referrers((subject.into(), *older)).next().is_none()
     });
     let records = [record(version, Some(stored))].into_iter().chain(replaced.map(|(older, _)| record(older, None)));
-    Ok(Decision { records: records.collect(), reply: answer.into() })
+    Ok(Decision { records: context.into_iter().chain(records).collect(), reply: answer.into() })
+}
+
+/// Returns the record that a context needs before its first schema.
+fn new_context(state: &State, context: &str) -> Result<Option<Record>> {
+    if context == DEFAULT || state.context(context).is_recorded {
+        Ok(None)
+    } else if state.contexts().count() >= CONTEXTS_MAX {
+        Err(Code::TooLarge.says(format!("The registry has {CONTEXTS_MAX} contexts: delete one that is not used")))
+    } else {
+        Ok(Some(Record::Context { context: context.to_owned(), exists: true }))
+    }
 }
 
 fn id_of(state: &State, Brought { content, id, .. }: &Brought) -> Result<i32> {
     let Some(id) = *id else {
-        let same = state.of_guid(content.guid()).find(|(_, it)| *it.content == *content).map(|(_, it)| it.id);
+        let mut in_context = state.of_guid(content.guid()).filter(|(_, it)| it.content.context == content.context);
+        let same = in_context.find(|(_, it)| *it.content == *content).map(|(_, it)| it.id);
         return same
-            .or(state.highest_id.checked_add(1))
+            .or(state.context(&content.context).highest_id.checked_add(1))
             .ok_or_else(|| Code::Store.says(format!("No id is left: {} is given", i32::MAX)));
     };
-    match state.of_id(id).find(|(_, it)| *it.content != *content) {
+    match state.of_id(&content.context, id).find(|(_, it)| *it.content != *content) {
         None => Ok(id),
         Some(((subject, version), _)) => Err(Code::NotPermitted
             .says(format!("The id {id} is that of another schema, version {version} of the subject {subject}"))),
@@ -192,7 +258,7 @@ fn id_of(state: &State, Brought { content, id, .. }: &Brought) -> Result<i32> {
 
 fn version_of(state: &State, subject: &str, brought: &Brought, is_import: bool) -> Result<i32> {
     let next = state.versions(subject, true).next_back().map_or(Some(1), |(highest, _)| highest.checked_add(1));
-    let Some(version) = brought.version else {
+    let Some(Version::Number(version)) = brought.version else {
         return next.ok_or_else(|| {
             Code::InvalidVersion.says(format!("Subject {subject} has the highest version that there is"))
         });

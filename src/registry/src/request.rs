@@ -2,15 +2,16 @@
 
 use crate::call::{BODY_BYTES_MAX, Call};
 use crate::errors::{Code, Result};
+use crate::names::{self, DEFAULT};
+use crate::parameters::{Parameters, decoded};
 use bytes::Bytes;
 use ottla_base::json::values_in;
 use ottla_core::acl::{Operation, Resource};
-use percent_encoding::percent_decode_str;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
 /// A value takes far more memory than its text. A schema is one string, so this bounds references, metadata and rules.
 const BODY_VALUES_MAX: usize = 50_000;
-const SUBJECT_BYTES_MAX: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
@@ -32,15 +33,18 @@ pub enum Aspect {
     ReferencedBy,
     Subjects,
     Versions,
+    Ids,
 }
 
-/// A subject of `None` is all of them.
+/// Subjects are qualified. A configuration or a mode is that of a subject or a context; `None` is the default context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Route {
     /// An answer that needs no state.
     Fixed(&'static str),
     ClusterId,
     ServerVersion,
+    Contexts,
+    DeleteContext(String),
     Subjects,
     Schemas,
     Schema(SchemaKey, Aspect),
@@ -61,7 +65,7 @@ pub enum Route {
 #[derive(Clone, Debug)]
 pub struct Request {
     pub route: Route,
-    query: Vec<(String, String)>,
+    pub(crate) parameters: Parameters,
     body: Bytes,
     /// Why nothing may be written now, which the broker knows. What writes nothing is answered all the same.
     pub write_refusal: Option<String>,
@@ -71,31 +75,84 @@ impl Request {
     pub fn of(call: &Call) -> Result<Request> {
         let (path, query) = call.target.split_once('?').unwrap_or((&call.target, ""));
         let segments: Vec<_> =
-            path.split('/').filter(|it| !it.is_empty()).take(10).map(decoded).collect::<Result<_>>()?;
+            path.split('/').filter(|it| !it.is_empty()).take(16).map(decoded).collect::<Result<_>>()?;
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
-        let segments = segments.strip_prefix(&["contexts", "."]).filter(|rest| !rest.is_empty()).unwrap_or(&segments);
+        let mut segments = &segments[..];
+        let mut base = DEFAULT.to_owned();
+        // A call that another node has passed on may have two base paths: see `for_any_release`.
+        while let ["contexts", context, _, ..] = segments {
+            base = names::context(context)?;
+            segments = &segments[2..];
+        }
         let method = if call.method == "HEAD" { "GET" } else { &call.method };
-        let Some(route) = route(method, segments)? else {
+        let Some(route) = route(method, &base, segments)? else {
             let allowed = ["GET", "POST", "PUT", "DELETE"]
                 .into_iter()
-                .filter(|other| !matches!(route(other, segments), Ok(None)));
+                .filter(|other| !matches!(route(other, &base, segments), Ok(None)));
             return Err(match Vec::from_iter(allowed).join(", ") {
                 allowed if allowed.is_empty() => Code::NoRoute.says(format!("There is no route {path}")),
                 allowed => Code::Method.says(format!("{method} is not allowed for {path}; allowed: {allowed}")),
             });
         };
-        let pairs = query.split('&').filter(|pair| !pair.is_empty()).take(100).map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            Ok((decoded(name)?, decoded(&value.replace('+', " "))?))
-        });
-        Ok(Request { route, query: pairs.collect::<Result<_>>()?, body: call.body.clone(), write_refusal: None })
+        // No parameter could change a fixed answer.
+        let parameters = Parameters::of(if matches!(route, Route::Fixed(_)) { "" } else { query }, &base)?;
+        Ok(Request { route, parameters, body: call.body.clone(), write_refusal: None })
     }
 
-    /// On a node with an authorizer. `None` for what changes nothing. The subjects `T-key` and `T-value` belong to the
-    /// topic `T`. Modes are the cluster's, because an import takes any id.
+    /// Returns the context that the request names.
+    pub(crate) fn context(&self) -> &str {
+        match &self.route {
+            Route::Schema(..) => names::context_of(&self.parameters.subject),
+            Route::DeleteContext(subject)
+            | Route::Versions(subject)
+            | Route::Version(subject, ..)
+            | Route::LookUp(subject)
+            | Route::Register(subject)
+            | Route::Check(subject, _)
+            | Route::Delete(subject, _) => names::context_of(subject),
+            Route::Config(scope)
+            | Route::SetConfig(scope)
+            | Route::DeleteConfig(scope)
+            | Route::Mode(scope)
+            | Route::SetMode(scope)
+            | Route::DeleteMode(scope) => scope.as_deref().map_or(DEFAULT, names::context_of),
+            Route::Fixed(_)
+            | Route::ClusterId
+            | Route::ServerVersion
+            | Route::Contexts
+            | Route::Subjects
+            | Route::Schemas => DEFAULT,
+        }
+    }
+
+    /// Whether the request names a context other than the default one.
+    pub fn has_context(&self) -> bool {
+        self.context() != DEFAULT
+    }
+
+    /// Whether the request asks for nothing but the schema of an id or a GUID, which never changes.
+    pub fn is_for_unchanging_data(&self) -> bool {
+        matches!(self.route, Route::Schema(_, Aspect::Whole | Aspect::Text)) && !self.parameters.fetch_max_id
+    }
+
+    /// Returns `call` as it is passed on to another node. A release without contexts ignores `?subject=` and would
+    /// answer with the default context's schema, but it refuses a base path.
+    pub fn for_any_release(&self, call: &Call) -> Call {
+        if !self.has_context() || !matches!(self.route, Route::Schema(..)) {
+            return call.clone();
+        }
+        let context = utf8_percent_encode(self.context(), NON_ALPHANUMERIC);
+        Call { target: format!("/contexts/{context}{}", call.target), ..call.clone() }
+    }
+
+    /// Returns the right that a node with an authorizer asks for; `None` for what changes nothing. The subjects `T-key`
+    /// and `T-value` belong to the topic `T`, in every context. Modes are the cluster's, because an import takes any id.
     pub fn right(&self) -> Option<(Operation, Resource<'_>)> {
         fn topic(subject: &str) -> Resource<'_> {
-            Resource::Topic(subject.strip_suffix("-value").or(subject.strip_suffix("-key")).unwrap_or(subject))
+            match names::split(subject).1 {
+                "" => Resource::Cluster,
+                name => Resource::Topic(name.strip_suffix("-value").or(name.strip_suffix("-key")).unwrap_or(name)),
+            }
         }
         match &self.route {
             Route::Register(subject) => Some((Operation::Write, topic(subject))),
@@ -110,34 +167,23 @@ impl Request {
             Route::SetConfig(None) | Route::DeleteConfig(None) | Route::SetMode(_) | Route::DeleteMode(_) => {
                 Some((Operation::AlterConfigs, Resource::Cluster))
             }
+            Route::DeleteContext(_) => Some((Operation::AlterConfigs, Resource::Cluster)),
             _ => None,
         }
     }
 
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        self.query
-            .iter()
-            .find(|(own, _)| own == name)
-            .map(|(_, value)| value.as_str())
-            .filter(|value| !value.is_empty())
-    }
-
-    /// Python writes `True`. As in Java, all else is false.
-    pub(crate) fn flag(&self, name: &str) -> bool {
-        self.text(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
-    }
-
-    /// The part of a list that `offset` and `limit` ask for.
-    pub(crate) fn page<I: Iterator>(&self, all: I) -> Result<impl Iterator<Item = I::Item> + use<I>> {
-        let number = |name: &str| {
-            let parse = |text: &str| {
-                text.parse::<i64>()
-                    .map_err(|_| Code::BadRequest.says(format!("{name} is '{text}': allowed is a whole number")))
-            };
-            Ok(self.text(name).map(parse).transpose()?.and_then(|number| usize::try_from(number).ok()))
-        };
-        let (offset, limit): (Result<_>, Result<_>) = (number("offset"), number("limit"));
-        Ok(all.skip(offset?.unwrap_or(0)).take(limit?.filter(|limit| *limit > 0).unwrap_or(usize::MAX)))
+    /// Returns the body, and refuses a field that asks for something and is not among the `honoured` ones.
+    pub(crate) fn body_with(&self, honoured: &[&str]) -> Result<Map<String, Value>> {
+        let body = self.body()?;
+        // Clients send the fields that they know, switched off or empty.
+        let is_off = |value: &Value| *value == false || *value == "" || value.as_array().is_some_and(Vec::is_empty);
+        match body.iter().find(|(name, value)| !honoured.contains(&name.as_str()) && !is_off(value)) {
+            None => Ok(body),
+            Some((name, value)) => Err(Code::BadRequest.says(format!(
+                "The field {name} is {value}: that field is not supported; allowed are {}",
+                honoured.join(", ")
+            ))),
+        }
     }
 
     /// Without the fields that are `null`.
@@ -155,20 +201,17 @@ impl Request {
     }
 }
 
-fn decoded(text: &str) -> Result<String> {
-    let decoded = percent_decode_str(text).decode_utf8();
-    Ok(decoded.map_err(|_| Code::BadRequest.says(format!("'{text}' is not UTF-8")))?.into_owned())
-}
-
-fn route(method: &str, segments: &[&str]) -> Result<Option<Route>> {
-    let scope =
-        |rest: &[&str]| rest.first().map(|name| subject(name)).transpose().map(|name| name.filter(|it| !it.is_empty()));
-    let named = |name: &str| {
-        subject(name).and_then(|it| if it.is_empty() { Err(invalid_subject(name, "it is empty")) } else { Ok(it) })
+/// `base` is the context of the base path.
+fn route(method: &str, base: &str, segments: &[&str]) -> Result<Option<Route>> {
+    let scope = |rest: &[&str]| {
+        let scope = names::scope(&names::within(base, rest.first().unwrap_or(&"")));
+        scope.map(|scope| Some(scope).filter(|it| it != DEFAULT))
     };
+    let named = |name: &str| names::subject(name).and_then(|_| names::subject(&names::within(base, name)));
     Ok(Some(match (method, segments) {
-        ("GET" | "POST", []) => Route::Fixed("{}"),
-        ("GET", ["contexts"]) => Route::Fixed(r#"["."]"#),
+        ("GET" | "POST", [] | ["contexts", _]) => Route::Fixed("{}"),
+        ("GET", ["contexts"]) => Route::Contexts,
+        ("DELETE", ["contexts", name]) => Route::DeleteContext(names::context(name)?),
         // Serializers ask for them by default, and none can be made here.
         ("GET", ["associations", _, ..]) => Route::Fixed("[]"),
         ("GET", ["schemas", "types"]) => Route::Fixed(r#"["JSON","PROTOBUF","AVRO"]"#),
@@ -181,6 +224,7 @@ fn route(method: &str, segments: &[&str]) -> Result<Option<Route>> {
                 ["schema"] => Aspect::Text,
                 ["subjects"] => Aspect::Subjects,
                 ["versions"] => Aspect::Versions,
+                ["ids"] if *kind == "guids" => Aspect::Ids,
                 _ => return Ok(None),
             };
             let id =
@@ -219,36 +263,6 @@ fn route(method: &str, segments: &[&str]) -> Result<Option<Route>> {
         },
         _ => return Ok(None),
     }))
-}
-
-/// Whether a subject is written as `:.context:name`.
-pub(crate) fn has_context(subject: &str) -> bool {
-    subject.starts_with(":.") && !subject.starts_with(":.:")
-}
-
-/// Without the default context's mark.
-pub(crate) fn subject(text: &str) -> Result<String> {
-    let name = text.strip_prefix(":.:").unwrap_or(text);
-    if has_context(name) || name.starts_with(":.:") {
-        Err(invalid_subject(text, "contexts other than the default one are not supported"))
-    } else if name.len() > SUBJECT_BYTES_MAX
-        || name.chars().any(char::is_control)
-        || name.starts_with("__ottla")
-        || name == "__GLOBAL"
-    {
-        Err(invalid_subject(
-            text,
-            &format!(
-                "allowed are {SUBJECT_BYTES_MAX} bytes without control characters; __GLOBAL and __ottla… are reserved"
-            ),
-        ))
-    } else {
-        Ok(name.to_owned())
-    }
-}
-
-fn invalid_subject(text: &str, why: &str) -> crate::errors::Error {
-    Code::InvalidSubject.says(format!("The subject {text:?} is not valid: {why}"))
 }
 
 fn version(text: &str) -> Result<Version> {

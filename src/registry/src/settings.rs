@@ -1,6 +1,7 @@
 //! Levels of compatibility and modes, and which of them hold for a subject.
 
 use crate::errors::{Code, Result};
+use crate::names::{self, DEFAULT, GLOBAL};
 use crate::state::State;
 use serde_json::Value;
 
@@ -9,7 +10,7 @@ pub(crate) const LEVEL: &str = "compatibilityLevel";
 
 pub(crate) const READ_WRITE: &str = "READWRITE";
 pub(crate) const IMPORT: &str = "IMPORT";
-/// READONLY for every subject, whatever mode it has.
+/// READONLY for every subject in its scope, whatever mode the subject has.
 pub(crate) const OVERRIDE: &str = "READONLY_OVERRIDE";
 pub(crate) const MODES: [&str; 4] = [READ_WRITE, "READONLY", OVERRIDE, IMPORT];
 
@@ -50,10 +51,16 @@ impl Level {
     }
 }
 
+/// Returns the scopes whose settings apply to `scope`, the narrowest first. As in Confluent, the settings of the default
+/// context do not apply to other contexts.
+pub(crate) fn scopes(scope: Option<&str>) -> [Option<String>; 3] {
+    let context = scope.map(names::context_of).filter(|context| *context != DEFAULT);
+    [scope, context, Some(GLOBAL)].map(|scope| scope.map(str::to_owned))
+}
+
 impl State {
-    /// The subject's, or else that of all.
     pub fn setting(&self, subject: &str, name: &str) -> Option<&Value> {
-        [Some(subject.to_owned()), None].iter().find_map(|scope| self.configs.get(scope)?.get(name))
+        scopes(Some(subject)).iter().find_map(|scope| self.configs.get(scope)?.get(name))
     }
 
     pub fn level(&self, subject: &str, default: Level) -> Level {
@@ -63,12 +70,16 @@ impl State {
     /// The subject that this name stands for.
     pub fn unaliased(&self, subject: &str) -> String {
         let alias = self.configs.get(&Some(subject.to_owned())).and_then(|settings| settings.get("alias")?.as_str());
-        alias.filter(|alias| !alias.is_empty()).unwrap_or(subject).to_owned()
+        let alias = alias.filter(|alias| !alias.is_empty());
+        alias.map_or_else(|| subject.to_owned(), |alias| names::within(names::context_of(subject), alias))
     }
 
     pub fn mode(&self, subject: Option<&str>) -> &str {
-        let of_all = self.modes.get(&None).map_or(READ_WRITE, String::as_str);
-        self.modes.get(&subject.map(str::to_owned)).filter(|_| of_all != OVERRIDE).map_or(of_all, String::as_str)
+        let modes = scopes(subject).map(|scope| self.modes.get(&scope).map(String::as_str));
+        if modes.contains(&Some(OVERRIDE)) || self.modes.get(&None).is_some_and(|mode| mode == OVERRIDE) {
+            return OVERRIDE;
+        }
+        modes.into_iter().flatten().next().unwrap_or(READ_WRITE)
     }
 
     /// Modes that are not known here, such as FORWARD, allow no change either.

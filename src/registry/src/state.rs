@@ -4,6 +4,7 @@
 
 use crate::content::Content;
 use crate::errors::{Result, no_subject, no_version};
+use crate::names::{self, ANY, DEFAULT, GLOBAL};
 use crate::records::{Record, Stored};
 use crate::request::Version;
 use ottla_base::ids::Uuid;
@@ -21,18 +22,28 @@ pub type Place = (Arc<str>, i32);
 #[derive(Debug, Default)]
 pub struct State {
     subjects: BTreeMap<Arc<str>, BTreeMap<i32, Stored>>,
-    by_id: BTreeSet<(i32, Place)>,
+    /// A deleted context stays here with its highest id, because records with its ids may still exist.
+    contexts: BTreeMap<String, Context>,
     by_guid: BTreeSet<(Uuid, Place)>,
     /// A version, and one that refers to it.
     referrers: BTreeSet<(Place, Place)>,
-    /// By subject; `None` for all.
+    /// By subject or context; `None` for the default context.
     pub configs: BTreeMap<Option<String>, Map<String, Value>>,
     pub modes: BTreeMap<Option<String>, String>,
+    pub bytes: usize,
+}
+
+#[derive(Debug, Default)]
+pub struct Context {
+    by_id: BTreeSet<(i32, Place)>,
     pub highest_id: i32,
     /// What [`Record::HighestId`] says.
     pub kept_id: i32,
-    pub bytes: usize,
+    /// Whether the context has its [`Record::Context`].
+    pub is_recorded: bool,
 }
+
+static UNUSED: Context = Context { by_id: BTreeSet::new(), highest_id: 0, kept_id: 0, is_recorded: false };
 
 fn first_place() -> Place {
     (Arc::from(""), i32::MIN)
@@ -61,39 +72,59 @@ impl State {
                 versions.for_each(|(_, stored)| stored.is_deleted = true);
             }
             Record::ClearSubject { subject } => {
-                let deleted =
-                    self.in_scope(subject.as_deref()).filter(|(_, stored)| stored.is_deleted).map(|(place, _)| place);
+                let all = self.in_scope(subject.as_deref().unwrap_or(GLOBAL));
+                let deleted = all.filter(|(_, stored)| stored.is_deleted).map(|(place, _)| place);
                 Vec::from_iter(deleted).into_iter().for_each(|(subject, version)| self.put(&subject, version, None));
             }
-            Record::HighestId(id) => (self.kept_id, self.highest_id) = (id, self.highest_id.max(id)),
-            Record::Unreadable(id) => self.highest_id = self.highest_id.max(id.unwrap_or(0)),
-            Record::Foreign => {}
+            Record::Context { context, exists } => self.context_mut(&context).is_recorded = exists,
+            Record::HighestId { context, id } => {
+                let context = self.context_mut(&context);
+                context.kept_id = id;
+                context.highest_id = context.highest_id.max(id);
+            }
+            Record::Unreadable { context, id: Some(id) } => {
+                let context = self.context_mut(&context);
+                context.highest_id = context.highest_id.max(id);
+            }
+            Record::Unreadable { id: None, .. } | Record::Foreign => {}
         }
+    }
+
+    fn context_mut(&mut self, context: &str) -> &mut Context {
+        self.contexts.entry(context.to_owned()).or_insert_with(|| {
+            self.bytes += ENTRY_BYTES + context.len();
+            Context::default()
+        })
     }
 
     fn put(&mut self, subject: &str, version: i32, stored: Option<Stored>) {
         let name =
             self.subjects.get_key_value(subject).map_or_else(|| Arc::from(subject), |(name, _)| Arc::clone(name));
         let (place, mut versions) = ((Arc::clone(&name), version), self.subjects.remove(subject).unwrap_or_default());
+        let context = names::context_of(subject);
         let referenced = |content: &Content| {
-            Vec::from_iter(content.references.iter().map(|it| ((Arc::from(&*it.subject), it.version), place.clone())))
+            let targets = content.references.iter().map(|it| (names::within(context, &it.subject).into(), it.version));
+            Vec::<(Place, Place)>::from_iter(targets.map(|target| (target, place.clone())))
         };
         if let Some(Stored { id, content, .. }) = versions.remove(&version) {
-            self.by_id.remove(&(id, place.clone()));
+            self.context_mut(context).by_id.remove(&(id, place.clone()));
             self.by_guid.remove(&(content.guid(), place.clone()));
             referenced(&content).iter().for_each(|pair| _ = self.referrers.remove(pair));
             self.bytes -= ENTRY_BYTES + subject.len() + content.bytes();
         }
         if let Some(mut stored) = stored {
             // Subjects that have one schema share its text.
-            if let Some((_, same)) = self.of_id(stored.id).next().filter(|(_, it)| it.content == stored.content) {
+            if let Some((_, same)) =
+                self.of_id(context, stored.id).next().filter(|(_, it)| it.content == stored.content)
+            {
                 stored.content = Arc::clone(&same.content);
             }
-            self.by_id.insert((stored.id, place.clone()));
+            let own = self.context_mut(context);
+            own.by_id.insert((stored.id, place.clone()));
+            own.highest_id = own.highest_id.max(stored.id);
             self.by_guid.insert((stored.content.guid(), place.clone()));
             self.referrers.extend(referenced(&stored.content));
             self.bytes += ENTRY_BYTES + subject.len() + stored.content.bytes();
-            self.highest_id = self.highest_id.max(stored.id);
             versions.insert(version, stored);
         }
         if !versions.is_empty() {
@@ -101,16 +132,32 @@ impl State {
         }
     }
 
-    /// Those whose names begin with `prefix`.
-    pub fn subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a BTreeMap<i32, Stored>)> {
-        let from = self.subjects.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-        from.take_while(move |(name, _)| name.starts_with(prefix))
+    pub fn context(&self, context: &str) -> &Context {
+        self.contexts.get(context).unwrap_or(&UNUSED)
     }
 
-    /// Every version of a subject, or of all.
-    pub fn in_scope<'a>(&'a self, subject: Option<&'a str>) -> impl Iterator<Item = (Place, &'a Stored)> {
-        let subjects =
-            self.subjects(subject.unwrap_or("")).take_while(move |(name, _)| subject.is_none_or(|it| it == &***name));
+    /// Returns the contexts that exist, the default one first.
+    pub fn contexts(&self) -> impl Iterator<Item = &str> {
+        let others =
+            self.contexts.iter().filter(|(name, it)| *name != DEFAULT && (it.is_recorded || !it.by_id.is_empty()));
+        std::iter::once(DEFAULT).chain(others.map(|(name, _)| name.as_str()))
+    }
+
+    /// Returns the subjects that begin with `prefix`, which names a context as a subject does, or all by `:*:`.
+    pub fn subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a BTreeMap<i32, Stored>)> {
+        let in_any = prefix.strip_prefix(ANY);
+        let start = if in_any.is_some() { "" } else { prefix };
+        let from = self.subjects.range::<str, _>((Bound::Included(start), Bound::Unbounded));
+        from.take_while(move |(subject, _)| subject.starts_with(start)).filter(move |(subject, _)| {
+            let (context, name) = names::split(subject);
+            in_any.map_or(context == DEFAULT || prefix.starts_with(":."), |prefix| name.starts_with(prefix))
+        })
+    }
+
+    /// Returns every version of a subject or of a context. The global context stands for all.
+    pub fn in_scope<'a>(&'a self, scope: &'a str) -> impl Iterator<Item = (Place, &'a Stored)> {
+        let subjects = self.subjects(if scope == GLOBAL { ANY } else { scope });
+        let subjects = subjects.filter(move |(subject, _)| names::covers(scope, subject));
         subjects.flat_map(|(name, all)| all.iter().map(|(version, stored)| ((Arc::clone(name), *version), stored)))
     }
 
@@ -148,8 +195,15 @@ impl State {
         places.filter_map(|(_, place)| Some((place, self.at(&place.0, place.1)?)))
     }
 
-    pub fn of_id(&self, id: i32) -> impl Iterator<Item = (&Place, &Stored)> {
-        self.found(&self.by_id, id)
+    pub fn of_id<'a>(&'a self, context: &str, id: i32) -> impl Iterator<Item = (&'a Place, &'a Stored)> + use<'a> {
+        self.found(&self.context(context).by_id, id)
+    }
+
+    /// Returns the subject's oldest version with this id.
+    pub fn id_in_subject(&self, subject: &str, id: i32) -> Option<(&Place, &Stored)> {
+        let versions = (id, (Arc::from(subject), i32::MIN))..=(id, (Arc::from(subject), i32::MAX));
+        let (_, place) = self.context(names::context_of(subject)).by_id.range(versions).next()?;
+        Some((place, self.at(subject, place.1)?))
     }
 
     pub fn of_guid(&self, guid: Uuid) -> impl Iterator<Item = (&Place, &Stored)> {

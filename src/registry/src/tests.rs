@@ -3,6 +3,7 @@
 
 use crate::call::{Call, Reply};
 use crate::machine::{Registry, RegistryConfig};
+use crate::names::context_of;
 use crate::records::Record;
 use crate::request::Request;
 use crate::settings::Level;
@@ -19,6 +20,8 @@ use std::collections::BTreeMap;
 const SEEDS: u64 = 200;
 const STEPS: u64 = 300;
 const WRITE_TIMEOUT_MS: u64 = 20;
+/// Two in the default context, and two in another one.
+const SUBJECTS: [&str; 4] = ["a", "b", ":.team:a", ":.team:c"];
 
 /// Planted, to show that the checks find them.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -44,13 +47,13 @@ struct World {
     committed: i64,
     leader: Shard<Registry>,
     /// Registrations without an answer: subject, schema, and the deletions in that subject until then.
-    asked: BTreeMap<u64, (u64, u64, u64)>,
+    asked: BTreeMap<u64, (&'static str, u64, u64)>,
     /// How many were asked for, by subject.
-    deletions: BTreeMap<u64, u64>,
-    /// The schema of each id that was answered.
-    given: BTreeMap<i64, u64>,
+    deletions: BTreeMap<&'static str, u64>,
+    /// The schema of each id that was answered, by id and context.
+    given: BTreeMap<(i64, &'static str), u64>,
     /// The id of each subject's schemas that were answered, and that nobody has asked to delete since.
-    promised: BTreeMap<(u64, u64), i64>,
+    promised: BTreeMap<(&'static str, u64), i64>,
 }
 
 fn request(method: &str, target: String, schema: Option<u64>) -> Request {
@@ -69,16 +72,17 @@ fn load(log: &Log, end: i64) -> Shard<Registry> {
     shard
 }
 
-/// All versions, and those that are not deleted.
-fn listing(shard: &Shard<Registry>) -> [Value; 2] {
-    ["/schemas?deleted=true", "/schemas"].map(|it| shard.state().decide(&request("GET", it.into(), None)).reply.json())
+/// All versions, those that are not deleted, and the contexts.
+fn listing(shard: &Shard<Registry>) -> [Value; 3] {
+    let targets = ["/schemas?subjectPrefix=:*:&deleted=true", "/schemas?subjectPrefix=:*:", "/contexts"];
+    targets.map(|it| shard.state().decide(&request("GET", it.into(), None)).reply.json())
 }
 
 impl World {
     fn step(&mut self, number: u64) -> Run {
         self.now.mono_ms += 1;
-        let (subject, token) = (self.rng.below(3), RequestToken(number));
-        let outcome = match self.rng.below(21) {
+        let (subject, token) = (SUBJECTS[self.rng.below(4) as usize], RequestToken(number));
+        let outcome = match self.rng.below(22) {
             0..7 => {
                 // Mostly new ones, and some that other subjects have, or had.
                 let schema = if self.rng.one_in(3) { self.rng.below(4) } else { number };
@@ -98,22 +102,29 @@ impl World {
                 self.leader.on_high_watermark(self.committed, self.now)
             }
             17 => return self.compact(),
-            18 => return self.read(token),
+            18 => return self.read(token, context_of(subject)),
+            19 => self.leader.handle(token, request("DELETE", "/contexts/.team".into(), None), self.now),
             _ => self.fail_over()?,
         };
         self.settle(outcome)
     }
 
     /// A consumer asks for an id. If that was answered and is not deleted, it does not wait for other writes.
-    fn read(&mut self, token: RequestToken) -> Run {
-        let id = self.given.last_key_value().map_or(0, |(id, _)| *id) + 2 - self.rng.below(4) as i64;
-        let mut outcome =
-            self.leader.handle(token, request("GET", format!("/schemas/ids/{id}/schema"), None), self.now);
+    fn read(&mut self, token: RequestToken, context: &'static str) -> Run {
+        let id =
+            self.given.keys().rfind(|(_, own)| *own == context).map_or(0, |(id, _)| *id) + 2 - self.rng.below(4) as i64;
+        let mut outcome = self.leader.handle(
+            token,
+            request("GET", format!("/schemas/ids/{id}/schema?subject={context}"), None),
+            self.now,
+        );
         match outcome.replies.pop() {
             Some((_, Ok(reply))) if reply.status == 200 => {
-                self.give(id, reply.json()["size"].as_u64().ok_or("no schema is read")?)?
+                self.give(context, id, reply.json()["size"].as_u64().ok_or("no schema is read")?)?
             }
-            _ if self.promised.values().any(|it| *it == id) => return Err(format!("the id {id} has to wait")),
+            _ if self.promised.iter().any(|((subject, _), it)| (context_of(subject), *it) == (context, id)) => {
+                return Err(format!("the id {id} has to wait"));
+            }
             _ => {}
         }
         self.settle(outcome)
@@ -132,7 +143,7 @@ impl World {
             }
             let base_offset = self.end;
             for record in entries.records() {
-                if !(self.bug == Some(Bug::HighestIdForgotten) && matches!(record, Record::HighestId(_))) {
+                if !(self.bug == Some(Bug::HighestIdForgotten) && matches!(record, Record::HighestId { .. })) {
                     self.log.insert(self.end, record.encode().unwrap());
                 }
                 self.end += 1;
@@ -148,14 +159,14 @@ impl World {
             return Ok(());
         };
         let id = reply.json()["id"].as_i64().ok_or_else(|| format!("a registration is refused: {}", reply.json()))?;
-        if self.deletions[&subject] == deletions {
+        if self.deletions[subject] == deletions {
             self.promised.insert((subject, schema), id);
         }
-        self.give(id, schema)
+        self.give(context_of(subject), id, schema)
     }
 
-    fn give(&mut self, id: i64, schema: u64) -> Run {
-        match self.given.insert(id, schema) {
+    fn give(&mut self, context: &'static str, id: i64, schema: u64) -> Run {
+        match self.given.insert((id, context), schema) {
             Some(other) if other != schema => Err(format!("the id {id} is given twice")),
             _ => Ok(()),
         }
@@ -235,8 +246,50 @@ fn planted_bugs_are_found() {
 
 #[test]
 fn the_id_of_an_unreadable_record_is_not_given_again() {
-    let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": 1, "magic": 1 }).to_string();
-    let log = Log::from([(0, (key.into(), Some(json!({ "id": 8, "references": 1 }).to_string().into())))]);
-    let registered = load(&log, 1).state().decide(&request("POST", "/subjects/b/versions".into(), Some(1)));
-    assert_eq!(registered.reply.json()["id"], 9);
+    for context in ["", ":.team:"] {
+        let key =
+            json!({ "keytype": "SCHEMA", "subject": format!("{context}a"), "version": 1, "magic": 1 }).to_string();
+        let log = Log::from([(0, (key.into(), Some(json!({ "id": 8, "references": 1 }).to_string().into())))]);
+        let register = request("POST", format!("/subjects/{context}b/versions"), Some(1));
+        assert_eq!(load(&log, 1).state().decide(&register).reply.json()["id"], 9);
+    }
+}
+
+#[test]
+fn a_call_that_is_passed_on_names_its_context_in_the_base_path_and_means_the_same() {
+    for (target, is_changed) in [
+        ("/schemas/ids/1?subject=:.team:a", true),
+        ("/contexts/./schemas/ids/1/schema?subject=%3A.a%2Fb%3A", true),
+        ("/contexts/.team/schemas/ids/1", true),
+        ("/schemas/ids/1?subject=a", false),
+    ] {
+        let call = Call::get(target.to_owned());
+        let before = Request::of(&call).unwrap();
+        let passed = before.for_any_release(&call);
+        assert_eq!(passed.target.starts_with("/contexts/%3A"), is_changed, "{target}");
+        // A port of its own passes it to a broker, and that one to the leader.
+        let after = Request::of(&before.for_any_release(&passed)).unwrap();
+        assert_eq!((after.route, after.parameters.subject), (before.route, before.parameters.subject));
+    }
+}
+
+#[test]
+fn a_long_history_of_a_wide_table_is_compared_in_full() {
+    let table = |columns: usize| {
+        let field = |at| json!({ "name": format!("column_{at}"), "type": ["null", "string"], "default": null });
+        json!({ "type": "record", "name": "Wide", "fields": Vec::from_iter((0..columns).map(field)) }).to_string()
+    };
+    let history = table(400);
+    let version = |version: i64| {
+        let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": version, "magic": 1 });
+        // Only the oldest version, which is compared last, does not fit.
+        (key, json!({ "id": version, "schema": if version == 1 { r#""int""# } else { &history } }))
+    };
+    let level = (json!({ "keytype": "CONFIG", "magic": 0 }), json!({ "compatibilityLevel": "FULL_TRANSITIVE" }));
+    let records = (1..=250).map(version).chain([level]);
+    let log = (0..).zip(records.map(|(key, value)| (key.to_string().into(), Some(value.to_string().into())))).collect();
+    let body = json!({ "schema": table(401) }).to_string().into();
+    let call = Call { method: "POST".to_owned(), target: "/subjects/a/versions".to_owned(), body };
+    let answer = load(&log, 251).state().decide(&Request::of(&call).unwrap()).reply.json();
+    assert!(answer["message"].as_str().unwrap().contains("as reader of version 1:"), "{answer}");
 }

@@ -42,7 +42,7 @@ pub struct Difference {
     pub text: String,
 }
 
-/// What is left for the comparisons of one request. A step is about as much as comparing two fields.
+/// What is left for comparing two schemas. A step is about as much as comparing two fields.
 #[derive(Debug)]
 pub struct Work(u64);
 
@@ -53,6 +53,10 @@ impl Work {
         let too_much = || Invalid(format!("comparing the schemas takes more than {} steps", Work::STEPS_MAX));
         self.0 = self.0.checked_sub(steps as u64).ok_or_else(too_much)?;
         Ok(())
+    }
+
+    pub fn spent(&self) -> u64 {
+        Work::STEPS_MAX - self.0
     }
 }
 

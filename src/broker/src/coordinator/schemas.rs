@@ -6,6 +6,7 @@
 use super::shards::{Host, Kind, LogUse, Shards};
 use crate::replica::Replica;
 use ottla_base::rng::Rng;
+use ottla_core::coordinator::runtime::Shard;
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::MetadataImage;
 use ottla_record::compression::Compression;
@@ -14,8 +15,8 @@ use ottla_registry::machine::{Registry, RegistryConfig};
 use ottla_registry::request::Request;
 use parking_lot::Mutex;
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 const WRITE_TIMEOUT_MS: u64 = 5000;
 const LOAD_BUFFER_BYTES: u32 = 1 << 20;
@@ -29,6 +30,16 @@ pub struct SchemaKind {
     is_wanted: AtomicBool,
     /// Held while the shard is compared with its log, so that two calls do not both load it.
     following: Mutex<()>,
+    local_copy: Arc<tokio::sync::Mutex<Option<LocalCopy>>>,
+}
+
+/// What this node's replica holds. It is kept only while no leader answers.
+#[derive(Debug)]
+struct LocalCopy {
+    replica: Weak<Replica>,
+    /// The high watermark and the log's end when it was read.
+    offsets: (i64, i64),
+    shard: Shard<Registry>,
 }
 
 impl Kind for SchemaKind {
@@ -57,7 +68,9 @@ impl Schemas {
             write_timeout_ms: WRITE_TIMEOUT_MS,
             load_buffer_bytes: LOAD_BUFFER_BYTES,
         };
-        Shards::of(SchemaKind { config, is_wanted: is_wanted.into(), following: Mutex::default() }, host, log, rng)
+        let kind =
+            SchemaKind { config, is_wanted: is_wanted.into(), following: Mutex::default(), local_copy: Arc::default() };
+        Shards::of(kind, host, log, rng)
     }
 
     pub fn is_in_use(&self) -> bool {
@@ -67,6 +80,32 @@ impl Schemas {
     /// The registry while there is no topic.
     pub fn empty(&self) -> Registry {
         Registry::new(self.kind.config.clone())
+    }
+
+    /// Answers from this node's replica, leader or not, if the request is for a schema whose id is committed there.
+    pub async fn read_locally(self: &Arc<Self>, replica: Arc<Replica>, request: Request) -> Option<Reply> {
+        let mut copy = Arc::clone(&self.kind.local_copy).lock_owned().await;
+        let this = Arc::clone(self);
+        let reading = tokio::task::spawn_blocking(move || {
+            let view = replica.view();
+            let offsets = (view.log.high_watermark, view.log.log_end_offset);
+            let own = Arc::downgrade(&replica);
+            copy.take_if(|copy| copy.offsets != offsets || !copy.replica.ptr_eq(&own));
+            if copy.is_none() {
+                let shard = this.replay_log(&replica, view.leader_epoch, || true).ok()??.into_shard();
+                *copy = Some(LocalCopy { replica: own, offsets, shard });
+            }
+            let registry = copy.as_ref()?.shard.state();
+            registry.is_settled(&request).then(|| registry.decide(&request).reply)
+        });
+        reading.await.ok()?
+    }
+
+    /// Frees the memory of [`Schemas::read_locally`], once a leader answers again.
+    pub fn drop_local_copy(&self) {
+        if let Some(copy) = self.kind.local_copy.try_lock().ok().and_then(|mut copy| copy.take()) {
+            self.host.runtime.spawn_blocking(move || drop(copy));
+        }
     }
 
     /// At the leader. The outer error says that the request was not begun, the inner one what became of its records.

@@ -696,7 +696,7 @@ impl<K: Kind> Shards<K> {
     }
 
     /// Replays the whole partition into a fresh shard. `None` when `goes_on` has said no.
-    fn replay_log(
+    pub(super) fn replay_log(
         &self,
         replica: &Replica,
         epoch: i32,

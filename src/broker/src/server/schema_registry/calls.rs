@@ -1,9 +1,12 @@
 //! A call on its way to the leader of `_schemas`, which decides it.
 //!
 //! Invariants
-//! - Reads go to the leader too, so what one node has answered is known at every other.
+//! - Reads go to the leader too, so what one node has answered is known at every other. While no leader
+//!   answers, a node serves the committed ids of its own replica, because those never change.
 //! - A deletion is sent again only if it is certain that it was not carried out.
 //! - Nothing is written while another registry serves the topic: both would give the same next id.
+//! - Nothing is written to a context while a broker of a release without contexts runs. As the leader, that broker would
+//!   answer for the context's ids with the default context's schemas.
 
 use crate::node::Node;
 use crate::server::admin::offsets;
@@ -21,6 +24,8 @@ use std::time::Duration;
 pub const TIME_MAX: Duration = Duration::from_secs(15);
 /// Between attempts: at first, and at most.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+/// How long a call by id waits for a leader before the node reads its own replica.
+const LOCAL_READ_DELAY: Duration = Duration::from_secs(1);
 /// The protocol type of the group in which Confluent's registries, and Karapace's, elect their writer.
 const OTHER_REGISTRIES: &str = "sr";
 
@@ -40,20 +45,32 @@ pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Re
         Ok(request) => request,
         Err(error) => return error.into(),
     };
-    let (deadline, mut pause) = (Instant::now() + TIME_MAX, PAUSE.0);
+    let begin = Instant::now();
+    let mut pause = PAUSE.0;
     loop {
         if let Some(controls) = &node.controls {
             controls.released().await;
         }
-        match Box::pin(attempt(node, call, request.clone(), sender)).await {
-            Attempt::Answered(reply) => return reply,
-            // That broker knows better where the leader is by now.
-            Attempt::Again(error) if sender == Some(Sender::Broker) => {
-                return Code::NoLeader.says(error.message).into();
+        let error = match Box::pin(attempt(node, call, request.clone(), sender)).await {
+            Attempt::Answered(reply) => {
+                node.schemas.drop_local_copy();
+                return reply;
             }
-            Attempt::Again(error) if Instant::now() >= deadline => return error.into(),
-            Attempt::Again(_) => time::sleep(pause).await,
+            Attempt::Again(error) => error,
+        };
+        if request.is_for_unchanging_data()
+            && (node.is_cut_off() || Instant::now() >= begin + LOCAL_READ_DELAY)
+            && let Ok(replica) = node.find_replica(TOPIC, 0)
+            && let Ok(Some(reply)) = time::timeout(TIME_MAX, node.schemas.read_locally(replica, request.clone())).await
+        {
+            return reply;
+        } else if sender == Some(Sender::Broker) {
+            // That broker knows better where the leader is by now.
+            return Code::NoLeader.says(error.message).into();
+        } else if Instant::now() >= begin + TIME_MAX {
+            return error.into();
         }
+        time::sleep(pause).await;
         pause = PAUSE.1.min(2 * pause);
     }
 }
@@ -77,7 +94,7 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
         return if sender == Some(Sender::Broker) {
             no_leader("it has moved")
         } else {
-            pass_on(node, leader, call).await
+            pass_on(node, leader, &request.for_any_release(call)).await
         };
     }
     let replica = match node.find_replica(TOPIC, 0) {
@@ -94,7 +111,7 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
                 "{TOPIC} needs cleanup.policy=compact, or retention deletes schemas: set it with kafka-configs"
             ))
         } else {
-            other_registry(node).await.inspect_err(|_| is_unsure = true).unwrap_or_else(Some)
+            write_refusal(node, &request).await.inspect_err(|_| is_unsure = true).unwrap_or_else(Some)
         };
     }
     let Ok(decided) = time::timeout(TIME_MAX, node.schemas.decide(&replica, request)).await else {
@@ -135,7 +152,7 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
         return no_leader("this node lacks the newest metadata");
     }
     if request.right().is_some() {
-        match other_registry(node).await {
+        match write_refusal(node, &request).await {
             Ok(refusal) => request.write_refusal = refusal,
             Err(why) => return no_leader(why),
         }
@@ -153,7 +170,29 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
     }
 }
 
-/// Why nothing may be written. An error if a broker does not tell of its groups.
+/// Returns why nothing may be written now, or an error if a broker does not list its groups.
+async fn write_refusal(node: &Arc<Node>, request: &Request) -> Result<Option<String>, String> {
+    match other_registry(node).await? {
+        None if request.has_context() => Ok(broker_without_contexts(node).await.map(|id| {
+            format!("Broker {id} runs a release without contexts. Contexts can be changed once it is upgraded")
+        })),
+        refusal => Ok(refusal),
+    }
+}
+
+/// A broker that has no registry at all hangs up. It does not count, because it gives no wrong answers.
+async fn broker_without_contexts(node: &Node) -> Option<i32> {
+    let others = Vec::from_iter(node.metadata.image().alive_brokers().map(|it| it.id).filter(|id| *id != node.id));
+    let probe = Call::get("/contexts/.probe/schemas/types".to_owned());
+    for id in others {
+        if matches!(pass_on(node, id, &probe).await, Attempt::Answered(reply) if reply.status == Code::NoRoute.status())
+        {
+            return Some(id);
+        }
+    }
+    None
+}
+
 async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, String> {
     let brokers = node.metadata.image().alive_brokers().map(|broker| broker.id).collect();
     let (groups, is_complete) = offsets::groups(node, brokers).await;

@@ -11,6 +11,7 @@ use ottla_client::{Config, Session};
 use ottla_protocol::api::PEER;
 use ottla_registry::call::{Call, REPLY_BYTES_MAX, Reply, Sender};
 use ottla_registry::errors::{Code, Error};
+use ottla_registry::request::Request;
 use ottla_security::tls;
 use parking_lot::Mutex;
 use std::io;
@@ -113,6 +114,8 @@ impl Service for Arc<Front> {
     }
 
     async fn answer(&self, (): (), call: Call) -> Reply {
+        // The broker judges the call: it may be of a release that knows more routes.
+        let call = Request::of(&call).map(|request| request.for_any_release(&call)).unwrap_or(call);
         let passed = match self.pass_on(&call).await {
             Err(Failure::Unanswered(_)) if call.is_repeatable() => self.pass_on(&call).await,
             passed => passed,

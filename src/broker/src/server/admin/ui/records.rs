@@ -89,7 +89,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     // Each partition gives at least one, so that the latest of many are not those of the first few.
     let records_max = if search.is_some() { limit } else { 2 * super::ROWS_MAX };
     let mut scan = read(node, &topic, Scan::new(cursors, search, records_max as usize, LISTED)).await?;
-    let records = decoded(node, &mut scan, LISTED.0).await;
+    let records = decoded(node, &topic, &mut scan, LISTED.0).await;
     // One that cannot be read now goes on later where it was.
     let mut cursor = if let From::Cursor(before) = from { before } else { BTreeMap::new() };
     cursor.retain(|index, _| indexes.binary_search(index).is_ok());
@@ -115,14 +115,14 @@ pub async fn one(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     if scan.cursors.get(&index).is_none_or(|it| it.has_failed) {
         return Err(Refusal::unavailable(format!("{}-{index} cannot be read", topic.name)));
     }
-    let found = decoded(node, &mut scan, WHOLE.0).await.pop().filter(|record| record["offset"] == offset);
+    let found = decoded(node, &topic, &mut scan, WHOLE.0).await.pop().filter(|record| record["offset"] == offset);
     found.ok_or_else(|| Refusal::missing(format!("{}-{index} has no record at offset {offset}", topic.name)))
 }
 
-async fn decoded(node: &Arc<Node>, scan: &mut Scan, bytes_max: usize) -> Vec<Value> {
+async fn decoded(node: &Arc<Node>, topic: &TopicImage, scan: &mut Scan, bytes_max: usize) -> Vec<Value> {
     let (mut records, encoded) = scan.take_records();
     if node.metadata.image().topic(ottla_registry::TOPIC).is_some() {
-        schemas::decode(node, &mut records, encoded, bytes_max).await;
+        schemas::decode(node, &topic.name, &mut records, encoded, bytes_max).await;
     }
     records
 }

@@ -9,7 +9,8 @@ use crate::time::{self, Instant};
 use bytes::Bytes;
 use hyper::StatusCode;
 use ottla_base::ids::Uuid;
-use ottla_registry::call::Call;
+use ottla_registry::call::{Call, Reply};
+use ottla_registry::errors::Code;
 use ottla_registry::parsed::Parsed;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
@@ -21,10 +22,14 @@ const ASK_TIME_MAX: Duration = Duration::from_secs(3);
 /// After this no further schema is asked for, and no further record decoded.
 const DECODING_TIME_MAX: Duration = Duration::from_secs(1);
 
-async fn get(node: &Arc<Node>, target: String) -> Answer {
+async fn ask(node: &Arc<Node>, target: String) -> Answer<Reply> {
     let call = Call::get(target);
     let reply = time::timeout(ASK_TIME_MAX, calls::answer(node, &call, None)).await;
-    let reply = reply.map_err(|_| Refusal::unavailable("the leader of _schemas does not answer"))?;
+    reply.map_err(|_| Refusal::unavailable("the leader of _schemas does not answer"))
+}
+
+async fn get(node: &Arc<Node>, target: String) -> Answer {
+    let reply = ask(node, target).await?;
     match (reply.status, reply.json()) {
         (200, answer) => Ok(answer),
         (status, answer) => {
@@ -37,7 +42,12 @@ async fn get(node: &Arc<Node>, target: String) -> Answer {
 /// A version, with the numbers of all and the subject's level.
 async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>) -> Answer {
     let (name, version) = (utf8_percent_encode(subject, NON_ALPHANUMERIC).to_string(), version.unwrap_or(-1));
-    let mut it = get(node, format!("/subjects/{name}/versions/{version}?deleted={}", version > 0)).await?;
+    let mut it =
+        get(node, format!("/subjects/{name}/versions/{version}?deleted={}&referenceFormat=qualified", version > 0))
+            .await?;
+    // The registry may have found the version in another context.
+    let subject = it["subject"].as_str().unwrap_or(subject).to_owned();
+    let name = utf8_percent_encode(&subject, NON_ALPHANUMERIC).to_string();
     let versions = get(node, format!("/subjects/{name}/versions")).await.unwrap_or_else(|_| json!([]));
     let mut config = get(node, format!("/config/{name}?defaultToGlobal=true")).await?;
     Ok(json!({
@@ -69,14 +79,16 @@ pub async fn list(node: &Arc<Node>, body: Value) -> Answer {
 }
 
 pub async fn describe(node: &Arc<Node>, body: Value) -> Answer {
-    let fields = Fields::of(body, &["subject", "version", "id"])?;
+    let fields = Fields::of(body, &["subject", "version", "id", "context"])?;
     let Some(id) = fields.index("id")? else {
         return describe_version(node, fields.needed_name("subject")?, fields.number("version", 1..=i32::MAX.into())?)
             .await;
     };
-    let mut places = get(node, format!("/schemas/ids/{id}/versions?limit=1")).await?;
+    let context = utf8_percent_encode(fields.name("context")?.unwrap_or("."), NON_ALPHANUMERIC).to_string();
+    let target = format!("/schemas/ids/{id}/versions?subject=:{context}:&limit=1");
+    let mut places = get(node, target.clone()).await?;
     if places[0].is_null() {
-        places = get(node, format!("/schemas/ids/{id}/versions?limit=1&deleted=true")).await?;
+        places = get(node, format!("{target}&deleted=true")).await?;
     }
     describe_version(node, places[0]["subject"].as_str().unwrap_or_default(), places[0]["version"].as_i64()).await
 }
@@ -104,15 +116,27 @@ pub fn framing(bytes: &[u8]) -> Option<(String, &[u8])> {
 }
 
 /// Adds to the fields of `records` what they say. Bytes that only look like an id are left as they are.
-pub async fn decode(node: &Arc<Node>, records: &mut [Value], all: Vec<Encoded>, bytes_max: usize) {
+///
+/// A record does not name its context. So the registry is asked for the topic's subject in any context, and refuses if
+/// the id stands for different schemas.
+pub async fn decode(node: &Arc<Node>, topic: &str, records: &mut [Value], all: Vec<Encoded>, bytes_max: usize) {
     let (deadline, mut by_schema) = (Instant::now() + DECODING_TIME_MAX, BTreeMap::<String, Vec<Encoded>>::new());
     for one in all {
         if let Some((route, payload)) = framing(&one.bytes) {
+            let route = format!("{route}?withReferenced=true&subject=:*:{topic}-{}", one.field);
             by_schema.entry(route).or_default().push(Encoded { bytes: one.bytes.slice_ref(payload), ..one });
         }
     }
     for (route, all) in by_schema.into_iter().take_while(|_| Instant::now() < deadline) {
-        let Ok(answer) = get(node, format!("{route}?withReferenced=true")).await else { continue };
+        let Ok(reply) = ask(node, route).await else { continue };
+        let answer = reply.json();
+        if answer["error_code"] == Code::Ambiguous as u32 {
+            all.iter().for_each(|one| records[one.at][one.field]["decode_error"] = answer["message"].clone());
+        }
+        if reply.status != 200 {
+            continue;
+        }
+        let context = answer.get("context").filter(|context| *context != ".").cloned();
         let id = answer["id"].clone();
         let decoding = tokio::task::spawn_blocking(move || {
             let parsed = Parsed::of_answer(&answer);
@@ -131,6 +155,9 @@ pub async fn decode(node: &Arc<Node>, records: &mut [Value], all: Vec<Encoded>, 
         });
         for (Encoded { at, field, .. }, name, text) in decoding.await.unwrap_or_default() {
             (records[at][field]["schema_id"], records[at][field][name]) = (id.clone(), text.into());
+            if let Some(context) = &context {
+                records[at][field]["schema_context"] = context.clone();
+            }
         }
     }
 }

@@ -1,0 +1,113 @@
+//! The query parameters of a request.
+//!
+//! Invariant: a parameter either has a field here or is refused, and the compiler reports a field that nothing reads.
+//! A route passes over the fields that mean nothing to it, because franz-go sends a client's parameters on every call.
+
+use crate::errors::{Code, Result};
+use crate::names::{self, ANY, DEFAULT};
+use percent_encoding::percent_decode_str;
+
+#[derive(Clone, Debug, Default)]
+pub struct Parameters {
+    pub context_prefix: String,
+    pub default_to_global: bool,
+    pub deleted: bool,
+    pub deleted_only: bool,
+    pub fetch_max_id: bool,
+    pub force: bool,
+    /// `None` asks for the stored form.
+    pub format: Option<&'static str>,
+    pub latest_only: bool,
+    pub normalize: bool,
+    pub permanent: bool,
+    pub qualifies_references: bool,
+    pub recursive: bool,
+    /// The subject or the context in which an id is looked up, with the context of the base path.
+    pub subject: String,
+    /// The prefix has the context of the base path. Each route has its own default.
+    pub subject_prefix: Option<String>,
+    pub verbose: bool,
+    /// Ottla's own parameter, for decoding: the answer has the texts of all that the schema refers to.
+    pub with_referenced: bool,
+    offset: usize,
+    limit: Option<usize>,
+}
+
+impl Parameters {
+    /// `base` is the context of the base path.
+    pub fn of(query: &str, base: &str) -> Result<Parameters> {
+        let mut all = Parameters::default();
+        // Backwards, so that the first value of a repeated parameter counts.
+        for pair in query.rsplit('&').filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            all.set(&decoded(name)?, decoded(&value.replace('+', " "))?)?;
+        }
+        let in_base = |text: &str| if text.starts_with(ANY) { text.to_owned() } else { names::within(base, text) };
+        all.subject = in_base(&all.subject);
+        all.subject_prefix = match all.subject_prefix.take() {
+            // A prefix may end within the name of a context.
+            Some(prefix) if names::context_of(&prefix) != DEFAULT => Some(prefix),
+            Some(prefix) => Some(in_base(&prefix)),
+            None => (base != DEFAULT).then(|| base.to_owned()),
+        };
+        Ok(all)
+    }
+
+    fn set(&mut self, name: &str, value: String) -> Result<()> {
+        let refused = |why: &str| Code::BadRequest.says(format!("The parameter {name} is '{value}': {why}"));
+        // Python writes `True`. As in Java, all else is false.
+        let is_true = value.eq_ignore_ascii_case("true");
+        let count = || match value.parse::<i64>() {
+            Ok(number) => Ok(usize::try_from(number).unwrap_or(0)),
+            Err(_) if value.is_empty() => Ok(0),
+            Err(_) => Err(refused("allowed is a whole number")),
+        };
+        let choice = |allowed: &[&'static str]| match allowed.iter().find(|it| it.eq_ignore_ascii_case(&value)) {
+            Some(chosen) => Ok(Some(*chosen)),
+            None if value.is_empty() || value.eq_ignore_ascii_case("default") => Ok(None),
+            None => Err(refused(&format!("allowed are default, {}", allowed.join(", ")))),
+        };
+        // Confluent's client for Python sends the spellings with an underscore.
+        match name {
+            "contextPrefix" => self.context_prefix = value,
+            "defaultToGlobal" => self.default_to_global = is_true,
+            "deleted" => self.deleted = is_true,
+            "deletedOnly" | "deleted_only" => self.deleted_only |= is_true,
+            "fetchMaxId" => self.fetch_max_id = is_true,
+            "force" => self.force = is_true,
+            "format" => self.format = choice(&["resolved", "serialized"])?,
+            "latestOnly" => self.latest_only = is_true,
+            "limit" => self.limit = Some(count()?).filter(|limit| *limit > 0),
+            "normalize" => self.normalize = is_true,
+            "offset" => self.offset = count()?,
+            "permanent" => self.permanent = is_true,
+            "recursive" => self.recursive = is_true,
+            "referenceFormat" | "reference_format" => self.qualifies_references = choice(&["qualified"])?.is_some(),
+            "subject" => self.subject = value,
+            "subjectPrefix" => self.subject_prefix = Some(value),
+            "verbose" => self.verbose = is_true,
+            "withReferenced" => self.with_referenced = is_true,
+            // Scripts in browsers add this one to get past caches.
+            "_" => {}
+            // Clients send the parameters that they know, switched off.
+            _ if value.is_empty() || value.eq_ignore_ascii_case("false") => {}
+            _ => return Err(refused("that parameter is not supported")),
+        }
+        Ok(())
+    }
+
+    /// Returns the part of a list that `offset` and `limit` ask for.
+    pub fn page<I: Iterator>(&self, all: I) -> impl Iterator<Item = I::Item> + use<I> {
+        all.skip(self.offset).take(self.limit.unwrap_or(usize::MAX))
+    }
+
+    /// Whether `deleted` and `deletedOnly` ask for an entry that is soft-deleted, or for one that is not.
+    pub fn wants(&self, is_deleted: bool) -> bool {
+        if self.deleted_only { is_deleted } else { !is_deleted || self.deleted }
+    }
+}
+
+pub fn decoded(text: &str) -> Result<String> {
+    let decoded = percent_decode_str(text).decode_utf8();
+    Ok(decoded.map_err(|_| Code::BadRequest.says(format!("'{text}' is not UTF-8")))?.into_owned())
+}

@@ -1,0 +1,32 @@
+//! The property `confluent:version` in a schema's metadata.
+//!
+//! `"version":-1` makes an earlier schema the latest one again. The property gives that version an id of its own, as in
+//! Confluent, whose server knows only one version for each id and subject.
+
+use crate::content::Content;
+use crate::state::State;
+use serde_json::{Map, Value};
+
+const NAME: &str = "confluent:version";
+
+/// Sets the property of a new version if an older one has the same content, or if the metadata has the property.
+pub fn update(state: &State, subject: &str, version: i32, content: &mut Content) {
+    if content.property(NAME).is_some() || state.versions(subject, false).any(|(_, it)| *it.content == *content) {
+        content.metadata = metadata_with(content, version.to_string().into());
+    }
+}
+
+/// Whether `stored` has the metadata that was `brought` without the property, and the property besides.
+pub fn is_all_that_differs(brought: &Content, stored: &Content) -> bool {
+    let version = stored.property(NAME).filter(|_| brought.property(NAME).is_none());
+    version.is_some_and(|version| metadata_with(brought, version) == stored.metadata)
+}
+
+fn metadata_with(content: &Content, version: Value) -> Option<String> {
+    let stored = content.metadata.as_deref().and_then(|json| serde_json::from_str(json).ok());
+    let mut metadata: Map<String, Value> = stored.unwrap_or_default();
+    let mut properties = metadata.get("properties").and_then(Value::as_object).cloned().unwrap_or_default();
+    properties.insert(NAME.to_owned(), version);
+    metadata.insert("properties".to_owned(), properties.into());
+    Content::of(&Map::from_iter([("metadata".to_owned(), metadata.into())]))?.metadata
+}
