@@ -56,7 +56,7 @@ jobs:
     needs: binary
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    # The image takes bash and busybox from the Debian that builds it.
+    # The image takes its programs from the Debian that builds it.
     container: debian:12
     steps:
       - run: >-

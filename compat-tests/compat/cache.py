@@ -63,7 +63,7 @@ def command(args, tries=1, **options):
     raise SystemExit(f"failed with exit code {done.returncode}: {' '.join(map(str, args))[:300]}")
 
 
-def debian_packages(name: str, packages: list[str], arch: str) -> Path:
+def debian_packages(name: str, packages: list[str], arch: str, *, with_dependencies: bool = False) -> Path:
     """A folder with these .deb files, from the machine's sources. With lists of its own apt needs no root, and serves any architecture."""
     def fetch(folder: Path) -> None:
         if not shutil.which("apt-get"):
@@ -78,7 +78,11 @@ def debian_packages(name: str, packages: list[str], arch: str) -> Path:
             apt = ["apt-get", "-qq", *(f"-o{option}" for option in options)]
             # A source that fails may be one that has none of these packages.
             subprocess.run([*apt, "-c", hooks, "update"], stdout=sys.stderr, check=False)
-            command([*apt, "download", *packages], tries=3, cwd=folder)
+            wanted = packages
+            if with_dependencies:
+                plan = command([*apt, "--simulate", "--no-install-recommends", "install", *packages])
+                wanted = [line.split()[1] for line in plan.splitlines() if line.startswith("Inst ")]
+            command([*apt, "download", *wanted], tries=3, cwd=folder)
 
     return ensure(f"{name}-{arch}", packages, fetch)
 

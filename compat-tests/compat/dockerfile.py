@@ -6,6 +6,7 @@ the binary under test in place of a compiled one, unless it is `--from-source`.
 
 import json
 import platform
+import re
 import shutil
 import struct
 import subprocess
@@ -22,11 +23,14 @@ STAND_IN = "localhost/rust-stand-in"
 NATIVE, OTHER = ("arm64", "amd64") if platform.machine() == "aarch64" else ("amd64", "arm64")
 # Rust's name of each architecture, and ELF's number.
 PROCESSORS = {"amd64": ("x86_64", 62), "arm64": ("aarch64", 183)}
-CONTRACT = "contract (without_settings|every_tool|the_node_is_process_1|it_has_the_notices|kafkas_console_tools)"
+CONTRACT = "contract (without_settings|every_tool|the_node_is_the_child|it_has_the_notices|kafkas_console_tools)"
 # The stand-in gets this machine's: behind a proxy, the registries are reached only with them.
 AUTHORITIES = ["etc/ssl/certs/ca-certificates.crt", "usr/local/share/ca-certificates"]
-# The bytes of these depend on the Debian that builds the image, and on the day.
-OF_DEBIAN = ("usr/bin/bash", "usr/bin/busybox", "etc/ssl/", "usr/share/")
+# Ottla's own files. The bytes of the others depend on the Debian that builds the image, and on the day.
+OWN = re.compile(r"ottla|kafka|confluent|bitnami")
+FILES = cache.ROOT / "src" / "packages" / "image"
+# In these folders the names do too: those of libraries have versions, and time zones come and go.
+CHANGING = re.compile(r"usr/lib/[^/]+-linux-gnu/|usr/share/(?!doc/ottla)")
 # In place of scripts/release. It also checks that the build can tell its commit, and did not get the remotes.
 RELEASE_STUB = """#!/bin/sh
 set -eux
@@ -169,11 +173,13 @@ def compare(report: summary.Report, image: Path, binary: Path, arch: str) -> Non
 
 
 def describe(image: Path) -> tuple[set[tuple[object, ...]], dict[str, Any]]:
-    """All of an image that a container can see, but for the times of its files and the bytes of Debian's."""
+    """All of an image that a container can see, but for the times of its files and what Debian may change."""
     with tarfile.open(image) as archive, tarfile.open(fileobj=archive.extractfile(layer_of(archive))) as layer:
         files: set[tuple[object, ...]] = set()
         for entry in layer:
-            is_ours = entry.isfile() and ("/doc/ottla/" in entry.name or not entry.name.startswith(OF_DEBIAN))
+            if CHANGING.match(entry.name):
+                continue
+            is_ours = entry.isfile() and (OWN.search(entry.name) or (FILES / entry.name).exists())
             digest = sha256(content(layer, entry.name)).hexdigest() if is_ours else entry.size > 0
             files.add((entry.name, entry.type, oct(entry.mode & 0o7777), entry.uid, entry.gid, entry.linkname, digest))
         config = json.loads(content(archive, json.loads(content(archive, "manifest.json"))[0]["Config"]))

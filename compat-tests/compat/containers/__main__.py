@@ -7,13 +7,15 @@ import traceback
 from collections.abc import Callable
 
 from .. import summary
-from . import bitnami, compose, contract, engine, harnesses, schema_registry, startup
+from . import bitnami, compose, contract, engine, harnesses, older_files, schema_registry, startup, system
 
 
 def run_cases(only: str) -> int:
     report = summary.Report("containers")
     cases: dict[str, Callable[[], None] | None] = {
         **{f"contract {case.__name__}": case for case in contract.CASES},
+        **{f"system {case.__name__}": case for case in system.CASES},
+        **{f"older-files {case.__name__}": case for case in older_files.CASES},
         **{f"bitnami {case.__name__}": case for case in bitnami.CASES},
         **{f"schema-registry {case.__name__}": case for case in schema_registry.CASES},
         **{use.name: None if use.is_left_out() else use.check for use in harnesses.USES},

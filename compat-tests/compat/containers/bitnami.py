@@ -5,8 +5,8 @@ from pathlib import Path
 
 from .. import nodes
 from . import engine, usage
-from .contract import KRAFT, TOPICS, create, expect_refusal, mounted, properties, start
-from .engine import podman
+from .contract import KRAFT, STARTED, TOPICS, create, expect_refusal, mounted, properties, start
+from .engine import Container, podman
 
 NODE = [
     "KAFKA_CFG_NODE_ID=0",
@@ -36,6 +36,25 @@ SECURED = [
     "KAFKA_CLIENT_PASSWORDS_FILE=/bitnami/kafka/config/certs/passwords",
     "KAFKA_TLS_TYPE=PEM",
 ]
+SASL = [
+    *NODE,
+    "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,CLIENT:SASL_PLAINTEXT,INTERNAL:PLAINTEXT",
+    "KAFKA_CLIENT_USERS=shop",
+    "KAFKA_CLIENT_PASSWORDS=one",
+]
+
+
+def with_login(
+    node: Container, command: str, mechanism: str, user: str, password: str, protocol: str = "SASL_PLAINTEXT"
+) -> bool:
+    """Whether a console tool succeeds as this user."""
+    module = "plain.Plain" if mechanism == "PLAIN" else "scram.Scram"
+    client = (
+        f"security.protocol={protocol}\nsasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security."
+        f'{module}LoginModule required username="{user}" password="{password}";'
+    )
+    script = f'printf %s "$0" >client; {command} --command-config client'
+    return engine.attempt("podman", "exec", node.name, "sh", "-c", script, client).returncode == 0
 
 
 def its_variables_paths_and_volume_work() -> None:
@@ -95,13 +114,7 @@ def users_and_certificates_guard_the_node() -> None:
     )
 
     def logs_in(mechanism: str, user: str, password: str) -> bool:
-        module = "plain.Plain" if mechanism == "PLAIN" else "scram.Scram"
-        client = (
-            f"security.protocol=SASL_SSL\nsasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security."
-            f'{module}LoginModule required username="{user}" password="{password}";'
-        )
-        script = f'printf %s "$0" >client; {TOPICS} --command-config client --list'
-        return engine.attempt("podman", "exec", node.name, "sh", "-c", script, client).returncode == 0
+        return with_login(node, f"{TOPICS} --list", mechanism, user, password, "SASL_SSL")
 
     for mechanism in ("PLAIN", "SCRAM-SHA-512"):
         assert logs_in(mechanism, "bob", r'b\\"\\\\$&') and not logs_in(mechanism, "user", "bitnami"), mechanism
@@ -127,7 +140,51 @@ def a_leftover_is_a_warning_and_a_guard_is_never_passed_over() -> None:
     expect_refusal(create(env=OPEN, options=own_file), "Set listeners and security in one place")
 
 
+def spare_variables_are_a_warning_where_clients_log_in() -> None:
+    spare = [
+        "KAFKA_CFG_LISTENERS=CLIENT://:9092,INTERNAL://:9094,CONTROLLER://:9093,",
+        "KAFKA_CFG_ADVERTISED_LISTENERS=CLIENT://localhost:9092,INTERNAL://localhost:9094",
+        "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=INTERNAL",
+        "KAFKA_INTER_BROKER_USER=node",
+        "KAFKA_INTER_BROKER_PASSWORD=two",
+    ]
+    absent_file = "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf"
+    for env in (spare, [*spare, absent_file]):
+        node = start(env=[*SASL, *env])
+        assert "These listeners let everybody in: CONTROLLER INTERNAL." in node.log()
+        for user, password, is_let_in in (("shop", "one", True), ("shop", "two", False), ("node", "two", False)):
+            assert with_login(node, f"{TOPICS} --list", "PLAIN", user, password) == is_let_in, (user, password)
+    expect_refusal(create(env=[*OPEN, *spare[-2:]]), "no listener would use them")
+
+
+def a_single_node_needs_no_user_for_nodes() -> None:
+    transaction = (
+        "kafka-producer-perf-test --bootstrap-server localhost:9092 --topic t --num-records 1 --record-size 1 "
+        "--throughput -1 --transactional-id one"
+    )
+    controllers = [
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT,CLIENT:SASL_PLAINTEXT",
+        "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN",
+    ]
+    for mechanism in ("PLAIN", "SCRAM-SHA-256"):
+        env = [*SASL, *controllers, f"KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL={mechanism}"]
+        node = start(env=env)
+        # The second start makes up another password than the one that was formatted.
+        podman("restart", node.name)
+        node.wait_for_line(STARTED, times=2)
+        assert with_login(node, transaction, mechanism, "shop", "one")
+        committed = "kafka-console-consumer --bootstrap-server localhost:9092 --topic t --from-beginning"
+        committed += " --isolation-level read_committed --max-messages 1"
+        assert with_login(node, committed, mechanism, "shop", "one")
+        assert not with_login(node, f"{TOPICS} --list", mechanism, "inter_broker_user", "bitnami")
+    voters = "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@localhost:9093,1@localhost:9095"
+    for more in ([voters], ["KAFKA_CLIENT_USERS=", "KAFKA_CLIENT_PASSWORDS="]):
+        expect_refusal(create(env=[*env, *more]), "_PASSWORD are needed")
+
+
 CASES = [
+    spare_variables_are_a_warning_where_clients_log_in,
+    a_single_node_needs_no_user_for_nodes,
     its_variables_paths_and_volume_work,
     users_and_certificates_guard_the_node,
     a_leftover_is_a_warning_and_a_guard_is_never_passed_over,

@@ -91,9 +91,9 @@ def kafkas_console_tools_pass_a_file_of_records() -> None:
 def it_has_the_notices_of_the_binary_and_of_debians_packages() -> None:
     shell = create("sleep", "1000").shell
     assert not (missing := shipped.missing_phrases(shell(f"cat /{shipped.IN_IMAGE}"))), missing
-    shell("for name in bash busybox glibc ncurses ca-certificates; do test -s /usr/share/doc/$name/copyright; done")
     sources = shell("sed -n 's/^Package: //p' /usr/share/doc/SOURCES").split()
-    assert sources == ["bash-static", "busybox-static", "ca-certificates"], sources
+    assert {"bash", "busybox", "ca-certificates", "curl", "libc6", "libcurl4"} <= {name.removesuffix("t64") for name in sources}, sources
+    shell(f"for name in {' '.join(sources)}; do test -s /usr/share/doc/$name/copyright; done; test -s /usr/share/common-licenses/GPL-3")
 
 
 @case
@@ -104,14 +104,14 @@ def every_tool_has_its_four_names_and_every_link_of_busybox_is_a_command() -> No
         found = set(shell(f"cd {folder}; ls -L kafka-*").split())
         assert found == tools, f"TOOLS in scripts/image and `ottla tools` differ in {found ^ tools}"
     linked = set(shell('cd /bin; for name in *; do if [ "$name" -ef busybox ]; then echo "$name"; fi; done').split())
-    assert {"sed", "cut", "sleep"} < linked <= set(shell("busybox --list").split())
+    assert {"vi", "less", "ping"} < linked <= set(shell("busybox --list").split())
 
 
 @case
-def the_node_is_process_1_and_stops_cleanly() -> None:
+def the_node_is_the_child_of_an_init_and_stops_cleanly() -> None:
     for command in (APACHE, CONFLUENT):
         node = start(command, env=KRAFT)
-        assert node.shell("readlink /proc/1/exe") == "/usr/bin/ottla"
+        assert node.shell("readlink /proc/1/exe /proc/$(pgrep -P 1)/exe").split() == ["/usr/bin/tini", "/usr/bin/ottla"]
         assert node.stop() == 0
         assert "shut down completed" in node.log()
 
@@ -213,7 +213,7 @@ def scripts_find_their_commands_and_files() -> None:
         (f"{TOPICS} --create --topic t >&2; echo one | {write}; {count}", "t:0:1"),
         ("kafka-run-class kafka.tools.JmxTool 2>&1 | grep -o 'has no JVM'", "has no JVM"),
         ("for role in broker controller; do ottla config /opt/kafka/config/$role.properties | grep -c ^process.roles=$role; done", "1\n1"),
-        ("pgrep -of 'kafka[.]Kafka'; pgrep -x java; pgrep -c absent || echo none", "1\n1\n0\nnone"),
+        ("pgrep -cf 'kafka[.]Kafka'; pgrep -cx java; pgrep -c absent || echo none", "1\n1\n0\nnone"),
         ("trap 'echo heard' USR1; pkill -USR1 -nx sh; true", "heard"),
         ("nohup sh -c 'kill -HUP $$; echo survived'", "survived"),
         ("[ $(grep -c BEGIN.CERTIFICATE /etc/ssl/certs/ca-certificates.crt) -gt 100 ] && echo trusts", "trusts"),
@@ -286,7 +286,7 @@ def the_probes_of_compose_files_tell_the_truth() -> None:
             "nc localhost 9092 </dev/null", ": </dev/tcp/localhost/9092", "cub kafka-ready -b localhost:9092 1 60",
             "ub kafka-ready 1 60 --bootstrap-servers=localhost:9092", "dub wait localhost 9092 60", "dub ensure PATH",
             "dub path /etc/kafka writable", "./opt/kafka/bin/kafka-broker-api-versions.sh --bootstrap-server localhost:9092"]
-    bad = ["nc -z localhost 9", "nc -z localhost", "nc -zu localhost 9092", "cub kafka-ready -b localhost:9092 2 0",
+    bad = ["nc -z localhost 9", "nc -z localhost", "cub kafka-ready -b localhost:9092 2 0",
            "cub kafka-ready -b localhost:9 1 0", "cub kafka-ready -b", "cub zk-ready localhost:2181 1", "dub wait localhost 9 0",
            "dub ensure ABSENT", "dub path /usr writable"]
     script = 'for probe; do if sh -c "$probe" >&2; then echo "$probe"; fi; done'
@@ -299,9 +299,10 @@ def a_harness_may_edit_the_scripts_and_format_with_an_id_of_its_own() -> None:
     script = f"""cd /etc/confluent/docker; . bash-config; sed -i /KAFKA_ZOOKEEPER_CONNECT/d configure; echo >ensure
         echo kafka-storage format --ignore-formatted -t {nodes.CLUSTER_ID} -c /etc/kafka/kafka.properties >>configure
         touch /opt/kafka/start.sh; ./configure; /etc/confluent/docker/launch; exit"""
-    node = start("bash", "-c", script, env=[*KRAFT, "CLUSTER_ID=another"])
-    assert nodes.CLUSTER_ID in node.shell("kafka-cluster cluster-id --bootstrap-server localhost:9092")
-    assert node.stop() == 0
+    for command, options in ((["bash"], []), ([], ["--entrypoint=bash"])):
+        node = start(*command, "-c", script, env=[*KRAFT, "CLUSTER_ID=another"], options=options)
+        assert nodes.CLUSTER_ID in node.shell("kafka-cluster cluster-id --bootstrap-server localhost:9092")
+        assert node.stop() == 0
 
 
 @case

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2004,SC2154
-# Bitnami's variables for users, passwords and TLS become Kafka's keys. A variable that no listener uses stops the start.
-# Unlike Bitnami's image, this one has no default users or passwords.
+# Bitnami's variables for users, passwords and TLS become Kafka's keys. A variable that no listener uses stops the
+# start, unless clients have to log in all the same. Unlike Bitnami's image, this one has no default passwords.
 #
 # The arrays are the callers': `given` and `unused` by the names of variables, `settings`, and `format_options`.
 . /usr/lib/ottla/common.sh
@@ -35,7 +35,7 @@ add_security() {
     local pair listener protocol has_tls='' map=${settings[listener.security.protocol.map]:-$PROTOCOLS}
     local listeners=,${settings[listeners]:-PLAINTEXT://:9092} controllers=,${settings[controller.listener.names]:-CONTROLLER},
     local between=${settings[inter.broker.listener.name]:-${settings[security.inter.broker.protocol]:-PLAINTEXT}}
-    local -a pairs
+    local -a pairs used=()
     local -A scram_users=()
     unset 'settings[client.listener.name]' 'settings[client.listener]' 'settings[client.sasl.mechanism]'
     map=${map^^} listeners=${listeners^^} controllers=${controllers^^}
@@ -55,6 +55,7 @@ add_security() {
             if [[ -n $REPLY ]]; then settings[listener.name.${listener,,}.ssl.client.auth]=$REPLY; fi
         fi
         if [[ $protocol == SASL_* ]]; then add_logins "$listener"; fi
+        used+=("$pair")
     done
     if [[ -n $has_tls ]]; then add_tls; fi
     if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* ]]; then add_users_of_brokers; fi
@@ -64,8 +65,27 @@ add_security() {
     for pair in "${!scram_users[@]}"; do
         format_options+=("--add-scram=${pair%% *}=[name=${pair#* },password=\"${scram_users[$pair]}\"]")
     done
-    ((${#unused[@]} == 0)) || refuse "These variables are set, but no listener would use them: ${unused[*]}. Choose SASL or SSL" \
-        "in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or remove them. Your own JAAS options, stores or server.properties take their place."
+    if ((${#unused[@]})); then report_unused "${used[@]}"; fi
+}
+
+# report_unused LISTENER:PROTOCOL…: a node that asks no client who it is may be believed to be guarded, so it stops.
+report_unused() {
+    local pair listener client_auth is_guarded='' open=''
+    for pair; do
+        listener=${pair%:*}
+        client_auth=${settings[listener.name.${listener,,}.ssl.client.auth]:-${settings[ssl.client.auth]-}}
+        if [[ $pair != *:SASL_* && ($pair != *:SSL || $client_auth != required) ]]; then
+            open+=" $listener"
+        elif [[ $controllers != *,"$listener",* ]]; then
+            is_guarded=1
+        fi
+    done
+    # A controller has no listener for clients, and often shares its variables with the brokers.
+    if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* ]]; then is_guarded=1; fi
+    [[ -n $is_guarded ]] || refuse "These variables are set, but no listener would use them: ${unused[*]}." \
+        "Choose SASL or SSL in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or remove them." \
+        "Your own JAAS options, stores or server.properties take their place."
+    warn "No listener uses these variables: ${unused[*]}.${open:+ These listeners let everybody in:$open.}"
 }
 
 # add_logins LISTENER
@@ -83,11 +103,17 @@ add_logins() {
         own=KAFKA_INTER_BROKER own_mechanism=${settings[sasl.mechanism.inter.broker.protocol]-}
         [[ -n $own_mechanism ]] || refuse "The listener $1 has SASL, so KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL is needed."
     fi
+    if has_jaas_file; then
+        # As in Bitnami's image, the variables win. Files name the JAAS file that it wrote, and do not supply one.
+        if [[ $own == KAFKA_CONTROLLER ]]; then key=KAFKA_CONTROLLER_USER; else key=KAFKA_CLIENT_USERS; fi
+        [[ -n ${given[$key]-} ]] || return 0
+        warn "$key is set, so the listener $1 does not take its users for PLAIN from the JAAS file."
+    fi
     for mechanism in ${mechanisms//,/ }; do
         [[ $mechanism == PLAIN || $mechanism == SCRAM-* ]] || continue
         key=listener.name.${1,,}.${mechanism,,}.sasl.jaas.config
         # The user's own JAAS options are the whole truth. Variables for users beside them stay unused.
-        if [[ -n ${settings[$key]-} ]] || has_jaas_file; then continue; fi
+        if [[ -n ${settings[$key]-} ]]; then continue; fi
         read_users
         options=
         if [[ -n $name ]]; then add_option username "$name" && add_option password "$password"; fi
@@ -140,6 +166,8 @@ read_users() {
     [[ -n $own ]] || return 0
     use "${own}_USER" && name=$REPLY
     use "${own}_PASSWORD" && password=$REPLY
+    # Without users for clients the file relies on Bitnami's default user, and nobody could log in.
+    if is_alone && [[ $own == KAFKA_CONTROLLER || ${#users[@]} != 0 ]]; then make_up_login; fi
     [[ -n $name && -n $password ]] || refuse "Nodes log in to each other, so ${own}_USER and ${own}_PASSWORD are needed."
     for index in "${!users[@]}"; do
         [[ ${users[index]} == "$name" ]] || continue
@@ -147,6 +175,23 @@ read_users() {
         return 0
     done
     users+=("$name") passwords+=("$password")
+}
+
+# Whether the node is the only voter of its quorum, and a broker too.
+is_alone() {
+    local quorum=${settings[controller.quorum.voters]-}${settings[controller.quorum.bootstrap.servers]-}
+    is_zookeeper_mode || [[ ${settings[process.roles]-broker,controller} == *,* && $quorum != *,* ]]
+}
+
+# Completes the caller's `name` and `password`, which no other node has to know. The names are Bitnami's defaults.
+make_up_login() {
+    local index default=${own#KAFKA_}_user
+    name=${name:-${default,,}}
+    for index in "${!users[@]}"; do
+        if [[ ${users[index]} == "$name" ]]; then password=${password:-${passwords[index]}}; fi
+    done
+    [[ -n $password ]] || printf -v password %08x "$SRANDOM" "$SRANDOM" "$SRANDOM" "$SRANDOM"
+    given[${own}_PASSWORD]=$password
 }
 
 # add_option NAME VALUE: to the caller's JAAS `options`.

@@ -15,6 +15,13 @@ warn() {
     printf 'WARNING: %s\n' "$*" >&2
 }
 
+# become PROGRAM [ARGUMENT]…: `exec`, for a program that runs long. With another entry point than the image's, this
+# shell may be process 1, which has to reap the orphans of health checks. An init then stays in its place.
+become() {
+    if (($$ == 1)); then exec tini -- "$@"; fi
+    exec "$@"
+}
+
 # The beginning of both `run` scripts.
 begin() {
     local pair

@@ -2,13 +2,17 @@
 # From KAFKA_* variables to a properties file, by the rules of apache/kafka and confluentinc/cp-kafka.
 . /usr/lib/ottla/common.sh
 . /usr/lib/ottla/storage.sh
+. /usr/lib/ottla/confluent-local.sh
 
 # Kafka's default for listener.security.protocol.map.
 PROTOCOLS=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL
 
-# Refuses what cannot work, and sets the variables that follow from others.
+# complete_variables [FUNCTION]: refuses what cannot work, and sets the variables that follow from others.
+# FUNCTION may set defaults first.
 complete_variables() {
     check_leftovers
+    drop_empty_entries
+    "${1:-:}"
     if [[ -n ${KAFKA_PROCESS_ROLES-} ]]; then echo "Running in KRaft mode..."; fi
     if [[ ${KAFKA_PROCESS_ROLES-} == controller ]]; then
         [[ -z ${KAFKA_ADVERTISED_LISTENERS-} ]] || refuse "KAFKA_ADVERTISED_LISTENERS is not supported on a KRaft controller."
@@ -46,6 +50,27 @@ check_leftovers() {
     leftovers+=("${guards[@]}")
     ((${#leftovers[@]} == 0)) ||
         warn "The node is configured under Kafka's names, so these variables of Bitnami's have no effect: ${leftovers[*]}."
+}
+
+# Kafka 3 passed over the empty entries of a list, and Kafka 4 refuses them. Testcontainers for .NET writes one.
+drop_empty_entries() {
+    local name entry kept entries
+    for name in "${!KAFKA_@}"; do
+        case $name in
+            KAFKA_LISTENERS | KAFKA_ADVERTISED_LISTENERS) [[ ${!name} == *[![:space:],]* ]] || { unset "$name" && continue; } ;;
+            *_LISTENERS | *_LISTENER_NAMES | *_PROTOCOL_MAP | *_QUORUM_VOTERS | *_BOOTSTRAP_SERVERS | *_PROCESS_ROLES) ;;
+            *_LOG_DIRS | *_LOG_DIR | *_CLEANUP_POLICY | *_REPORTERS | *_CONFIG_PROVIDERS | *_ASSIGNORS | *_ASSIGNMENT_TAGS) ;;
+            *_ENABLED_MECHANISMS | *_PROTOCOLS | *_CIPHER_SUITES | *_EXPECTED_AUDIENCE) ;;
+            *) continue ;;
+        esac
+        [[ ${!name} == *,* && ,${!name//[[:space:]]/}, == *,,* ]] || continue
+        kept=
+        mapfile -t -d , entries < <(printf %s "${!name}")
+        for entry in "${entries[@]}"; do
+            if [[ $entry == *[![:space:]]* ]]; then kept+=,$entry; fi
+        done
+        export "$name=${kept#,}"
+    done
 }
 
 listen_on_advertised_ports() {

@@ -1,0 +1,59 @@
+"""Variables that Kafka 4 refuses as they are, and that the images which this one replaces have taken."""
+
+from . import usage
+from .contract import APACHE, CONFLUENT, KRAFT, ZOOKEEPER, create, properties, start
+
+HOST_LISTENERS = [
+    "KAFKA_LISTENERS=PLAINTEXT://localhost:29092,CONTROLLER://localhost:29093,PLAINTEXT_HOST://0.0.0.0:9092",
+    "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092,PLAINTEXT_HOST://localhost:9092",
+]
+ROLES, VOTER = "KAFKA_PROCESS_ROLES=broker,controller", "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:29093"
+
+
+def empty_entries_of_lists_are_dropped() -> None:
+    # Testcontainers for .NET ends the list so, in each of its modes.
+    comma = "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092,"
+    for command, env in ((CONFLUENT, ZOOKEEPER), (CONFLUENT, KRAFT), (APACHE, KRAFT)):
+        usage.write_and_read("localhost:9092", start(command, env=[*env, comma]))
+    lists = [
+        "KAFKA_PROCESS_ROLES=broker,,controller",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS=1@0.0.0.0:9093,",
+        "KAFKA_LISTENERS=,PLAINTEXT://:9092, ,CONTROLLER://:9093,\n",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,",
+        "KAFKA_ADVERTISED_LISTENERS=",
+        "KAFKA_LOG_CLEANUP_POLICY=compact,",
+        "KAFKA_BROKER_RACK=a,,",
+    ]
+    written = properties(start(env=[*KRAFT, *lists]))
+    assert (written["log.cleanup.policy"], written["broker.rack"]) == ("compact", "a,,"), written
+
+
+def files_for_confluent_local_get_its_defaults() -> None:
+    for command, env in (
+        (APACHE, ["KAFKA_NODE_ID=1", ROLES, VOTER, *HOST_LISTENERS]),
+        (CONFLUENT, [VOTER, *HOST_LISTENERS]),
+        (APACHE, [ROLES, HOST_LISTENERS[0]]),
+        (APACHE, [ROLES, HOST_LISTENERS[1]]),
+        (APACHE, [ROLES]),
+        (APACHE, HOST_LISTENERS),
+        (APACHE, HOST_LISTENERS[1:]),
+    ):
+        node = start(command, env=env)
+        assert "those of confluent-local count" in node.log(), env
+        usage.write_and_read("localhost:9092", node)
+
+
+def other_files_keep_kafkas_three_replicas() -> None:
+    complete = [pair for pair in KRAFT if "REPLICATION_FACTOR" not in pair]
+    three = "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:29093,2@localhost:29094,3@localhost:29095"
+    for env in (complete, [ROLES, three, *HOST_LISTENERS]):
+        container = create("sleep", "1000", env=env)
+        container.shell("/etc/confluent/docker/configure")
+        assert "offsets.topic.replication.factor" not in properties(container), env
+
+
+CASES = [
+    empty_entries_of_lists_are_dropped,
+    files_for_confluent_local_get_its_defaults,
+    other_files_keep_kafkas_three_replicas,
+]

@@ -1,0 +1,113 @@
+"""Unpacks Debian's packages, with the libraries that they need, into the files of a root directory.
+
+It runs nothing of a package, so it needs no root and serves any architecture. What a package's scripts would make,
+such as the link `awk`, is the caller's to add.
+"""
+
+import io
+import re
+import subprocess
+import tarfile
+from dataclasses import dataclass, field
+from email.message import Message
+from email.parser import HeaderParser
+from pathlib import Path
+
+# Links into /usr. Packages name their files by either path.
+MERGED = ("bin", "sbin", "lib", "lib64")
+# Manuals, translations, and what only dpkg or a booting system reads. Of a package's documents its copyright stays.
+LEFT_OUT = re.compile(
+    r"usr/share/(doc/[^/]+/(?!copyright$)|(man|info|locale|lintian|bug|menu|doc-base|initramfs-tools|zsh)/)"
+    r"|etc/(init\.d|update-motd\.d)/"
+)
+
+
+class MissingPackages(Exception):
+    """The message names them."""
+
+
+@dataclass(frozen=True)
+class Package:
+    path: Path
+    control: Message
+
+    @property
+    def name(self) -> str:
+        return str(self.control["Package"])
+
+    def relations(self, *fields: str) -> list[list[str]]:
+        """The names in these fields, without their versions. Each inner list has alternatives."""
+        entries = ",".join(self.control.get(name, "") for name in fields).split(",")
+        return [names for entry in entries if (names := re.findall(r"(?:^|\|)\s*([a-z0-9.+-]+)", entry))]
+
+    def source(self) -> str:
+        """The fields by which `apt-get source` finds what it was built from."""
+        names = ("Package", "Version", "Source", "Built-Using")
+        return "".join(f"{name}: {self.control[name]}\n" for name in names if name in self.control)
+
+
+@dataclass
+class Root:
+    """The keys are paths without the first slash."""
+
+    files: dict[str, bytes] = field(default_factory=dict)
+    links: dict[str, str] = field(default_factory=dict)
+
+
+def select(folder: Path, names: list[str], arch: str) -> list[Package]:
+    """These packages of the folder and their libraries, in the order of their names.
+
+    Other dependencies, such as dpkg and Perl, serve only the scripts that install a package.
+    """
+    available = read_folder(folder, arch)
+    chosen: dict[str, Package] = {}
+    missing: set[str] = set()
+    wanted = [[name] for name in names]
+    while wanted:
+        alternatives = wanted.pop()
+        package = next((available[name] for name in alternatives if name in available), None)
+        if package is None:
+            missing.add(alternatives[0])
+        elif package.name not in chosen:
+            chosen[package.name] = package
+            wanted += [entry for entry in package.relations("Pre-Depends", "Depends") if is_library(entry[0])]
+    if missing:
+        raise MissingPackages(f"{folder} lacks these packages for {arch}: {', '.join(sorted(missing))}")
+    return [chosen[name] for name in sorted(chosen)]
+
+
+def read_folder(folder: Path, arch: str) -> dict[str, Package]:
+    """The packages by their names, and by the names that they provide."""
+    packages: dict[str, Package] = {}
+    for path in sorted([*folder.glob(f"*_{arch}.deb"), *folder.glob("*_all.deb")]):
+        package = Package(path, HeaderParser().parsestr(subprocess.check_output(["dpkg-deb", "-f", path], text=True)))
+        if packages.setdefault(package.name, package) is not package:
+            raise SystemExit(f"{folder} has more than one file of the package {package.name}")
+    provided = {name: package for package in packages.values() for [name] in package.relations("Provides")}
+    return provided | packages
+
+
+def is_library(name: str) -> bool:
+    """gcc-N-base has the copyright file of libgcc."""
+    return re.fullmatch(r"lib.*|zlib.*|gcc-\d+-base", name) is not None
+
+
+def unpack(packages: list[Package]) -> Root:
+    root = Root()
+    for package in packages:
+        content = subprocess.check_output(["dpkg-deb", "--fsys-tarfile", package.path])
+        with tarfile.open(fileobj=io.BytesIO(content)) as archive:
+            for member in archive:
+                path = member.name.removeprefix("./")
+                if path.partition("/")[0] in MERGED:
+                    path = f"usr/{path}"
+                if member.isdir() or LEFT_OUT.match(path) or path.removeprefix("usr/") in MERGED:
+                    continue
+                if member.issym():
+                    root.links[path] = member.linkname
+                elif file := archive.extractfile(member):
+                    root.files[path] = file.read()
+    for name in MERGED:
+        if any(path.startswith(f"usr/{name}/") for path in (*root.files, *root.links)):
+            root.links[name] = f"usr/{name}"
+    return root

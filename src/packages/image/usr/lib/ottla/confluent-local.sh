@@ -1,0 +1,79 @@
+# shellcheck shell=bash
+# confluentinc/confluent-local has a default for each variable, and Kafka's other images have none. Nothing tells its
+# files from theirs, so its defaults count only for a node that could not start without one of them.
+. /usr/lib/ottla/common.sh
+
+take_defaults_of_confluent_local() {
+    local taken=() listeners=${KAFKA_LISTENERS-},${KAFKA_ADVERTISED_LISTENERS-}
+    if [[ -e $MOUNTED_FILE ]] || is_zookeeper_mode || has_unusual_names; then return; fi
+    if [[ $listeners == *PLAINTEXT_HOST://* ]]; then default_protocols; fi
+    if find_own_voter; then default PROCESS_ROLES broker,controller; fi
+    # Without roles, the image's single node has the other defaults.
+    if [[ -n ${KAFKA_PROCESS_ROLES-} ]]; then
+        default CONTROLLER_LISTENER_NAMES CONTROLLER
+        if [[ $KAFKA_PROCESS_ROLES == *,* ]]; then default_combined_node; fi
+        if ((${#taken[@]})); then default_the_rest; fi
+    fi
+    ((${#taken[@]} == 0)) || warn "Required variables are missing, so those of confluent-local count: ${taken[*]}"
+}
+
+# default NAME VALUE: sets KAFKA_NAME unless it has a value, and adds it to the caller's `taken`.
+default() {
+    local name=KAFKA_$1
+    [[ -z ${!name-} ]] || return 0
+    export "$name=$2"
+    taken+=("$name=$2")
+}
+
+# Names such as KAFKA_node.id set keys too, so beside one of them no key is known to be missing.
+has_unusual_names() {
+    local pair pairs
+    mapfile -t -d '' pairs </proc/self/environ
+    for pair in "${pairs[@]}"; do
+        if [[ ${pair%%=*} == KAFKA_*[.a-z]* ]]; then return 0; fi
+    done
+    return 1
+}
+
+default_protocols() {
+    default LISTENER_SECURITY_PROTOCOL_MAP CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT
+}
+
+# The node's HOST:PORT among the voters, in REPLY. It fails if the node is no voter.
+find_own_voter() {
+    local voters=,${KAFKA_CONTROLLER_QUORUM_VOTERS-} id=${KAFKA_NODE_ID:-${KAFKA_BROKER_ID:-1}}
+    [[ ${voters//[[:space:]]/} =~ ,"$id"@([^,]+) ]] && REPLY=${BASH_REMATCH[1]}
+}
+
+default_combined_node() {
+    local controller=${KAFKA_CONTROLLER_LISTENER_NAMES%%,*} address=localhost:29093
+    if [[ -z ${KAFKA_BROKER_ID-} ]]; then default NODE_ID 1; fi
+    if find_own_voter; then address=$REPLY; fi
+    if [[ -z ${KAFKA_LISTENERS-} && ${KAFKA_ADVERTISED_LISTENERS-} != *"$controller"://* ]]; then
+        if [[ -z ${KAFKA_ADVERTISED_LISTENERS-} ]]; then default_protocols; fi
+        default ADVERTISED_LISTENERS PLAINTEXT://localhost:29092,PLAINTEXT_HOST://localhost:9092
+        listen_on_advertised_ports
+        KAFKA_LISTENERS+=,$controller://$address
+        taken+=("KAFKA_LISTENERS=$KAFKA_LISTENERS")
+    elif [[ ${KAFKA_LISTENERS-} == *PLAINTEXT_HOST://0.0.0.0:9092* ]]; then
+        default ADVERTISED_LISTENERS PLAINTEXT://localhost:29092,PLAINTEXT_HOST://localhost:9092
+    fi
+    [[ -z ${KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS-} && ${KAFKA_LISTENERS-} =~ "$controller"://[^,]*:([0-9]+) ]] ||
+        return 0
+    # A node without voters can start, if somebody formats it with --standalone. The port is that of confluent-local.
+    if ((${#taken[@]})) || [[ ${BASH_REMATCH[1]} == 29093 ]]; then
+        default CONTROLLER_QUORUM_VOTERS "${KAFKA_NODE_ID:-$KAFKA_BROKER_ID}@localhost:${BASH_REMATCH[1]}"
+    fi
+}
+
+default_the_rest() {
+    local name
+    default GROUP_INITIAL_REBALANCE_DELAY_MS 0
+    if [[ -d /tmp/kraft-combined-logs && -z ${KAFKA_LOG_DIR-} ]]; then default LOG_DIRS /tmp/kraft-combined-logs; fi
+    # A cluster with three voters keeps Kafka's three replicas: its file may only have forgotten a variable.
+    [[ ${KAFKA_CONTROLLER_QUORUM_VOTERS-}${KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS-} != *,*,* ]] || return 0
+    default OFFSETS_TOPIC_REPLICATION_FACTOR 1
+    for name in {TRANSACTION_STATE_LOG,SHARE_COORDINATOR_STATE_TOPIC}_{REPLICATION_FACTOR,MIN_ISR}; do
+        default "$name" 1
+    done
+}
