@@ -169,16 +169,19 @@ def a_single_node_needs_no_user_for_nodes() -> None:
     for mechanism in ("PLAIN", "SCRAM-SHA-256"):
         env = [*SASL, *controllers, f"KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL={mechanism}"]
         node = start(env=env)
-        # The second start makes up another password than the one that was formatted.
+        # The second start makes up another password, which SCRAM would not know.
         podman("restart", node.name)
         node.wait_for_line(STARTED, times=2)
         assert with_login(node, transaction, mechanism, "shop", "one")
         committed = "kafka-console-consumer --bootstrap-server localhost:9092 --topic t --from-beginning"
         committed += " --isolation-level read_committed --max-messages 1"
         assert with_login(node, committed, mechanism, "shop", "one")
+        written = properties(node, "/opt/bitnami/kafka/config/server.properties")
+        assert written["sasl.mechanism.inter.broker.protocol"] == "PLAIN"
         assert not with_login(node, f"{TOPICS} --list", mechanism, "inter_broker_user", "bitnami")
     voters = "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@localhost:9093,1@localhost:9095"
-    for more in ([voters], ["KAFKA_CLIENT_USERS=", "KAFKA_CLIENT_PASSWORDS="]):
+    scram_only = "KAFKA_CFG_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256"
+    for more in ([voters], [scram_only], ["KAFKA_CLIENT_USERS=", "KAFKA_CLIENT_PASSWORDS="]):
         expect_refusal(create(env=[*env, *more]), "_PASSWORD are needed")
 
 

@@ -90,7 +90,7 @@ report_unused() {
 
 # add_logins LISTENER
 add_logins() {
-    local mechanism mechanisms own='' own_mechanism='' index key options
+    local mechanism mechanisms own='' own_mechanism='' has_plain='' index key options
     local -a users=() passwords=()
     local name='' password=''
     mechanisms=${settings[sasl.enabled.mechanisms]:=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512}
@@ -103,6 +103,8 @@ add_logins() {
         own=KAFKA_INTER_BROKER own_mechanism=${settings[sasl.mechanism.inter.broker.protocol]-}
         [[ -n $own_mechanism ]] || refuse "The listener $1 has SASL, so KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL is needed."
     fi
+    key=listener.name.${1,,}.plain.sasl.jaas.config
+    if [[ ,${mechanisms// /}, == *,PLAIN,* && -z ${settings[$key]-} ]]; then has_plain=1; fi
     if has_jaas_file; then
         # As in Bitnami's image, the variables win. Files name the JAAS file that it wrote, and do not supply one.
         if [[ $own == KAFKA_CONTROLLER ]]; then key=KAFKA_CONTROLLER_USER; else key=KAFKA_CLIENT_USERS; fi
@@ -190,8 +192,15 @@ make_up_login() {
     for index in "${!users[@]}"; do
         if [[ ${users[index]} == "$name" ]]; then password=${password:-${passwords[index]}}; fi
     done
-    [[ -n $password ]] || printf -v password %08x "$SRANDOM" "$SRANDOM" "$SRANDOM" "$SRANDOM"
+    # The password is new at each start. One for SCRAM is fixed by the first, so the node logs in to itself with PLAIN.
+    [[ -z $password && -n $has_plain ]] || return 0
+    printf -v password %08x "$SRANDOM" "$SRANDOM" "$SRANDOM" "$SRANDOM"
     given[${own}_PASSWORD]=$password
+    if [[ $own == KAFKA_INTER_BROKER ]]; then
+        settings[sasl.mechanism.inter.broker.protocol]=PLAIN
+    else
+        settings[sasl.mechanism.controller.protocol]=PLAIN
+    fi
 }
 
 # add_option NAME VALUE: to the caller's JAAS `options`.
