@@ -133,6 +133,42 @@ fn nothing_is_uploaded_to_a_directory_that_has_lost_its_volume() {
 }
 
 #[test]
+fn a_copy_that_is_missing_is_uploaded_again_before_its_local_segment_goes() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    let client = &mut broker.connect();
+    let configs = [("remote.storage.enable", "true"), ("internal.segment.bytes", "100"), ("retention.ms", "-1")];
+    create(client, TOPIC, 1, &configs);
+    for value in 0..RECORDS {
+        assert_eq!(produce(client, TOPIC, batch_at(1_000 + value, &[&value.to_string()])).error_code, 0);
+    }
+    wait_for("the closed segments are copied", || offset(client, -5) == RECORDS - 2);
+    broker.stop();
+    let store = dir.path().join("store");
+    std::fs::remove_dir_all(&store).unwrap();
+    std::fs::create_dir(&store).unwrap();
+
+    let broker = start(dir.path());
+    let client = &mut broker.connect();
+    assert_eq!(crate::configs::alter(client, TOPIC, &[("local.retention.ms", 0, Some("1"))]).0, 0);
+    let metrics = &broker.node().unwrap().node().metrics;
+    wait_for("uploads to the empty directory are refused", || metrics.of_topics(TopicMeter::RemoteCopyErrors).0 > 2);
+    assert_eq!(offset(client, -4), 0);
+    std::fs::write(store.join("restored"), "").unwrap();
+    wait_for("the local segments are gone", || offset(client, -4) == RECORDS);
+    assert_is_whole(client);
+}
+
+#[test]
+fn the_metadata_topic_keeps_its_records_whatever_it_inherits() {
+    let broker = Broker::with(&["log.retention.ms=1", "log.retention.bytes=1", "log.cleanup.policy=compact,delete"]);
+    let Some(node) = broker.node().map(|running| running.node()) else { return };
+    create(&mut broker.connect(), "__remote_log_metadata", 1, &[]);
+    let settings = node.replicas.settings("__remote_log_metadata", &node.metadata.image());
+    assert_eq!((settings.retention_ms, settings.retention_bytes, settings.compact), (-1, -1, false));
+}
+
+#[test]
 fn objects_go_when_their_topic_is_deleted_and_not_when_it_is_only_unknown() {
     let dir = tempfile::tempdir().unwrap();
     let (log, backup) = (dir.path().join("a/__cluster_metadata-0"), dir.path().join("backup"));

@@ -164,6 +164,7 @@ def main():
     bench.add_argument("--transactions", action="store_true", help="transactions, into their section of docs/dev/benchmarks.md")
     bench.add_argument("--shares", action="store_true", help="share consumers, into docs/dev/benchmarks-shares.md")
     bench.add_argument("--tiered", action="store_true", help="tiered storage, into docs/dev/benchmarks-tiered.md")
+    bench.add_argument("--slow-store", action="store_true", help="reading old data from an S3 that takes 75 ms a request; writes no page")
     bench.add_argument("--groups", action="store_true", help="consumer groups of the new protocol, into docs/dev/benchmarks-groups.md")
     bench.add_argument("--security", action="store_true", help="TLS, logins and ACLs, into docs/dev/benchmarks-security.md")
     bench.add_argument("--runs", type=int, default=100, help="with --start: starts for each client")
@@ -175,11 +176,11 @@ def main():
     fetch = suites.add_parser("fetch", help="fetch and build what the suites need")
     fetch.add_argument("--only", action="append", choices=["java", "python", "go", "node", "rust"], help="of this language; default: all")
     args = parser.parse_args()
-    if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security or args.tiered):
+    if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security or args.tiered or args.slow_store):
         bench.error("--against goes alone, or with --resources, --costs, --cluster, --first-read or --transactions")
     if args.suite == "bench":
         is_other = args.resources or args.costs or args.cluster or args.transactions or args.start or args.groups or args.shares or args.security
-        if (is_other or args.tiered or args.first_read) and (args.stream or args.only_ottla or args.perf):
+        if (is_other or args.tiered or args.slow_store or args.first_read) and (args.stream or args.only_ottla or args.perf):
             bench.error("--stream, --only-ottla and --perf go only with the streams")
         if args.only_ottla and args.against:
             bench.error("--only-ottla does not go with --against")
@@ -379,6 +380,9 @@ def main():
     if args.suite == "bench" and args.tiered:
         from . import bench_tiered
         return bench_tiered.main(args.pairs, args.scale, not args.no_document)
+    if args.suite == "bench" and args.slow_store:
+        from . import bench_slow_store
+        return bench_slow_store.main(args.pairs, args.scale)
     if args.suite == "bench" and args.security:
         from . import bench_security
         return bench_security.main(args.pairs, args.scale, not args.no_document)

@@ -17,7 +17,7 @@ mod store;
 mod tests;
 
 pub use manifest::{Index, Manifest};
-pub use store::Store;
+pub use store::{Presence, Store};
 
 /// Why the store has not done what it was asked.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -43,6 +43,11 @@ impl Manifest {
         size_of::<Manifest>() + 8 * self.compressed.as_ref().map_or(0, Vec::len)
     }
 
+    /// Returns the unit in which the segment is read: the size of its chunks if they are compressed, else 1.
+    pub fn chunk_bytes(&self) -> u64 {
+        if self.compressed.is_some() { self.chunk_size } else { 1 }
+    }
+
     pub(crate) fn encode(&self, segment: &RemoteSegment) -> Result<Vec<u8>> {
         let (chunk, size) = (self.chunk_size, segment.size);
         let chunks = match &self.compressed {

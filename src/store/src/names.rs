@@ -20,7 +20,7 @@ const FIELDS: [&str; 3] = ["REMOTE_SIZE", "OBJECT_PREFIX", "OBJECT_KEY"];
 #[derive(Debug)]
 pub(crate) struct Names {
     /// A store's directory, with a slash at its end.
-    root: String,
+    pub root: String,
     prefix: String,
     /// Which of [`FIELDS`] are written.
     noted: [bool; 3],

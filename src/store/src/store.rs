@@ -2,6 +2,10 @@
 //!
 //! Invariant: a copy has succeeded only when the store shows all three with their sizes.
 
+mod presence;
+
+pub use presence::Presence;
+
 use crate::backend::Backend;
 use crate::http::ANSWER_BYTES_MAX;
 use crate::manifest::{Index, Manifest};
@@ -171,18 +175,6 @@ impl Store {
             self.in_time(parts.finish()).await?;
         }
         Ok((*bounds.last().unwrap_or(&0), compresses.then_some(bounds)))
-    }
-
-    /// Whether the store has a segment's manifest.
-    pub async fn has(&self, segment: &RemoteSegment) -> Result<bool> {
-        let path = self.names.of(segment, MANIFEST)?;
-        self.in_time(async {
-            match self.objects.head(&path).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(false),
-                found => found.map(|_| true),
-            }
-        })
-        .await
     }
 
     pub async fn manifest(&self, segment: &RemoteSegment) -> Result<Manifest> {

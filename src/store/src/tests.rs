@@ -1,6 +1,6 @@
 //! A directory as the store, and a server on loopback that answers wrongly.
 
-use crate::{Index, Store};
+use crate::{Index, Presence, Store};
 use bytes::Bytes;
 use ottla_base::config::{BrokerConfig, Settings};
 use ottla_base::ids::Uuid;
@@ -75,6 +75,29 @@ async fn a_segment_is_copied_read_and_deleted_without_a_trace() {
         std::fs::write(root.join(format!("{name}#1")), "of an upload that was killed").unwrap();
         assert_eq!([store.delete(&segment).await, store.delete(&segment).await], [Ok(()), Ok(())]);
         assert_eq!(std::fs::read_dir(&root).unwrap().count(), 0);
+    }
+}
+
+#[tokio::test]
+async fn a_segment_is_present_only_with_all_its_objects_uncut() {
+    for compresses in ["false", "true"] {
+        let dir = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", dir.path().display());
+        let store = store(&[("~storage.url", &*url), ("~compression.enabled", compresses)]).unwrap();
+        let (segment, data, _) = segment(2_500);
+        assert_eq!(store.presence(&segment).await, Ok(Presence::Absent));
+        assert_eq!(store.is_empty_directory().await, Ok(true));
+        for suffix in ["log", "indexes", "rsm-manifest"] {
+            store.copy(&segment, &data).await.unwrap();
+            assert_eq!(store.presence(&segment).await, Ok(Presence::Whole));
+            let name = "t-AAAAAAAAAAAAAAAAAAAAAQ/3/00000000000000000040-AAAAAAAAAAAAAAAAAAAAAg";
+            let path = dir.path().join(name).with_extension(suffix);
+            std::fs::write(&path, "cut").unwrap();
+            assert_eq!(store.presence(&segment).await, Ok(Presence::Incomplete), "{suffix}");
+            std::fs::remove_file(&path).unwrap();
+            assert_eq!(store.presence(&segment).await, Ok(Presence::Incomplete), "{suffix}");
+        }
+        assert_eq!(store.is_empty_directory().await, Ok(false));
     }
 }
 

@@ -44,7 +44,8 @@ fn with_dynamic<R>(config: &NodeConfig, image: &MetadataImage, f: impl FnOnce(Dy
 
 /// Every key of a topic.
 pub fn topic(config: &NodeConfig, image: &MetadataImage, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
-    let overrides = map(image.topic_configs(name));
+    let mut overrides = map(image.topic_configs(name));
+    ottla_core::remote_log::metadata_topic::pin(name, &mut overrides);
     with_dynamic(config, image, |dynamic| describe::topic(&config.broker, dynamic, &overrides)).map_err(invalid)
 }
 

@@ -1,8 +1,12 @@
 //! A leader uploads its closed segments (`RLMCopyTask`): "started" is recorded, then the objects are written, then "finished".
+//! A copy that is missing in the store is uploaded again as a new segment: by the leader, or by a follower if the leader
+//! no longer has the records.
 //!
 //! A copy that has failed is tried again under the same id, so a store that is away for a week adds one record, and not one for each round.
 
+use super::following::{EARLIEST_LOCAL, refusal};
 use super::manager::{RemoteLogManager, key_of};
+use super::metadata::list_offset;
 use crate::replica::{Replica, log_config};
 use crate::telemetry::metrics::TopicMeter;
 use crate::time;
@@ -14,8 +18,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const QUOTA_PAUSE: Duration = Duration::from_millis(200);
-/// Segments of which a store has to have one.
-const LOOKED_FOR: usize = 8;
 
 impl RemoteLogManager {
     /// Copies all that is due.
@@ -51,14 +53,26 @@ impl RemoteLogManager {
             }
             self.upload(replica, &segment, &data).await?;
             *tasks.attempt.lock() = None;
-            // A round tells what fails here.
-            let _ = self.align(replica);
+            // A round reports what fails here.
+            let _ = self.confirm(replica, Some(segment.key.id)).await;
             self.take_census(replica);
         }
     }
 
-    /// With the epoch in which this replica leads.
+    /// Returns the offset whose missing copy this replica has to replace.
+    async fn to_replace(&self, replica: &Replica) -> Result<Option<i64>> {
+        let missing = *self.tasks_of(replica).missing.lock();
+        let Some(offset) = missing.filter(|_| !replica.is_leader()) else { return Ok(missing) };
+        let Some(position) = replica.fetch_position() else { return Ok(None) };
+        let leader = (position.leader, position.leader_epoch);
+        let partition = (&*replica.topic, replica.index);
+        let local_start = list_offset(&self.brokers, leader, partition, self.node_id, EARLIEST_LOCAL).await;
+        Ok((local_start.map_err(refusal)? > offset).then_some(offset))
+    }
+
+    /// Returns the next upload, with the replica's leader epoch.
     async fn next_copy(&self, replica: &Arc<Replica>) -> Result<Option<(i32, RemoteSegment, SegmentData)>> {
+        let missing = self.to_replace(replica).await?;
         let (view, config) = (replica.view(), log_config(&replica.settings()));
         let remote = self.metadata.segments(key_of(replica));
         let id = random_uuid(&mut self.rng.lock());
@@ -68,8 +82,12 @@ impl RemoteLogManager {
         let (replicas, replica) = (Arc::clone(&self.replicas), Arc::clone(replica));
         // Indexes are read, and old records are checked.
         let find = move || {
-            let next = TieredLog { log: &view.log, remote: &remote }.next_copy(&config, wall_ms)?;
-            let Some(local) = next.filter(|_| view.is_leader) else { return Ok(None) };
+            let tiered = TieredLog { log: &view.log, remote: &remote };
+            let next = match missing.filter(|_| config.copying().is_some()).and_then(|it| tiered.replacement(it)) {
+                None if view.is_leader => tiered.next_copy(&config, wall_ms)?,
+                replacement => replacement,
+            };
+            let Some(local) = next else { return Ok(None) };
             let data = view.log.data_of(&local);
             replicas.note_findings(&replica);
             let data = data?;
@@ -82,7 +100,7 @@ impl RemoteLogManager {
 
     /// Followers delete their copies too once this one is uploaded. So a leader with a damaged one gives way to another, if there is one.
     async fn check_local(&self, replica: &Arc<Replica>, segment: &RemoteSegment) -> Result<()> {
-        if replica.with_partition(|partition, _| partition.isr().len()) < 2 {
+        if replica.is_leader() && replica.with_partition(|partition, _| partition.isr().len()) < 2 {
             return Ok(());
         }
         let (log, start) = (Arc::clone(&replica.view().log), segment.offsets.start);
@@ -93,29 +111,6 @@ impl RemoteLogManager {
         let Some(error) = tokio::task::spawn_blocking(check).await?? else { return Ok(()) };
         self.replicas.report_read(replica, &error);
         Err(error.into())
-    }
-
-    /// A store that has none of the segments which it should have is another one: a directory whose volume is not mounted, say. What is
-    /// uploaded to it would be out of sight later.
-    async fn check_store(&self, replica: &Replica) -> Result<()> {
-        // What is known of replicas elsewhere may be old.
-        let keys = Vec::from_iter([key_of(replica)].into_iter().chain(self.tasks.lock().keys().copied()));
-        let of_partition = |key| {
-            let segments = self.metadata.segments(key);
-            [segments.last_finished().cloned(), segments.finished_from(0).next().cloned()]
-        };
-        let known: Vec<_> = keys.into_iter().flat_map(of_partition).flatten().take(LOOKED_FOR).collect();
-        for segment in &known {
-            if self.store.has(segment).await? {
-                return Ok(());
-            }
-        }
-        let Some(first) = known.first() else { return Ok(()) };
-        Err(Error(format!(
-            "it lacks segments that were uploaded, such as that of {}-{} at offset {}. If they are lost for good, give them up with \
-             kafka-delete-records",
-            first.key.topic, first.key.partition, first.offsets.start
-        )))
     }
 
     async fn upload(&self, replica: &Replica, segment: &RemoteSegment, data: &SegmentData) -> Result<()> {

@@ -1,7 +1,7 @@
 //! A partition's leader moves its log start offset by retention, and deletes the remote segments that nothing needs (`RLMExpirationTask`).
 //!
 //! Invariant: "delete started" is recorded before an object goes. Retention deletes a finished segment only once the log start offset
-//! has passed it; `sweeping` has its own reasons.
+//! has passed its offsets or its epochs; `sweeping` has its own reasons.
 
 use super::manager::RemoteLogManager;
 use crate::replica::{Replica, log_config};
@@ -28,8 +28,11 @@ impl RemoteLogManager {
         }
         let Ok(_alone) = tasks.expiry.try_lock() else { return Ok(()) };
         let (view, uploading) = (replica.view(), tasks.attempt.lock().as_ref().map(|(_, segment)| segment.key.id));
-        let garbage: Vec<_> = self
-            .with_tiered(replica, &view.log, |tiered| tiered.garbage(view.leader_epoch, uploading).cloned().collect());
+        let garbage: Vec<_> = self.with_tiered(replica, &view.log, |tiered| {
+            let mut garbage = Vec::from_iter(tiered.garbage(view.leader_epoch, uploading).cloned());
+            garbage.extend(tiered.abandoned(&config, self.clock.now().wall_ms).cloned());
+            garbage
+        });
         for segment in garbage.iter().take_while(|_| view.is_leader && replica.is_leader()) {
             self.delete(segment).await?;
         }

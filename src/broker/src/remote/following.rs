@@ -15,10 +15,11 @@ use ottla_core::remote_log::RemoteSegment;
 use ottla_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use ottla_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest, TopicName};
 use ottla_store::{Error, Index, Result};
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 const EARLIEST: i64 = -2;
-const EARLIEST_LOCAL: i64 = -4;
+pub(super) const EARLIEST_LOCAL: i64 = -4;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 impl RemoteStart for RemoteLogManager {
@@ -41,7 +42,7 @@ impl RemoteStart for RemoteLogManager {
     }
 }
 
-fn refusal(error: KafkaError) -> Error {
+pub(super) fn refusal(error: KafkaError) -> Error {
     Error(format!("its leader answers {}", error.name()))
 }
 
@@ -59,7 +60,10 @@ impl RemoteLogManager {
         let skips = self.skips_tiered() && asked.fetch_offset == 0;
         let targets = if skips { [pending, local_start] } else { [local_start, pending] };
         for target in targets.into_iter().filter(|target| *target > start.max(asked.fetch_offset)) {
-            for segment in segments.finished_at(target - 1) {
+            // An older copy may have been replaced because it is missing.
+            let mut copies = Vec::from_iter(segments.finished_at(target - 1));
+            copies.sort_by_key(|segment| Reverse(segments.rank(segment)));
+            for segment in copies {
                 if self.is_of_leader(replica, leader, segment).await.map_err(refusal)? {
                     return self.blame(segment, self.begin_behind(replica, asked, start, segment).await);
                 }

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use indexmap::IndexMap;
 use ottla_base::ids::Uuid;
 use ottla_core::log::{AbortedTxn, LogSnapshot};
-use ottla_core::remote_log::{AbortSearch, Cut, Part, RemoteSegment, RemoteSegments, TieredLog, Window};
+use ottla_core::remote_log::{
+    AbortSearch, Continuation, Cut, Loaded, Part, Place, RemoteSegment, RemoteSegments, Span, TieredLog, Window,
+};
 use ottla_store::{Error, Index, Manifest, Result};
 use std::ops::Range;
 use std::sync::Arc;
@@ -68,6 +70,10 @@ impl RemoteLogManager {
         Ok(cached)
     }
 
+    pub(super) async fn manifest(&self, segment: &RemoteSegment) -> Result<Arc<Manifest>> {
+        Ok(self.cached(segment).await?.manifest)
+    }
+
     pub(super) async fn index(&self, segment: &RemoteSegment, index: Index) -> Result<Bytes> {
         let mut cached = self.cached(segment).await?;
         if let Some((_, bytes)) = cached.indexes.iter().find(|(own, _)| *own == index) {
@@ -101,27 +107,35 @@ impl RemoteLogManager {
         Ok(look())
     }
 
-    /// About `size` bytes of batches from `offset` on; `None` if that is no remote offset by now. `after` is where a window before it has ended.
+    /// Loads about `size` bytes of batches at `place`. `after` is where the window before it has ended.
     pub(super) async fn load(
         &self,
         replica: &Replica,
-        offset: i64,
+        place: Place,
         size: usize,
-        after: Option<(Uuid, u64)>,
-        is_committed: bool,
-    ) -> Result<Option<Window>> {
+        after: Option<Continuation>,
+        prefetched: Option<(Span, Bytes)>,
+    ) -> Result<Loaded> {
+        let ((_, is_committed), offset) = place;
         let (log, remote) = self.look(replica, offset).await?;
         if !log.is_remote(offset) {
-            return Ok(None);
+            return Ok(Loaded::Nothing);
         }
         let tiered = TieredLog { log: &log, remote: &remote };
         let part = tiered.part_at(offset).ok_or_else(|| no_segment(offset))?;
-        let mut window = self.blame(&part.segment, self.cut(replica, &part, size, after).await)?;
+        if prefetched.is_none() {
+            let manifest = self.blame(&part.segment, self.manifest(&part.segment).await)?;
+            let bytes = Span::new(&part, 0, size, manifest.chunk_bytes()).map_or(0, |span| span.loading_bytes());
+            if !self.windows.lock().grow(place, bytes, self.clock.now().mono_ms) {
+                return Ok(Loaded::NoRoom(bytes, after));
+            }
+        }
+        let mut window = self.blame(&part.segment, self.cut(replica, &part, size, after, prefetched).await)?;
         window.leader_epoch = log.epochs.epoch_for_offset(window.offsets.end - 1);
         if is_committed && window.has_transactions {
             window.aborted = self.aborted_in(tiered, window.offsets.clone()).await?;
         }
-        Ok(Some(window))
+        Ok(Loaded::Window(window))
     }
 
     async fn aborted_in(&self, tiered: TieredLog<'_>, offsets: Range<i64>) -> Result<Vec<AbortedTxn>> {
@@ -142,32 +156,61 @@ impl RemoteLogManager {
         Ok(search.found)
     }
 
-    /// The first batches of `part`, without their aborted transactions.
+    /// Returns the first batches of `part`, without their aborted transactions.
     pub(super) async fn cut(
         &self,
         replica: &Replica,
         part: &Part,
-        size: usize,
-        after: Option<(Uuid, u64)>,
+        mut size: usize,
+        after: Option<Continuation>,
+        mut prefetched: Option<(Span, Bytes)>,
     ) -> Result<Window> {
         let segment = &part.segment;
-        replica.meters.mark(TopicMeter::RemoteFetchRequests, 1);
-        let (mut position, mut is_exact) = match after {
-            Some((id, position)) if id == segment.key.id => (position, true),
-            _ if part.offsets.start == segment.offsets.start => (0, true),
-            _ => (segment.position_of(part.offsets.start, &self.index(segment, Index::Offset).await?), false),
+        let (mut position, mut is_exact, mut bytes) = match after {
+            Some(after) if after.segment == segment.key.id => (after.position, true, after.rest),
+            _ if part.offsets.start == segment.offsets.start => (0, true, Bytes::new()),
+            _ => {
+                let index = self.index(segment, Index::Offset).await?;
+                (segment.position_of(part.offsets.start, &index), false, Bytes::new())
+            }
         };
-        let (manifest, mut end) = (self.cached(segment).await?.manifest, 0);
+        let manifest = self.manifest(segment).await?;
         loop {
-            let bytes = self.store.read(segment, &manifest, position..end.max(position + size as u64)).await?;
-            replica.meters.mark(TopicMeter::RemoteFetchBytes, bytes.len());
-            self.fetch_quota.lock().record(bytes.len(), self.clock.now().mono_ms);
-            match Window::cut(part, position, is_exact, bytes)? {
-                Cut::Window(window) => return Ok(window),
+            // The bytes of a compressed chunk before `position` stay in memory with the others.
+            let mut skipped_bytes = 0;
+            if let Some(span) = Span::new(part, position + bytes.len() as u64, size, manifest.chunk_bytes()) {
+                let more = match prefetched.take().filter(|(own, _)| own.is_same(&span)) {
+                    Some((_, more)) => more,
+                    None => self.download(replica, &manifest, &span).await?,
+                };
+                if bytes.is_empty() {
+                    skipped_bytes = span.held_bytes().saturating_sub(more.len());
+                    bytes = more;
+                } else {
+                    bytes = [bytes, more].concat().into();
+                }
+            }
+            match Window::cut(part, position, is_exact, bytes.clone())? {
+                Cut::Window(mut window) => {
+                    window.held_bytes += skipped_bytes;
+                    window.next.chunk_bytes = manifest.chunk_bytes();
+                    return Ok(window);
+                }
                 Cut::Needs(next) => {
-                    (is_exact, position, end) = (is_exact || next.start > position, next.start, next.end)
+                    bytes = bytes.slice((next.start - position) as usize..);
+                    size = size.max(((next.end - next.start) as usize).saturating_sub(bytes.len()));
+                    is_exact |= next.start > position;
+                    position = next.start;
                 }
             }
         }
+    }
+
+    pub(super) async fn download(&self, replica: &Replica, manifest: &Manifest, span: &Span) -> Result<Bytes> {
+        replica.meters.mark(TopicMeter::RemoteFetchRequests, 1);
+        let bytes = self.store.read(&span.part.segment, manifest, span.range.clone()).await?;
+        replica.meters.mark(TopicMeter::RemoteFetchBytes, bytes.len());
+        self.fetch_quota.lock().record(bytes.len(), self.clock.now().mono_ms);
+        Ok(bytes)
     }
 }

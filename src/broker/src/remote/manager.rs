@@ -18,7 +18,7 @@ use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_core::log::LogSnapshot;
 use ottla_core::quota::ReplicationQuota;
-use ottla_core::remote_log::{Census, Mending, RemoteSegment, TieredLog};
+use ottla_core::remote_log::{Census, Mending, RemoteSegment, SegmentIds, TieredLog};
 use ottla_store::{Error, Result, Store};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -109,15 +109,20 @@ impl Limits {
     }
 }
 
-/// Of one replica. A task runs while it has its lock, so never twice at once.
+/// The state of one replica's tasks. A task runs while it has its lock, so never twice at once.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
     pub copying: tokio::sync::Mutex<()>,
+    pub confirming: tokio::sync::Mutex<()>,
     pub expiry: tokio::sync::Mutex<()>,
     pub following: Arc<tokio::sync::Mutex<()>>,
     /// A copy that has begun and not finished, with the leader epoch in which it began.
     pub attempt: Mutex<Option<(i32, Arc<RemoteSegment>)>>,
-    /// Of a leader, at its last round.
+    /// The copies that were seen in the store since their local segments became due.
+    pub seen: Mutex<SegmentIds>,
+    /// The first due offset whose recorded copies the store does not have.
+    pub missing: Mutex<Option<i64>>,
+    /// A leader's figures from its last round.
     pub census: Mutex<Census>,
 }
 
@@ -126,6 +131,7 @@ pub(super) struct Tasks {
 pub(super) struct Work(&'static str, TopicMeter);
 
 pub(super) const COPY: Work = Work("copy a segment to", TopicMeter::RemoteCopyErrors);
+pub(super) const CONFIRM: Work = Work("look for a copy in", TopicMeter::RemoteCopyErrors);
 pub(super) const READ: Work = Work("read from", TopicMeter::RemoteFetchErrors);
 pub(super) const DELETE: Work = Work("delete a segment in", TopicMeter::RemoteDeleteErrors);
 pub(super) const FOLLOW: Work = Work("begin a follower behind", TopicMeter::BuildRemoteLogAuxStateErrors);
@@ -218,13 +224,14 @@ impl RemoteLogManager {
     /// Brings a replica's log into line with the metadata: its start and its epochs if a crash has taken them back, and what local
     /// retention may delete. Precondition: the metadata has been caught up with.
     pub(super) fn align(&self, replica: &Replica) -> Result<()> {
+        let tasks = self.tasks_of(replica);
         replica.with_partition(|partition, _| {
             // Under the partition's lock, so that an older look cannot overtake a later one.
             let (log, remote) = (partition.log_mut(), self.metadata.segments(key_of(replica)));
             while log.config().tiering.is_some() {
                 let view = log.snapshot();
                 let tiered = TieredLog { log: &view, remote: &remote };
-                log.set_copied_end(tiered.copied_end());
+                log.set_copied_end(tiered.confirmed_end(&tasks.seen.lock()));
                 match tiered.mending() {
                     Some(Mending::Epochs(older)) => log.restore_epochs(&older)?,
                     Some(Mending::Start(offset)) => drop(log.increment_log_start_offset(offset)?),

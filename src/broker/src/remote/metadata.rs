@@ -18,14 +18,14 @@ use ottla_client::producer::partitioner::partition_of_key;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::TopicImage;
-use ottla_core::remote_log::{Event, RemoteSegments, metadata_key};
+use ottla_core::remote_log::{Event, RemoteSegments, metadata_key, metadata_topic};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::{FetchRequest, ListOffsetsRequest};
 use ottla_record::batch::{BatchBuilder, BatchError, for_each_record, stored_batches, verify_stored_crc};
 use ottla_store::{Error, Result};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,17 +69,13 @@ pub(super) fn topic_to_create(config: &BrokerConfig) -> std::result::Result<Crea
         number("replication.factor", config.groups.offsets_topic_replication_factor.min(3).into(), 1, i16::MAX.into())?;
     let mut topic =
         CreatableTopic::new(TOPIC, number("num.partitions", 50, 1, i32::MAX.into())? as i32, replicas as i16);
-    let configs = [
-        (keys::topic::CLEANUP_POLICY, "delete".to_owned()),
-        // A power cut must not take back the record of a copy whose local segment is gone.
-        (keys::topic::FLUSH_MESSAGES, "1".to_owned()),
-        (keys::topic::MIN_INSYNC_REPLICAS, number("min.isr", replicas.min(2), 1, i16::MAX.into())?.to_string()),
-        (keys::topic::REMOTE_STORAGE_ENABLE, "false".to_owned()),
-        // The broker's default would delete the only trace of old segments.
-        (keys::topic::RETENTION_BYTES, "-1".to_owned()),
-        (keys::topic::RETENTION_MS, number("retention.ms", -1, -1, i64::MAX)?.to_string()),
-    ];
-    topic.configs = configs.map(|(key, value)| (key.into(), Some(value))).into();
+    // Kafka's key for the retention is accepted, but records must outlive every segment that they tell of.
+    number("retention.ms", -1, -1, i64::MAX)?;
+    let min_isr = number("min.isr", replicas.min(2), 1, i16::MAX.into())?;
+    // Kafka and earlier releases know only the values that are stored with the topic.
+    let mut configs = BTreeMap::from([(keys::topic::MIN_INSYNC_REPLICAS.to_owned(), min_isr.to_string())]);
+    metadata_topic::pin(TOPIC, &mut configs);
+    topic.configs = configs.into_iter().map(|(key, value)| (key, Some(value))).collect();
     Ok(topic)
 }
 

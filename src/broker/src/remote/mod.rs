@@ -1,13 +1,15 @@
 //! Tiered storage on a broker (Kafka's `RemoteLogManager`). What is to be done is decided in `ottla_core::remote_log`.
 //!
-//! In reading order: `manager` (what all parts share), `metadata` (`__remote_log_metadata`), `rounds` (when tasks run), `copying`, `expiry`
-//! (retention), `sweeping` (deleted topics), `loading` (batches out of the store), `windows` (what readers get of them), `search` (by
-//! time), `following` (a follower that begins behind the store).
+//! In reading order: `manager` (what all parts share), `metadata` (`__remote_log_metadata`), `rounds` (when tasks run),
+//! `copying`, `confirming` (before a local segment goes), `expiry` (retention), `sweeping` (deleted topics), `loading`
+//! (batches out of the store), `windows` (what readers get of them), `search` (by time), `following` (a follower that
+//! begins behind the store).
 //!
 //! Who runs it: a runtime of its own, which exists only with tiered storage. A store that hangs holds threads of that runtime alone.
 //!
 //! Invariant: whoever asks from another runtime gets an answer at once, or waits within a time that its request names.
 
+mod confirming;
 mod copying;
 mod expiry;
 mod following;

@@ -3,7 +3,7 @@
 //! A round begins with reading `__remote_log_metadata` to its end, so no task decides by what an earlier process or leader has outdated
 //! (KAFKA-15260). A task that is still running is left alone.
 
-use super::manager::{COPY, DELETE, READ, RemoteLogManager, key_of};
+use super::manager::{CONFIRM, COPY, DELETE, READ, RemoteLogManager, key_of};
 use super::metadata::RemoteLogMetadata;
 use crate::replica::Replica;
 use crate::replica::manager::Key;
@@ -76,7 +76,7 @@ impl RemoteLogManager {
     }
 
     fn round(self: &Arc<Self>, running: &mut Running) {
-        self.windows.lock().expire();
+        self.windows.lock().expire(self.clock.now().mono_ms);
         self.metadata.forget_deleted();
         let is_tiered = |replica: &Arc<Replica>| replica.settings().tiering.is_some();
         let stays = |key: &Key| self.replicas.get(key.0, key.1).as_ref().is_some_and(is_tiered);
@@ -113,6 +113,7 @@ impl RemoteLogManager {
             if let Err(error) = self.align(&replica) {
                 self.failed_for(READ, &replica, &error);
             }
+            tokio::spawn(Arc::clone(&self).confirm_and_replace(Arc::clone(&replica)));
             if !replica.is_leader() {
                 continue;
             }
@@ -123,6 +124,16 @@ impl RemoteLogManager {
             tokio::spawn(
                 async move { this.expire(&replica).await.inspect_err(|it| this.failed_for(DELETE, &replica, it)) },
             );
+        }
+    }
+
+    async fn confirm_and_replace(self: Arc<Self>, replica: Arc<Replica>) {
+        if let Err(error) = self.confirm(&replica, None).await {
+            return self.failed_for(CONFIRM, &replica, &error);
+        }
+        let is_missing = self.tasks_of(&replica).missing.lock().is_some();
+        if is_missing && let Err(error) = self.copy(&replica).await {
+            self.failed_for(COPY, &replica, &error);
         }
     }
 }

@@ -71,7 +71,7 @@ impl RemoteLogManager {
         let (mut part, mut after) = (whole.clone(), None);
         part.offsets.start = older.map_or(whole.offsets.start, |(offset, _)| offset);
         while !part.offsets.is_empty() {
-            let window = self.cut(replica, &part, WINDOW_BYTES_MIN, after).await?;
+            let window = self.cut(replica, &part, WINDOW_BYTES_MIN, after.take(), None).await?;
             let first = window.batches(part.offsets.start).next().map(|(header, _)| header.max_timestamp);
             if older.take().is_some_and(|(_, indexed)| first != Some(indexed)) {
                 // The index is not that of these batches.

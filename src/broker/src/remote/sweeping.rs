@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const CONTROLLER_TIME_MAX: Duration = Duration::from_secs(10);
-/// Of the topics that were deleted last. A round marks their partitions within seconds.
+/// The number of deleted topic ids that are remembered. A round marks their partitions within seconds.
 const DELETED_MAX: usize = 65_536;
 
 impl RemoteLogManager {
@@ -63,7 +63,7 @@ impl RemoteLogManager {
         }
     }
 
-    /// Records that a partition's segments are to go, if they are. That waits for no store, so it is over long before tiering can be on again
+    /// Marks a partition's segments for deletion if their topic is deleted or untiered. That waits for no store, so it is over long before tiering can be on again
     /// and a replica relies on them.
     async fn doom(&self, key: Key) -> Result<bool> {
         let segments = self.metadata.segments(key);

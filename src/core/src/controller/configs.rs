@@ -8,6 +8,7 @@ use crate::controller::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterC
 use crate::controller::topics::validate_topic_name;
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{ConfigResource, Configs, MetadataImage, TopicImage, VersionedRecord};
+use crate::remote_log::metadata_topic;
 use ottla_base::config::group::{self, ClientMetricsError};
 use ottla_base::config::{BrokerConfig, ConfigDef, Scope, TopicDefaults, Type, Values, keys, table, topic};
 use ottla_base::java;
@@ -341,6 +342,13 @@ fn validate_alter(
     ctx.config.configs.validate(resource, &all, &old)?;
     if new_resource == NewResource::No {
         check_existence(ctx, resource)?;
+        // A new topic is not checked: Kafka and earlier releases may make this one with a retention, which brokers ignore.
+        let mut of_topic = altered.iter().filter(|_| resource.resource_type == ConfigResource::TOPIC);
+        if let Some(why) =
+            of_topic.find_map(|(key, value)| metadata_topic::refusal(&resource.name, key, value.as_ref()?))
+        {
+            return invalid(&why);
+        }
     }
     Ok(())
 }

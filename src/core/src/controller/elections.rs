@@ -9,7 +9,7 @@ use crate::controller::requests::*;
 use crate::errors::{ApiError, KafkaError};
 use crate::metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use crate::metadata::{BrokerRegistration, TopicImage, VersionedRecord};
-use ottla_base::ids::{DIRECTORY_LOST, Uuid};
+use ottla_base::ids::{DIRECTORY_LOST, REMOTE_LOG_METADATA_TOPIC, Uuid};
 use ottla_record::generated::metadata::MetadataRecord;
 use std::sync::Arc;
 
@@ -114,9 +114,11 @@ fn effective_min_isr(ctx: &Context<'_>, topic: &TopicImage) -> usize {
 
 pub(crate) fn unclean_election_enabled(ctx: &Context<'_>, topic: &str) -> bool {
     let schema = &ctx.config.configs;
-    schema
-        .effective_topic_config(ctx.image, ctx.config.node_id, topic, UNCLEAN_LEADER_ELECTION_ENABLE)
-        .is_some_and(|v| v.eq_ignore_ascii_case("true"))
+    // A stale leader of that topic would forget remote segments of topics that forbid unclean elections.
+    topic != REMOTE_LOG_METADATA_TOPIC
+        && schema
+            .effective_topic_config(ctx.image, ctx.config.node_id, topic, UNCLEAN_LEADER_ELECTION_ENABLE)
+            .is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }
 
 /// Elections that a look at all partitions may lead to at once (`MAX_ELECTIONS_PER_IMBALANCE`).

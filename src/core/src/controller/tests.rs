@@ -2,6 +2,7 @@ mod features;
 mod handovers;
 mod log_reports;
 mod lost_logs;
+mod remote_log_metadata;
 mod restarts;
 
 use super::core::*;

@@ -9,7 +9,7 @@ use crate::errors::{ApiError, KafkaError};
 use crate::metadata::partition::PartitionRegistration;
 use crate::metadata::{ConfigResource, LeaderRecoveryState, TopicImage, VersionedRecord};
 use ottla_base::config::keys;
-use ottla_base::ids::{CLUSTER_METADATA_TOPIC, Uuid, ZERO_UUID, random_uuid};
+use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID, random_uuid};
 use ottla_base::java;
 use ottla_base::rng::Rng;
 use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord, TopicRecord};
@@ -424,6 +424,14 @@ fn add_partitions(
     if request.count < existing {
         let text = format!(
             "The topic {} currently has {existing} partition(s); {} would not be an increase.",
+            request.name, request.count
+        );
+        return Err(ApiError::new(KafkaError::InvalidPartitions, text));
+    }
+    if request.name == REMOTE_LOG_METADATA_TOPIC {
+        let text = format!(
+            "The topic {} has to keep its {existing} partition(s): with {}, brokers would not find the segments in \
+             remote storage any more.",
             request.name, request.count
         );
         return Err(ApiError::new(KafkaError::InvalidPartitions, text));

@@ -13,6 +13,7 @@ use super::segment::Segment;
 use super::{EpochCache, EpochEntry, Log, LogSnapshot};
 use bytes::Bytes;
 use ottla_base::clock::Now;
+use ottla_base::config::topic::Tiering;
 use ottla_base::storage::{File, OpenMode};
 use ottla_record::batch::{stored_batches, verify_stored_crc};
 use std::ops::Range;
@@ -57,7 +58,7 @@ impl Log {
         self.log_start_offset.max(first)
     }
 
-    /// Remote storage has all from the local start up to `offset`, and that is recorded.
+    /// Lets retention delete below `offset`: the copies from the local start up to there are recorded, and were seen.
     pub fn set_copied_end(&mut self, offset: i64) {
         self.copied_end = offset;
         if let Some(first) = self.segments.first() {
@@ -108,7 +109,7 @@ impl Log {
             let name = file_name(base_offset, SNAPSHOT_SUFFIX);
             let (storage, path) = (&self.files.storage, self.files.path(&name));
             let kept = match storage.read(&path) {
-                // That takes no room, which deletion may have to make.
+                // Sync the existing file: the disk may be full.
                 Ok(there) if there == snapshot => self
                     .files
                     .open(&name, OpenMode::Read)
@@ -143,6 +144,28 @@ impl LogSnapshot {
                 size: pair[0].size(),
             }
         })
+    }
+
+    /// Returns the offset below which retention would delete the closed segments now, if all were copied. It must not
+    /// fall short of what [`Log::delete_old_segments`] wants, or that would wait for ever. It may block.
+    pub fn local_retention_end(&self, tiering: &Tiering, wall_ms: i64) -> i64 {
+        let lost_end = self.lost.ranges().last().map_or(0, |lost| lost.end);
+        let bytes_max = u64::try_from(tiering.local_retention_bytes).ok();
+        let is_old = |from_ms: i64| wall_ms.saturating_sub(from_ms) > tiering.local_retention_ms;
+        let mut later_bytes = self.size_from(0);
+        let mut end = lost_end;
+        for (index, pair) in self.segments.windows(2).enumerate() {
+            later_bytes = later_bytes.saturating_sub(self.size_of(index));
+            let is_due = pair[1].base_offset <= self.log_start_offset
+                || pair[0].base_offset < lost_end
+                || bytes_max.is_some_and(|bytes_max| later_bytes >= bytes_max)
+                || (tiering.local_retention_ms >= 0 && pair[0].ages_from_ms().is_ok_and(is_old));
+            if !is_due {
+                break;
+            }
+            end = end.max(pair[1].base_offset);
+        }
+        end
     }
 
     /// Bytes of the segments that begin at `offset` or later.

@@ -10,7 +10,10 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 pub struct RemoteSegments {
     by_start: OrdMap<(i64, Uuid), Arc<RemoteSegment>>,
-    starts: OrdMap<Uuid, i64>,
+    /// Each segment's first offset and [`RemoteSegments::rank`].
+    starts: OrdMap<Uuid, (i64, u64)>,
+    /// The number of records that have changed a segment.
+    changes: u64,
     /// The ends of the finished ones, by their [`length_class`] and as in `by_start`. One that has an offset begins at most its length before it,
     /// and this keeps a single long one from making every look-up go back that far.
     by_length: OrdMap<(u32, i64, Uuid), i64>,
@@ -31,7 +34,7 @@ impl RemoteSegments {
             (Event::Added(segment), None) if segment.state == State::CopyStarted => segment,
             (Event::Updated(update), Some(known)) if follows(known.state, update.state) => {
                 if (known.state, update.state) == (State::CopyFinished, State::DeleteStarted) {
-                    self.deleted_end = self.deleted_end.max(known.offsets.end);
+                    self.deleted_end = self.deleted_end.max(self.end_passed_with(&known));
                 }
                 let custom_metadata = update.custom_metadata.or_else(|| known.custom_metadata.clone());
                 RemoteSegment { state: update.state, custom_metadata, ..(*known).clone() }
@@ -56,12 +59,26 @@ impl RemoteSegments {
             let end = self.epoch_ends.entry(epoch).or_default();
             *end = offsets.end.max(*end);
         }
-        self.starts.insert(id, start);
+        self.changes += 1;
+        self.starts.insert(id, (start, self.changes));
         self.by_start.insert((start, id), Arc::new(segment));
     }
 
+    /// Returns how far the deletion of a finished segment shows the log start to have moved. A segment of an abandoned
+    /// history is deleted while later epochs still have records at its offsets.
+    fn end_passed_with(&self, deleted: &RemoteSegment) -> i64 {
+        let mut earlier = self.all().take_while(|it| it.offsets.start < deleted.offsets.end);
+        let kept = earlier.find(|it| it.state == State::CopyFinished && it.last_epoch() > deleted.last_epoch());
+        kept.map_or(deleted.offsets.end, |it| it.offsets.start)
+    }
+
     pub fn get(&self, id: Uuid) -> Option<&Arc<RemoteSegment>> {
-        self.by_start.get(&(*self.starts.get(&id)?, id))
+        self.by_start.get(&(self.starts.get(&id)?.0, id))
+    }
+
+    /// Orders segments by when they reached their present state. Unlike timestamps it does not depend on clocks.
+    pub fn rank(&self, segment: &RemoteSegment) -> u64 {
+        self.starts.get(&segment.key.id).map_or(0, |(_, rank)| *rank)
     }
 
     /// In any state, by their first offsets.

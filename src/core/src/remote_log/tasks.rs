@@ -132,19 +132,43 @@ impl TieredLog<'_> {
         let start = self.log.log_start_offset;
         self.remote.all().filter(move |segment| {
             let (from, end) = (segment.offsets.start.max(start), segment.offsets.end);
-            // A leader that does not know yet that it is none must leave its successor's alone.
+            // A stale leader must not delete segments of later epochs.
             let is_another_matter = segment.last_epoch() > leader_epoch || Some(segment.key.id) == uploading;
             match segment.state {
                 State::DeleteStarted | State::DeleteFinished => true,
                 _ if is_another_matter => false,
                 State::CopyFinished => end <= start,
                 // A former leader may finish it before its deletion is recorded, and replicas would rely on it.
-                State::CopyStarted => self.covered_end(from, end) >= end,
+                State::CopyStarted => from >= end || (self.covered_end(from, end) >= end && self.is_overtaken(segment)),
             }
         })
     }
 
-    /// Of a leader.
+    /// Whether another copy of its offsets was finished after this one began. If not, it may replace a missing copy.
+    fn is_overtaken(&self, unfinished: &RemoteSegment) -> bool {
+        let later = self.remote.finished_from(unfinished.offsets.start);
+        let mut overlapping = later.take_while(|it| it.offsets.start < unfinished.offsets.end);
+        overlapping.any(|it| self.remote.rank(it) > self.remote.rank(unfinished))
+    }
+
+    /// Returns the segments beyond the log start whose epochs all precede the log's: an unclean election has given up
+    /// their history. A leader deletes them beside its [`TieredLog::garbage`].
+    pub fn abandoned(&self, config: &LogConfig, wall_ms: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
+        let start = self.log.log_start_offset;
+        // Epochs that do not reach back to the start have lost their checkpoint, and prove nothing.
+        let earliest = self.log.epochs.earliest().filter(|it| it.start_offset <= start).map(|it| it.epoch);
+        let retention_ms = Some(config.retention_ms).filter(|ms| config.delete && *ms >= 0);
+        self.remote.all().filter(move |segment| {
+            // A leader that has lost its disk begins at 0. The store may then have all that is left of the topic.
+            let is_due = start > 0 || retention_ms.is_some_and(|ms| wall_ms.saturating_sub(segment.max_timestamp) > ms);
+            is_due
+                && segment.state < State::DeleteStarted
+                && segment.offsets.end > start
+                && earliest.is_some_and(|epoch| segment.last_epoch() < epoch)
+        })
+    }
+
+    /// Returns the leader's copy and deletion lag.
     pub fn census(&self, config: &LogConfig, leader_epoch: i32) -> Census {
         let sum = |(count, sum): (u64, u64), bytes: u64| (count + 1, sum + bytes);
         let waiting = self.uncopied().filter(|_| config.copying().is_some());

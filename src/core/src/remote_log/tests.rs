@@ -1,5 +1,5 @@
 //! Three replicas of a tiered partition on simulated disks, from a seed: elections (also unclean ones), former leaders that go on with their
-//! tasks, kills and power cuts in any write, lost files, and a store that fails or gives wrong bytes. Each task is cut into its steps.
+//! tasks, kills and power cuts in any write, lost files, and a store that fails, gives wrong bytes or loses copies. Each task is cut into its steps.
 //!
 //! - A reader gets exactly the replica's history from its log start on, or nothing; in calm, all of it. Aborted records are known as such.
 //! - The log start passes no record that retention keeps.
@@ -48,6 +48,8 @@ enum Bug {
     ReliesOnUnfinished,
     /// 15352.
     DeletesBeforeTheStartMoves,
+    /// Kafka deletes a local segment once its copy is recorded.
+    TrustsTheRecord,
 }
 
 struct Replica {
@@ -61,6 +63,9 @@ struct Replica {
     remote: (RemoteSegments, usize),
     copying: Option<(RemoteSegment, SegmentData, Bytes)>,
     checkpointed_start: i64,
+    /// The copies that it has seen, and the first due offset without one.
+    seen: SegmentIds,
+    missing: Option<i64>,
 }
 
 struct World {
@@ -72,6 +77,9 @@ struct World {
     objects: BTreeMap<Uuid, (Bytes, SegmentData)>,
     now: Now,
     is_calm: bool,
+    /// The store loses some copies after they were recorded. Readers then may have to wait for their replacement.
+    loses_copies: bool,
+    lost: SegmentIds,
     /// A replica has lost its epochs where an unclean election has left two histories in the store, and has taken the other one.
     is_undecidable: bool,
     /// Retention, or a user, has let a log start here.
@@ -146,6 +154,8 @@ impl World {
                 remote: Default::default(),
                 copying: None,
                 checkpointed_start: 0,
+                seen: SegmentIds::new(),
+                missing: None,
             }
         };
         let mut world = World {
@@ -157,6 +167,8 @@ impl World {
             objects: BTreeMap::new(),
             now,
             is_calm: false,
+            loses_copies: seed % 3 == 2,
+            lost: SegmentIds::new(),
             is_undecidable: false,
             start_allowed: 0,
             seen: BTreeSet::new(),
@@ -289,11 +301,12 @@ impl World {
             log.increment_log_start_offset(log.local_start_offset())?;
         }
         self.catch_up(at);
-        let Replica { log, remote: (remote, _), history, .. } = &mut self.replicas[at];
+        let Replica { log, remote: (remote, _), history, seen, .. } = &mut self.replicas[at];
         loop {
             let view = log.snapshot();
             let tiered = TieredLog { log: &view, remote };
-            log.set_copied_end(tiered.copied_end());
+            let is_trusting = self.bug == Some(Bug::TrustsTheRecord);
+            log.set_copied_end(if is_trusting { tiered.copied_end() } else { tiered.confirmed_end(seen) });
             match tiered.mending() {
                 Some(Mending::Epochs(older)) => {
                     self.seen.insert("epochs are restored");
@@ -314,6 +327,30 @@ impl World {
         }
     }
 
+    /// Looks for the copies of the segments that are due, as far as the store answers.
+    fn confirm(&mut self, at: usize) {
+        self.catch_up(at);
+        let view = self.replicas[at].log.snapshot();
+        let remote = self.replicas[at].remote.0.clone();
+        let tiered = TieredLog { log: &view, remote: &remote };
+        let due = view.local_start_offset..view.local_retention_end(&config().tiering.unwrap(), self.now.wall_ms);
+        tiered.forget_undue(&mut self.replicas[at].seen, due.end);
+        let mut missing = SegmentIds::new();
+        self.replicas[at].missing = loop {
+            match tiered.next_confirmation(due.clone(), &self.replicas[at].seen, &missing) {
+                Confirmation::Done => break None,
+                Confirmation::Missing(offset) => break Some(offset),
+                Confirmation::LookFor(..) if self.fails() => return,
+                Confirmation::LookFor(_, it) if self.is_stored(&it) => self.replicas[at].seen.insert(it.key.id),
+                Confirmation::LookFor(_, it) => missing.insert(it.key.id),
+            };
+        };
+    }
+
+    fn is_stored(&self, segment: &RemoteSegment) -> bool {
+        self.objects.get(&segment.key.id).is_some_and(|it| it.0.len() as u64 == segment.size)
+    }
+
     /// One step of the copy task.
     fn copy(&mut self, at: usize) {
         if let Some((segment, data, bytes)) = self.replicas[at].copying.take() {
@@ -322,6 +359,11 @@ impl World {
             self.objects.insert(segment.key.id, (bytes, data));
             if is_uploaded {
                 self.record(at, &Event::Updated(segment.update(State::CopyFinished, 0, 0)));
+                self.replicas[at].missing = None;
+                if self.loses_copies && !self.is_calm && self.rng.one_in(4) {
+                    self.objects.remove(&segment.key.id);
+                    self.lost.insert(segment.key.id);
+                }
             }
             self.catch_up(at);
             if self.replicas[at].remote.0.get(segment.key.id).is_none_or(|known| known.state >= State::DeleteStarted) {
@@ -332,8 +374,11 @@ impl World {
         }
         let (id, replica) = (Uuid::from_u128(self.rng.next_u64().into()), &mut self.replicas[at]);
         let view = replica.log.snapshot();
-        let next = TieredLog { log: &view, remote: &replica.remote.0 }.next_copy(&config(), self.now.wall_ms);
-        let Some(local) = next.ok().flatten().filter(|_| replica.leads.is_some()) else { return };
+        let tiered = TieredLog { log: &view, remote: &replica.remote.0 };
+        let replacement = replica.missing.and_then(|offset| tiered.replacement(offset));
+        self.seen.extend(replacement.as_ref().map(|_| "a missing copy is replaced"));
+        let next = || tiered.next_copy(&config(), self.now.wall_ms).ok().flatten().filter(|_| replica.leads.is_some());
+        let Some(local) = replacement.or_else(next) else { return };
         let (Ok(data), Ok(newest)) = (view.data_of(&local), local.max_timestamp()) else { return };
         let mut bytes = vec![0; local.size as usize];
         let key = SegmentKey { topic: "t".into(), topic_id: Uuid::from_u128(1), partition: 0, id };
@@ -372,10 +417,16 @@ impl World {
             replica.log.increment_log_start_offset(start)?;
         }
         let uploading = replica.copying.as_ref().map(|(segment, ..)| segment.key.id);
-        let Some(segment) = TieredLog { log: &moved, remote: &remote }.garbage(epoch, uploading).next().cloned() else {
-            return Ok(());
-        };
-        let is_read = segment.state == State::CopyFinished && segment.offsets.end > replica.log.log_start_offset();
+        let tiered = TieredLog { log: &moved, remote: &remote };
+        let abandoned = tiered.abandoned(&config, self.now.wall_ms).next();
+        let Some(segment) = tiered.garbage(epoch, uploading).next().or(abandoned).cloned() else { return Ok(()) };
+        let read_from = replica.log.log_start_offset().max(segment.offsets.start);
+        let is_read = segment.state == State::CopyFinished && tiered.shared_end(&segment) > read_from;
+        if abandoned == Some(&segment) {
+            // Another unclean election may bring its history back, without these records.
+            self.start_allowed = self.start_allowed.max(segment.offsets.end);
+            self.seen.insert("an abandoned history is deleted");
+        }
         assert!(!is_read, "a segment goes that readers are sent to");
         if segment.state != State::DeleteStarted {
             self.record(at, &Event::Updated(segment.update(State::DeleteStarted, 0, 0)));
@@ -410,9 +461,7 @@ impl World {
 
     fn window(&mut self, tiered: TieredLog<'_>, offset: i64) -> Option<Window> {
         let part = tiered.part_at(offset);
-        let is_stored = |part: &Part| {
-            self.objects.get(&part.segment.key.id).is_some_and(|it| it.0.len() as u64 == part.segment.size)
-        };
+        let is_stored = |part: &Part| self.is_stored(&part.segment) || self.lost.contains(&part.segment.key.id);
         assert!(offset < self.start_allowed || part.as_ref().is_some_and(is_stored), "offset {offset} is nowhere");
         let part = part?;
         let (bytes, data) = self.stored(part.segment.key.id)?;
@@ -470,6 +519,15 @@ impl World {
         true
     }
 
+    /// What a replica has just deleted from its disk, from `offset` on, is in the store.
+    fn check_copies(&mut self, at: usize, offset: i64) {
+        let view = self.replicas[at].log.snapshot();
+        let tiered = TieredLog { log: &view, remote: &self.replicas[at].remote.0 };
+        let from = offset.max(self.start_allowed);
+        let end = tiered.end_covered_by(from, i64::MAX, |segment| self.is_stored(segment));
+        assert!(self.is_undecidable || end >= view.local_start_offset, "the only copy of offset {end} is deleted");
+    }
+
     fn restart(&mut self, at: usize) {
         let replica = &mut self.replicas[at];
         if self.rng.one_in(2) {
@@ -499,6 +557,8 @@ impl World {
         let end = replica.log.log_end_offset();
         replica.history.retain(|batch| header(batch).next_offset() <= end);
         (replica.leads, replica.remote, replica.copying) = (None, Default::default(), None);
+        replica.seen.clear();
+        replica.missing = None;
         if at == self.leader.0 {
             self.elect(at);
         }
@@ -515,8 +575,11 @@ impl World {
             }
             55..72 => self.copy(at),
             72..80 => {
+                self.confirm(at);
                 self.align(at)?;
+                let before = self.replicas[at].log.local_start_offset();
                 self.replicas[at].log.delete_old_segments(self.now)?;
+                self.check_copies(at, before);
             }
             80..92 => {
                 self.align(at)?;
@@ -617,9 +680,14 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
     for action in (0..200).flat_map(|_| [50, 55, 80]) {
         world.act(leader, action).unwrap();
     }
-    assert!(world.read(), "the log cannot be read");
+    assert!(world.read() || !world.lost.is_empty(), "the log cannot be read");
+    let epochs = Arc::clone(&world.replicas[leader].log.snapshot().epochs);
+    let first_epoch =
+        epochs.earliest().filter(|_| world.replicas[leader].log.log_start_offset() > 0).map_or(-1, |it| it.epoch);
     let Replica { log, remote: (remote, _), .. } = &world.replicas[leader];
-    let is_needed = |id: &Uuid| remote.get(*id).is_some_and(|it| it.offsets.end > log.log_start_offset());
+    let is_needed = |id: &Uuid| {
+        remote.get(*id).is_some_and(|it| it.offsets.end > log.log_start_offset() && it.last_epoch() >= first_epoch)
+    };
     assert!(world.objects.keys().all(is_needed), "objects stay");
     world.seen
 }
@@ -635,7 +703,7 @@ fn nothing_is_lost_between_the_disks_and_a_failing_store() {
         "too many runs end undecidable"
     );
     let seen: BTreeSet<_> = each.into_iter().flatten().collect();
-    assert!(seeds.count() < SEEDS as usize || seen.len() == 10, "{seen:#?}");
+    assert!(seeds.count() < SEEDS as usize || seen.len() == 12, "{seen:#?}");
 }
 
 #[test]
@@ -650,6 +718,7 @@ fn kafkas_bugs_are_found_when_they_are_planted() {
         TakesNoMetadataForNoSegments,
         ReliesOnUnfinished,
         DeletesBeforeTheStartMoves,
+        TrustsTheRecord,
     ];
     for bug in bugs {
         assert!((0..SEEDS).any(|seed| catch_unwind(AssertUnwindSafe(|| run(seed, Some(bug)))).is_err()), "{bug:?}");

@@ -33,10 +33,10 @@ impl TieredLog<'_> {
         segment.spans().rev().find_map(shared).unwrap_or(0).max(segment.offsets.start)
     }
 
-    /// The segment that has the most of the log from `offset` on.
+    /// Returns the newest copy of the log at `offset`. An older one may have been replaced because it is missing.
     pub fn part_at(&self, offset: i64) -> Option<Part> {
         let ends = self.remote.finished_at(offset).map(|segment| (segment, self.shared_end(segment)));
-        let (segment, end) = ends.max_by_key(|(_, end)| *end).filter(|(_, end)| *end > offset)?;
+        let (segment, end) = ends.filter(|(_, end)| *end > offset).max_by_key(|(it, _)| self.remote.rank(it))?;
         Some(Part { segment: Arc::clone(segment), offsets: offset..end })
     }
 
@@ -52,12 +52,17 @@ impl TieredLog<'_> {
     }
 
     /// The first offset from `offset` on that is in no finished segment which is wholly of this log. A follower can begin only behind such a one.
-    pub(super) fn covered_end(&self, mut offset: i64, until: i64) -> i64 {
+    pub(super) fn covered_end(&self, offset: i64, until: i64) -> i64 {
+        self.end_covered_by(offset, until, |_| true)
+    }
+
+    /// As [`TieredLog::covered_end`], with only the segments that `counts` accepts.
+    pub(super) fn end_covered_by(&self, mut offset: i64, until: i64, counts: impl Fn(&RemoteSegment) -> bool) -> i64 {
         for segment in self.remote.finished_from(offset) {
             if segment.offsets.start > offset || offset >= until {
                 break;
             }
-            if self.shared_end(segment) == segment.offsets.end {
+            if counts(segment) && self.shared_end(segment) == segment.offsets.end {
                 offset = offset.max(segment.offsets.end);
             }
         }

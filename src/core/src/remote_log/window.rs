@@ -3,12 +3,12 @@
 //! Invariant: a store is not believed. What a reader gets has its checksums, lies in its segment's offsets in order, and leaves out no batch
 //! between the offset that was asked for and its first one.
 
-use super::{Part, RemoteSegment};
+use super::{Continuation, Part, RemoteSegment};
 use crate::log::{AbortedTxn, FetchPlan, OffsetEntry, PlanPart, TimeEntry, TimestampAndOffset, first_record};
 use bytes::Bytes;
-use ottla_base::ids::Uuid;
 use ottla_record::batch::{BatchError, BatchHeader, stored_batches, verify_stored_crc};
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use thiserror::Error;
 
 /// A length above this is taken for damage, and no memory is spent on it.
@@ -54,14 +54,16 @@ pub struct Window {
     pub offsets: Range<i64>,
     /// Of the last of them, as the log had it.
     pub leader_epoch: Option<i32>,
-    /// The segment, and the position in it of what follows.
-    pub next: (Uuid, u64),
+    pub next: Continuation,
+    /// The memory that it keeps from being freed.
+    pub held_bytes: usize,
     /// Those with records here, once [`AbortSearch`] has found them.
     pub aborted: Vec<AbortedTxn>,
     pub has_transactions: bool,
     bytes: Bytes,
     /// For each batch the offset behind it, and where it ends in `bytes`.
     ends: Vec<(i64, usize)>,
+    is_drained: AtomicBool,
 }
 
 impl Window {
@@ -121,6 +123,7 @@ impl Window {
         }
         let behind = position + at as u64;
         let has_all = position + bytes.len() as u64 >= segment.size;
+        let is_cut_short = stop.is_ok() && !is_at_end && !ends.is_empty();
         let (end, len) = match (ends.last(), stop, doubt) {
             (Some(last), ..) => *last,
             (None, Err(wrong), _) => return Err(wrong),
@@ -136,19 +139,33 @@ impl Window {
                 return Ok(Cut::Needs(from..segment.size.min(behind + needed as u64)));
             }
         };
+        // The rest is copied, so that it can outlive the window without holding its bytes.
+        let rest = if is_cut_short { Bytes::copy_from_slice(&bytes[from + len..]) } else { Bytes::new() };
         Ok(Cut::Window(Window {
             offsets: offsets.start..end,
             leader_epoch: None,
-            next: (segment.key.id, position + (from + len) as u64),
+            held_bytes: bytes.len() + rest.len() + ends.capacity() * size_of::<(i64, usize)>(),
+            next: Continuation {
+                segment: segment.key.id,
+                position: position + (from + len) as u64,
+                rest,
+                chunk_bytes: 1,
+            },
             aborted: Vec::new(),
             has_transactions,
             bytes: bytes.slice(from..from + len),
             ends,
+            is_drained: AtomicBool::new(false),
         }))
     }
 
     pub fn size(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// Whether [`Window::read`] has returned its last batch.
+    pub fn is_drained(&self) -> bool {
+        self.is_drained.load(Ordering::Relaxed)
     }
 
     /// The index of the batch that has `offset` or follows it, and where it begins.
@@ -167,6 +184,7 @@ impl Window {
                 FetchPlan { base_offset: offset, first_entry_incomplete: !below.is_empty(), ..FetchPlan::default() };
             return (plan, offset);
         };
+        self.is_drained.fetch_or(end == self.bytes.len(), Ordering::Relaxed);
         let base_offset = BatchHeader::parse_stored(&self.bytes[from..]).map_or(offset, |header| header.base_offset);
         // An answer that waits for its client counts with its own size, and must not hold much more.
         let is_small = 8 * (end - from) < self.bytes.len();

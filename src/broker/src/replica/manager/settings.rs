@@ -3,8 +3,9 @@
 use super::ReplicaManager;
 use ottla_base::config::topic::{self, TopicOverrides};
 use ottla_base::config::{BrokerConfig, TopicSettings, keys};
-use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
+use ottla_base::ids::is_internal_topic;
 use ottla_core::metadata::image::MetadataImage;
+use ottla_core::remote_log::metadata_topic;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
@@ -12,8 +13,9 @@ impl ReplicaManager {
     /// What is in force for a topic. An override that does not parse (it was written by something else) is ignored
     /// with a warning rather than taking the topic out of service.
     pub fn settings(&self, topic: &str, image: &MetadataImage) -> TopicSettings {
-        let overrides: TopicOverrides =
+        let mut overrides: TopicOverrides =
             image.topic_configs(topic).into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect();
+        metadata_topic::pin(topic, &mut overrides);
         let mut settings = match TopicSettings::resolve(&overrides, &self.defaults.read()) {
             Ok(settings) => settings,
             Err(error) => {
@@ -23,9 +25,7 @@ impl ReplicaManager {
             }
         };
         // Brokers read these from their own disks.
-        settings.tiering.take_if(|_| {
-            is_internal_topic(topic) || [REMOTE_LOG_METADATA_TOPIC, ottla_registry::TOPIC].contains(&topic)
-        });
+        settings.tiering.take_if(|_| is_internal_topic(topic) || topic == ottla_registry::TOPIC);
         settings
     }
 

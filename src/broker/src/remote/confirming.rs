@@ -1,0 +1,129 @@
+//! Looks for copies in the store: before a replica deletes their local segments, and before an upload.
+//!
+//! Invariant: only an answer of the store counts. While it is away, nothing is confirmed and nothing is missing.
+
+use super::manager::{RemoteLogManager, key_of};
+use crate::replica::{Replica, log_config};
+use ottla_base::ids::Uuid;
+use ottla_core::remote_log::{Confirmation, RemoteSegment, SegmentIds, TieredLog};
+use ottla_store::{Error, Presence, Result};
+use std::sync::Arc;
+
+/// The number of segments that are looked for to recognise the store.
+const WITNESSES_MAX: usize = 8;
+
+impl RemoteLogManager {
+    /// Looks for the copies of the local segments that retention would delete now, and lets it delete those that are
+    /// there. The first offset without a copy is left in `Tasks::missing`. `uploaded` was seen a moment ago.
+    pub(super) async fn confirm(&self, replica: &Arc<Replica>, uploaded: Option<Uuid>) -> Result<()> {
+        let tasks = self.tasks_of(replica);
+        let _alone = match uploaded {
+            Some(id) => {
+                let alone = tasks.confirming.lock().await;
+                tasks.seen.lock().insert(id);
+                *tasks.missing.lock() = None;
+                alone
+            }
+            None => {
+                let Ok(alone) = tasks.confirming.try_lock() else { return Ok(()) };
+                alone
+            }
+        };
+        let log = Arc::clone(&replica.view().log);
+        let remote = self.metadata.segments(key_of(replica));
+        let tiered = TieredLog { log: &log, remote: &remote };
+        let mut offset = log.local_start_offset;
+        let due_end = match log_config(&replica.settings()).copying().filter(|_| tiered.copied_end() > offset) {
+            Some(tiering) => {
+                let log = Arc::clone(&log);
+                let wall_ms = self.clock.now().wall_ms;
+                tokio::task::spawn_blocking(move || log.local_retention_end(&tiering, wall_ms)).await?
+            }
+            None => offset,
+        };
+        tiered.forget_undue(&mut tasks.seen.lock(), due_end);
+        let mut missing = SegmentIds::new();
+        let found = loop {
+            let next = tiered.next_confirmation(offset..due_end, &tasks.seen.lock(), &missing);
+            let segment = match next {
+                Confirmation::Done => break Ok(None),
+                Confirmation::Missing(offset) => break Ok(Some(offset)),
+                Confirmation::LookFor(at, segment) => {
+                    offset = at;
+                    segment
+                }
+            };
+            match self.presence(&segment).await {
+                Ok(Presence::Whole) => tasks.seen.lock().insert(segment.key.id),
+                Ok(_) => missing.insert(segment.key.id),
+                Err(error) => break Err(error),
+            };
+        };
+        // A round reports what fails here.
+        let _ = self.align(replica);
+        let found = found?;
+        *tasks.missing.lock() = found;
+        if let Some(offset) = found {
+            self.warn(
+                "missing",
+                format_args!(
+                    "The remote storage {} does not show the copy of {}-{} at offset {offset}. The local segment stays \
+                     until it has been uploaded again",
+                    self.store, replica.topic, replica.index
+                ),
+            );
+        }
+        Ok(())
+    }
+
+    async fn presence(&self, segment: &RemoteSegment) -> Result<Presence> {
+        let limits = self.limits.load_full();
+        let _turn = limits.expirers.acquire().await?;
+        self.store.presence(segment).await
+    }
+
+    /// Refuses an upload to a store that may be the wrong one, where it would be out of sight later. That is suspected
+    /// if the store shows none of this broker's segments, and either is an empty directory or should have records of
+    /// this partition that are not on disk. Other partitions go on: after a restore, segments are missing for good.
+    pub(super) async fn check_store(&self, replica: &Replica) -> Result<()> {
+        // What is known of replicas elsewhere may be old.
+        let keys = Vec::from_iter([key_of(replica)].into_iter().chain(self.tasks.lock().keys().copied()));
+        let of_partition = |key| {
+            let segments = self.metadata.segments(key);
+            [segments.last_finished().cloned(), segments.finished_from(0).next().cloned()]
+        };
+        let mut witnesses = Vec::<Arc<RemoteSegment>>::new();
+        for segment in keys.into_iter().flat_map(of_partition).flatten() {
+            if witnesses.iter().all(|it| it.key.id != segment.key.id) {
+                witnesses.push(segment);
+            }
+            if witnesses.len() == WITNESSES_MAX {
+                break;
+            }
+        }
+        let mut is_forbidden = false;
+        for segment in &witnesses {
+            match self.store.presence(segment).await? {
+                Presence::Whole | Presence::Incomplete => return Ok(()),
+                presence => is_forbidden |= presence == Presence::Forbidden,
+            }
+        }
+        let log = Arc::clone(&replica.view().log);
+        let start = log.log_start_offset;
+        let is_needed = log.is_remote(start) && self.with_tiered(replica, &log, |it| it.part_at(start).is_some());
+        if !witnesses.is_empty() && self.store.is_empty_directory().await? {
+            let why = "it lacks segments that were uploaded, and is empty: its volume may not be mounted. If they are \
+                       lost for good, create any file in it";
+            return Err(Error(why.to_owned()));
+        }
+        if !is_needed {
+            return Ok(());
+        }
+        let what = if is_forbidden { "answers 403 for" } else { "lacks" };
+        Err(Error(format!(
+            "it {what} segments that were uploaded. Check its URL and permissions. If they are lost for good, give up \
+             the offsets below {} with kafka-delete-records",
+            log.local_start_offset
+        )))
+    }
+}

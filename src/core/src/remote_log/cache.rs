@@ -1,0 +1,434 @@
+//! The windows that a broker keeps for its readers: what is loaded, what is read ahead, and what gives way.
+//!
+//! A reader asks for an offset. If no window has it, one is loaded *on demand*. While a window is read, the next one is
+//! loaded. If the reader still has to wait, later spans are *prefetched*, several at once; their queue moves from each
+//! window's slot to the next. `T` is the caller's handle of such a download, and dropping it cancels the download.
+//!
+//! Invariants
+//! - The slots hold [`CACHE_BYTES_MAX`] at most, counting whole chunks and running loads. Only a batch that is larger
+//!   than its span, or a chunk above a quarter of the limit, goes beyond that.
+//! - Reading ahead fills half of the cache at most, and displaces only idle windows.
+//! - A window that is being read does not give way. If more partitions are read than fit, they take turns in the order
+//!   of their asking, so that each chunk is loaded once.
+
+use super::{Continuation, Part, SPAN_BYTES, Span, Window};
+use crate::log::EpochCache;
+use ottla_base::ids::Uuid;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+pub const CACHE_BYTES_MAX: usize = 128 << 20;
+const AHEAD_BYTES_MAX: usize = CACHE_BYTES_MAX / 2;
+/// The least that a window, a download or a failure counts. It bounds their number.
+const SLOT_BYTES_MIN: usize = 256 << 10;
+/// The most spans that are prefetched for one reader, and how many are added each time that it has to wait.
+const DEPTH_MAX: usize = 8;
+const DEPTH_STEP: usize = 3;
+/// Limits on the places that wait for room: their number, and the bytes of their continuations.
+const WAITING_MAX: usize = 256;
+const WAITING_BYTES_MAX: usize = CACHE_BYTES_MAX / 4;
+
+/// The pause before a failed load is repeated.
+pub const FAILURE_PAUSE_MS: u64 = 500;
+/// How long nobody must have asked for a window before it gives way, if its last batch has been served.
+const DRAINED_MS: u64 = 500;
+/// The same for other windows.
+const IDLE_MS: u64 = 3_000;
+/// An idle slot goes after this time even if there is room. A window whose reader has not returned gives way then.
+const EXPIRY_MS: u64 = 10_000;
+/// The expiry of a window whose reader has not returned. A reader that also has local records may take long.
+const AWAITED_EXPIRY_MS: u64 = 3_600_000;
+/// A waiting reader loses its turn if it does not ask for this long.
+const TURN_MS: u64 = 1_000;
+
+/// A partition, and whether its windows have their aborted transactions. Other readers need not wait for those.
+pub type Readers = ((Uuid, i32), bool);
+/// A window's readers and first offset.
+pub type Place = (Readers, i64);
+
+#[derive(Debug)]
+pub struct WindowCache<T> {
+    slots: BTreeMap<Place, Slot<T>>,
+}
+
+/// A window that the caller has to load. It reports to [`WindowCache::finish`].
+#[derive(Debug)]
+pub struct Load<T> {
+    pub place: Place,
+    pub size: usize,
+    pub after: Option<Continuation>,
+    /// The download of its bytes, if that has begun.
+    pub prefetch: Option<(Span, T)>,
+}
+
+/// How a load has ended.
+#[derive(Debug)]
+pub enum Loaded {
+    Window(Window),
+    /// The load needs so many bytes, which [`WindowCache::grow`] has refused.
+    NoRoom(usize, Option<Continuation>),
+    Nothing,
+}
+
+#[derive(Debug)]
+struct Slot<T> {
+    content: Content,
+    /// The memory of `content`.
+    bytes: usize,
+    claim: Claim,
+    /// When the slot got its content, or was last asked for.
+    used_ms: u64,
+    ahead: Ahead<T>,
+}
+
+#[derive(Debug)]
+enum Content {
+    Waiting(Waiting),
+    Loading,
+    Failed,
+    Ready(Arc<Window>),
+}
+
+/// What is remembered of a place until there is room for its window.
+#[derive(Debug, Default)]
+struct Waiting {
+    after: Option<Continuation>,
+    /// The room that its load needs, as far as that is known.
+    needed_bytes: usize,
+    /// When a reader began to wait.
+    since_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Claim {
+    Read,
+    /// Nobody has asked for it yet.
+    Ahead,
+    /// A reader has asked for it, and has not got it yet.
+    Awaited,
+}
+
+/// The spans that are prefetched behind a slot's window.
+#[derive(Debug)]
+struct Ahead<T> {
+    queue: VecDeque<(Span, T)>,
+    /// The span that was requested last.
+    last: Option<Span>,
+    /// The length that the queue should have.
+    depth: usize,
+}
+
+impl<T> Default for Ahead<T> {
+    fn default() -> Self {
+        Ahead { queue: VecDeque::new(), last: None, depth: 0 }
+    }
+}
+
+impl<T> Default for WindowCache<T> {
+    fn default() -> Self {
+        WindowCache { slots: BTreeMap::new() }
+    }
+}
+
+impl<T> WindowCache<T> {
+    /// Returns the window that has `offset` of the log with these epochs.
+    pub fn read(&mut self, (readers, offset): Place, epochs: &EpochCache, now_ms: u64) -> Option<Arc<Window>> {
+        let (slot, window) = self.slots.range_mut((readers, 0)..=(readers, offset)).rev().find_map(|(_, slot)| {
+            let Content::Ready(window) = &slot.content else { return None };
+            // After an unclean election these offsets may have other records.
+            let is_of_log = epochs.epoch_for_offset(window.offsets.end - 1) == window.leader_epoch;
+            let window = (is_of_log && offset < window.offsets.end).then(|| Arc::clone(window))?;
+            Some((slot, window))
+        })?;
+        slot.used_ms = now_ms;
+        if std::mem::replace(&mut slot.claim, Claim::Read) != Claim::Read {
+            self.pass((readers, window.offsets.start), now_ms);
+        }
+        Some(window)
+    }
+
+    /// Notes that a reader needs about `size` bytes at `place`, which [`WindowCache::read`] has not found.
+    /// `may_load` is asked only if a load could begin.
+    pub fn demand(
+        &mut self,
+        place: Place,
+        size: usize,
+        may_load: impl FnOnce(&Self) -> bool,
+        now_ms: u64,
+    ) -> Option<Load<T>> {
+        if let Some(slot) = self.slots.get_mut(&place) {
+            match slot.content {
+                Content::Loading => {
+                    if std::mem::replace(&mut slot.claim, Claim::Awaited) == Claim::Ahead {
+                        slot.ahead.depth = DEPTH_MAX.min(slot.ahead.depth + DEPTH_STEP);
+                    }
+                    return None;
+                }
+                Content::Failed if slot.idle_ms(now_ms) < FAILURE_PAUSE_MS => return None,
+                // A window that was not found here is of the history before an unclean election.
+                Content::Failed | Content::Ready(_) => drop(self.slots.remove(&place)),
+                Content::Waiting(_) => {}
+            }
+        }
+        if !may_load(self) {
+            return None;
+        }
+        self.pass(place, now_ms);
+        let mut waiting = match self.slots.remove(&place) {
+            Some(Slot { content: Content::Waiting(waiting), .. }) => waiting,
+            _ => Waiting::default(),
+        };
+        self.expire(now_ms);
+        let since_ms = *waiting.since_ms.get_or_insert(now_ms);
+        waiting.needed_bytes = booking(waiting.needed_bytes.max(estimate(size, waiting.after.as_ref())));
+        let bytes = waiting.needed_bytes;
+        if !self.make_room(bytes + self.reserved_bytes((since_ms, place), now_ms), Claim::Awaited, now_ms) {
+            self.wait(place, waiting, now_ms);
+            return None;
+        }
+        self.slots.insert(place, Slot::new(Content::Loading, bytes, Claim::Awaited, now_ms));
+        Some(Load { place, size, after: waiting.after, prefetch: None })
+    }
+
+    /// Returns the load of the window behind one that is being read, if that is due. `part_at` finds the part of a
+    /// remote offset.
+    pub fn advance(
+        &mut self,
+        readers: Readers,
+        window: &Window,
+        part_at: impl Fn(i64) -> Option<Part>,
+        may_load: impl FnOnce(&Self) -> bool,
+        now_ms: u64,
+    ) -> Option<Load<T>> {
+        let place = (readers, window.offsets.end);
+        if let Some(slot) = self.slots.get_mut(&place) {
+            match slot.content {
+                Content::Loading | Content::Ready(_) => {
+                    slot.used_ms = now_ms;
+                    return None;
+                }
+                Content::Failed if slot.idle_ms(now_ms) < FAILURE_PAUSE_MS => return None,
+                Content::Failed | Content::Waiting(_) => {}
+            }
+        }
+        if !may_load(self) {
+            return None;
+        }
+        let span = Span::after(&window.next, &part_at(place.1)?);
+        let mut ahead = std::mem::take(&mut self.slots.get_mut(&(readers, window.offsets.start))?.ahead);
+        let first = ahead.queue.pop_front();
+        let is_astray = first.as_ref().is_some_and(|(own, _)| !span.as_ref().is_some_and(|span| span.is_same(own)));
+        let prefetch = first.filter(|_| !is_astray);
+        if is_astray {
+            // A batch was larger than its span, or a segment has other chunks than the one before.
+            ahead = Ahead::default();
+        }
+        let own_bytes = match &prefetch {
+            Some((span, _)) => span.held_bytes(),
+            None => span.as_ref().map_or(SPAN_BYTES, Span::loading_bytes),
+        };
+        let bytes = booking(own_bytes + window.next.rest.len());
+        if prefetch.is_none() {
+            if !self.make_room(bytes, Claim::Ahead, now_ms) {
+                return None;
+            }
+            ahead.last = span;
+        }
+        self.slots.insert(place, Slot { ahead, ..Slot::new(Content::Loading, bytes, Claim::Ahead, now_ms) });
+        Some(Load { place, size: SPAN_BYTES, after: Some(window.next.clone()), prefetch })
+    }
+
+    /// Fills the queue behind the window at `place`. `start` begins a download, unless a quota forbids it.
+    pub fn prefetch(
+        &mut self,
+        place: Place,
+        part_at: impl Fn(i64) -> Option<Part>,
+        mut start: impl FnMut(&Span) -> Option<T>,
+        now_ms: u64,
+    ) {
+        while let Some(ahead) = self.slots.get(&place).map(|slot| &slot.ahead)
+            && ahead.queue.len() < ahead.depth
+            && ahead.queue.len() < self.fair_depth(now_ms)
+            && let Some(span) = ahead.last.as_ref().and_then(|last| last.next(&part_at))
+            && self.make_room(span.held_bytes().max(SLOT_BYTES_MIN), Claim::Ahead, now_ms)
+            && let Some(slot) = self.slots.get_mut(&place)
+            && let Some(download) = start(&span)
+        {
+            slot.ahead.last = Some(span.clone());
+            slot.ahead.queue.push_back((span, download));
+        }
+    }
+
+    /// Raises the booking of a load that has learnt its size from the manifest. Returns false if there is no room.
+    pub fn grow(&mut self, place: Place, bytes: usize, now_ms: u64) -> bool {
+        let more = booking(bytes).saturating_sub(self.slots.get(&place).map_or(0, |slot| slot.bytes));
+        let fits = more == 0 || self.make_room(more, Claim::Awaited, now_ms);
+        if let Some(slot) = self.slots.get_mut(&place).filter(|_| fits) {
+            slot.bytes += more;
+        }
+        fits
+    }
+
+    pub fn finish(&mut self, place: Place, loaded: Loaded, now_ms: u64) {
+        let Some(slot) = self.slots.remove(&place) else { return };
+        let failed = Slot::new(Content::Failed, SLOT_BYTES_MIN / 4, slot.claim, now_ms);
+        let slot = match loaded {
+            Loaded::Window(window) => {
+                let bytes = window.held_bytes.max(SLOT_BYTES_MIN);
+                Slot { content: Content::Ready(Arc::new(window)), bytes, used_ms: now_ms, ..slot }
+            }
+            Loaded::NoRoom(needed_bytes, after) => {
+                if self.wait(place, Waiting { after, needed_bytes, since_ms: None }, now_ms) {
+                    return;
+                }
+                failed
+            }
+            Loaded::Nothing => failed,
+        };
+        self.slots.insert(place, slot);
+    }
+
+    pub fn expire(&mut self, now_ms: u64) {
+        self.slots.retain(|_, slot| {
+            let idle_ms = slot.idle_ms(now_ms);
+            match slot.content {
+                Content::Loading => true,
+                Content::Failed => idle_ms < FAILURE_PAUSE_MS,
+                Content::Ready(_) if slot.claim == Claim::Awaited && idle_ms >= EXPIRY_MS => {
+                    slot.ahead = Ahead::default();
+                    idle_ms < AWAITED_EXPIRY_MS
+                }
+                Content::Ready(_) | Content::Waiting(_) => idle_ms < EXPIRY_MS,
+            }
+        });
+    }
+
+    /// Returns the number of windows that are being loaded.
+    pub fn loading(&self) -> usize {
+        self.slots.values().filter(|slot| matches!(slot.content, Content::Loading)).count()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.slots.values().map(Slot::total_bytes).sum()
+    }
+
+    /// Drops the window that ends at `place`: its reader has probably moved on.
+    fn pass(&mut self, (readers, offset): Place, now_ms: u64) {
+        // An empty window stays, because its reader asks for the same offset again.
+        let is_passed = |slot: &Slot<T>| {
+            slot.claim == Claim::Read && slot.window().is_some_and(|it| it.offsets.end == offset && it.size() > 0)
+        };
+        let passed = self.slots.range((readers, 0)..(readers, offset)).filter(|(_, slot)| is_passed(slot));
+        for place in Vec::from_iter(passed.map(|(place, _)| *place)) {
+            self.evict(place, now_ms);
+        }
+    }
+
+    /// Removes a slot. Where a drained window has ended is kept, or its last chunk would be loaded again.
+    fn evict(&mut self, place: Place, now_ms: u64) {
+        let Some(slot) = self.slots.remove(&place) else { return };
+        if let Some(window) = slot.window().filter(|window| window.is_drained())
+            && !self.slots.contains_key(&(place.0, window.offsets.end))
+        {
+            let waiting = Waiting { after: Some(window.next.clone()), ..Waiting::default() };
+            self.wait((place.0, window.offsets.end), waiting, now_ms);
+        }
+    }
+
+    /// Remembers a place without a window. Returns false if too many are remembered.
+    fn wait(&mut self, place: Place, mut waiting: Waiting, now_ms: u64) -> bool {
+        let others = || self.slots.values().filter(|slot| matches!(slot.content, Content::Waiting(_)));
+        if others().count() >= WAITING_MAX {
+            return false;
+        }
+        let room = WAITING_BYTES_MAX.saturating_sub(others().map(|slot| slot.bytes).sum());
+        if let Some(after) = waiting.after.as_mut().filter(|after| after.rest.len() > room) {
+            after.rest = bytes::Bytes::new();
+        }
+        let bytes = waiting.after.as_ref().map_or(0, |after| after.rest.len());
+        self.slots.insert(place, Slot::new(Content::Waiting(waiting), bytes, Claim::Awaited, now_ms));
+        true
+    }
+
+    /// Returns the room that is kept for the reader who has waited longest, if its turn is before `own`.
+    fn reserved_bytes(&self, own: (u64, Place), now_ms: u64) -> usize {
+        let waiters = self.slots.iter().filter_map(|(place, slot)| match &slot.content {
+            Content::Waiting(it) if slot.idle_ms(now_ms) < TURN_MS => Some(((it.since_ms?, *place), it.needed_bytes)),
+            _ => None,
+        });
+        waiters.min().filter(|(turn, _)| *turn < own).map_or(0, |(_, bytes)| bytes)
+    }
+
+    /// Returns how many spans each reader may prefetch, beside the window that it reads and the next one.
+    fn fair_depth(&self, now_ms: u64) -> usize {
+        let is_active = |slot: &&Slot<T>| slot.claim == Claim::Read && slot.idle_ms(now_ms) < IDLE_MS;
+        (AHEAD_BYTES_MAX / SPAN_BYTES / self.slots.values().filter(is_active).count().max(1)).saturating_sub(2)
+    }
+
+    /// Returns whether `bytes` more fit for a load with this claim. Windows give way only if that is enough.
+    fn make_room(&mut self, bytes: usize, claim: Claim, now_ms: u64) -> bool {
+        let limit = if claim == Claim::Ahead { AHEAD_BYTES_MAX } else { CACHE_BYTES_MAX };
+        let excess = (self.bytes() + bytes).saturating_sub(limit);
+        if excess == 0 {
+            return true;
+        }
+        let spare = self.slots.iter().filter(|(_, slot)| slot.gives_way(claim, now_ms));
+        let mut spare = Vec::from_iter(spare.map(|(place, it)| (it.claim, it.used_ms, *place, it.total_bytes())));
+        if spare.iter().map(|(.., bytes)| bytes).sum::<usize>() < excess {
+            return false;
+        }
+        spare.sort_unstable();
+        for (_, _, place, _) in spare {
+            self.evict(place, now_ms);
+            if self.bytes() + bytes <= limit {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+impl<T> Slot<T> {
+    fn new(content: Content, bytes: usize, claim: Claim, now_ms: u64) -> Slot<T> {
+        Slot { content, bytes, claim, used_ms: now_ms, ahead: Ahead::default() }
+    }
+
+    fn window(&self) -> Option<&Window> {
+        if let Content::Ready(window) = &self.content { Some(window) } else { None }
+    }
+
+    fn idle_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.used_ms)
+    }
+
+    fn total_bytes(&self) -> usize {
+        self.bytes + self.ahead.queue.iter().map(|(span, _)| span.held_bytes().max(SLOT_BYTES_MIN)).sum::<usize>()
+    }
+
+    fn gives_way(&self, to: Claim, now_ms: u64) -> bool {
+        let Some(window) = self.window() else { return false };
+        let idle_ms_min = match self.claim {
+            Claim::Read if window.is_drained() => DRAINED_MS,
+            Claim::Ahead if to == Claim::Awaited => 0,
+            Claim::Read | Claim::Ahead => IDLE_MS,
+            Claim::Awaited => EXPIRY_MS,
+        };
+        self.idle_ms(now_ms) >= idle_ms_min
+    }
+}
+
+/// Returns what a load of `size` bytes probably takes, before its manifest is known.
+fn estimate(size: usize, after: Option<&Continuation>) -> usize {
+    match after {
+        Some(after) if after.chunk_bytes > 1 => {
+            2 * size.next_multiple_of(after.chunk_bytes as usize) + after.rest.len()
+        }
+        Some(after) => size + after.rest.len(),
+        None => size,
+    }
+}
+
+/// A booking is capped, so that even a chunk above the limit is loaded at some time.
+fn booking(bytes: usize) -> usize {
+    bytes.clamp(SLOT_BYTES_MIN, CACHE_BYTES_MAX / 2)
+}

@@ -1,0 +1,66 @@
+//! Looks whether the store has a segment, without reading its records.
+//!
+//! Invariant: a store that fails or does not answer gives an error, never a [`Presence`].
+
+use super::{Store, content};
+use crate::Result;
+use crate::http::ANSWER_BYTES_MAX;
+use crate::manifest::Manifest;
+use crate::names::{INDEXES, LOG, MANIFEST};
+use object_store::ObjectStoreExt;
+use ottla_core::remote_log::RemoteSegment;
+
+/// What the store shows of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// It has all three objects, with the sizes that the manifest names.
+    Whole,
+    /// It has some of them.
+    Incomplete,
+    Absent,
+    /// It answers 403. S3 also says that of missing objects, unless the caller has `s3:ListBucket`.
+    Forbidden,
+}
+
+impl Store {
+    pub async fn presence(&self, segment: &RemoteSegment) -> Result<Presence> {
+        let (manifest, log, indexes) = tokio::try_join!(
+            self.size_of(segment, MANIFEST),
+            self.size_of(segment, LOG),
+            self.size_of(segment, INDEXES)
+        )?;
+        let (log_bytes, index_bytes) = match (manifest, log, indexes) {
+            (Ok(manifest), Ok(log), Ok(indexes)) if manifest <= ANSWER_BYTES_MAX as u64 => (log, indexes),
+            (Err(presence), Err(_), Err(_)) => return Ok(presence),
+            _ => return Ok(Presence::Incomplete),
+        };
+        let found = self.in_time(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
+        let is_whole = Manifest::decode(&self.in_time(content(found)).await?, segment).is_ok_and(|manifest| {
+            let stored_bytes = manifest.compressed.as_ref().and_then(|bounds| bounds.last().copied());
+            log_bytes == stored_bytes.unwrap_or(segment.size) && manifest.indexes.iter().all(|it| it.end <= index_bytes)
+        });
+        Ok(if is_whole { Presence::Whole } else { Presence::Incomplete })
+    }
+
+    async fn size_of(&self, segment: &RemoteSegment, suffix: &str) -> Result<std::result::Result<u64, Presence>> {
+        let path = self.names.of(segment, suffix)?;
+        self.in_time(async {
+            match self.objects.head(&path).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(Err(Presence::Absent)),
+                Err(object_store::Error::PermissionDenied { .. }) => Ok(Err(Presence::Forbidden)),
+                found => found.map(|found| Ok(found.size)),
+            }
+        })
+        .await
+    }
+
+    /// Whether the store is a directory that is empty or missing, as one whose volume is not mounted.
+    pub async fn is_empty_directory(&self) -> Result<bool> {
+        if !self.is_directory {
+            return Ok(false);
+        }
+        let root = format!("/{}", self.names.root);
+        let has_entry = move || std::fs::read_dir(root).is_ok_and(|mut entries| entries.next().is_some());
+        Ok(!tokio::task::spawn_blocking(has_entry).await?)
+    }
+}
