@@ -229,5 +229,6 @@ def test_what_is_not_honoured_is_refused(stage: Stage) -> None:
         registry.refuses(400, "POST /subjects/copy/versions", FIRST | {name: value}, name)
     # Clients send what they know switched off, send their parameters on every route, and send answers back.
     same(len(registry.get("/schemas?aliases=false&ruleType=&normalize=true")), 4)
+    has(registry.get("/subjects/copy/versions/1?name=Order"), id=1)
     same(registry.register("copy", FIRST | {"schemaTagsToAdd": [], "propagateSchemaTags": False}), 1)
     same(registry.register("copy", registry.get("/subjects/copy/versions/1")), 1)

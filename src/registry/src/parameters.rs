@@ -87,8 +87,9 @@ impl Parameters {
             "subjectPrefix" => self.subject_prefix = Some(value),
             "verbose" => self.verbose = is_true,
             "withReferenced" => self.with_referenced = is_true,
-            // Scripts in browsers add this one to get past caches.
-            "_" => {}
+            // These mean nothing to any registry. Scripts in browsers add the first to get past caches, and kafkajs's
+            // client adds the second when it fetches a reference.
+            "_" | "name" => {}
             // Clients send the parameters that they know, switched off.
             _ if value.is_empty() || value.eq_ignore_ascii_case("false") => {}
             _ => return Err(refused("that parameter is not supported")),
