@@ -218,15 +218,6 @@ impl Machine {
     }
 }
 
-/// For a planted bug.
-fn remove_abort_indexes(disk: &SimStorage) {
-    let paths = |dir: PathBuf| disk.read_dir(&dir).into_iter().flatten().map(move |entry| dir.join(entry.name));
-    for path in paths(LOG_DIR.into()).flat_map(paths).filter(|path| path.extension().is_some_and(|it| it == "txnindex"))
-    {
-        let _ = disk.remove_file(&path);
-    }
-}
-
 impl World {
     /// The process of a machine that has one.
     pub fn process(&mut self, id: i32) -> Run<&mut Process> {
@@ -515,7 +506,7 @@ impl World {
     /// The process is gone, perhaps with the power.
     pub fn die(&mut self, id: i32) {
         let is_power_cut = self.rng.one_in(2) && self.may_lose_writes(id);
-        let (mut rng, bug) = (self.rng.fork(), self.bug);
+        let mut rng = self.rng.fork();
         let machine = self.machine(id);
         machine.process = None;
         machine.paused_until = 0;
@@ -523,9 +514,6 @@ impl World {
             // What was truncated may be back.
             machine.histories.clear();
             machine.disk.crash(&mut rng);
-            if bug == Some(Bug::AbortIndexUnsynced) {
-                remove_abort_indexes(&machine.disk);
-            }
         } else {
             machine.disk.kill();
         }

@@ -348,6 +348,7 @@ impl World {
         let fetcher = process.fetchers.entry(leader).or_default();
         let Some(mut asked) = fetcher.asked.get(&key).copied() else { return Ok(()) };
         let position = replica.partition.fetch_position();
+        let is_late = position != Some(asked);
         if bug == Some(Bug::LateAnswersTaken)
             && let Some(position) = position
         {
@@ -396,7 +397,16 @@ impl World {
                 Ok((Vec::new(), ()))
             })?;
         }
-        let follow = self.following(id, leader, key, |partition, now| partition.on_fetched(&asked, &fetched, now))?;
+        let follow = self.following(id, leader, key, |partition, now| {
+            let follow = partition.on_fetched(&asked, &fetched, now)?;
+            // A follower refuses batches that do not fit once, which would hide the planted bug.
+            match partition.fetch_position().filter(|it| it.is_confirming) {
+                Some(again) if is_late && bug == Some(Bug::LateAnswersTaken) => {
+                    partition.on_fetched(&again, &fetched, now)
+                }
+                _ => Ok(follow),
+            }
+        })?;
         let Some(follow) = follow else { return Ok(()) };
         self.follow(id, key, &asked, follow)?;
         if matches!(follow, Follow::Wait | Follow::Repair) {

@@ -43,6 +43,8 @@ pub struct Truth {
     let_go: BTreeSet<(i32, Key)>,
     /// The epoch in which each broker is registered.
     lives: BTreeMap<i32, i64>,
+    /// The last leader epoch and the end of each replica's log, when it last changed.
+    log_ends: BTreeMap<(i32, Key), (Option<i32>, i64)>,
     pub partitions: BTreeMap<Key, Committed>,
 }
 
@@ -432,7 +434,10 @@ impl World {
             let (Some(topic), Some(after)) = (image.topic_by_id(key.0), image.partition(key.0, key.1)) else {
                 continue;
             };
-            let logs = after.replicas.iter().filter_map(|id| Some((*id, self.last_of(*id, *key)?))).collect();
+            // A replica may be elected for the log that it has reported, just after its process has ended.
+            let reported = |id: i32| self.truth.log_ends.get(&(id, *key)).copied().filter(|_| id == after.leader);
+            let log_of = |id: &i32| Some((*id, self.last_of(*id, *key).or_else(|| reported(*id))?));
+            let logs = after.replicas.iter().filter_map(log_of).collect();
             let Some(known) = self.truth.partitions.get_mut(key) else {
                 let new = Committed::new(topic.name.to_string(), self.is_compacted(&topic.name), after.clone(), now);
                 self.truth.partitions.insert(*key, new);
@@ -528,6 +533,8 @@ impl World {
         let _unhindered = self.machine(id).unhindered();
         let history = self.history_of(id, key);
         let is_harmed = self.damage.is_harmed(id, key);
+        let log_end = self.last_of(id, key);
+        self.truth.log_ends.extend(log_end.map(|log_end| ((id, key), log_end)));
         let World { machines, truth, now, whole_since, load, .. } = self;
         let mut disks: Vec<_> =
             machines.iter().filter(|_| is_harmed).map(|it| (it.id != id, it.disk.clone())).collect();
