@@ -1,6 +1,7 @@
-//! Avro, Protobuf and JSON Schema, as a schema registry needs them: read, printed, compared, and used to decode a record.
+//! Avro, Protobuf and JSON Schema, as a schema registry needs them: read, printed, compared, and used for records.
 //!
 //! Pure: no file, socket or clock. Each language is a module with a type that implements [`Language`].
+//! Each also has `encode`, which makes a record of JSON text as Confluent's console producers do.
 //!
 //! Invariant: no text and no record causes a panic, a stack of more than 512 KiB, or more work than [`Work`] allows.
 
@@ -9,6 +10,9 @@ pub mod avro;
 pub mod json;
 
 pub mod protobuf;
+
+#[cfg(test)]
+mod encoding_tests;
 
 /// Of a schema's text. With its references it may have sixteen times as much.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;

@@ -1,15 +1,24 @@
-//! A record in Avro's binary encoding, as JSON for a person to read.
+//! A record in Avro's binary encoding, as JSON.
 //!
-//! It is not Avro's JSON encoding: a union is its value alone, and dates, times, decimals and UUIDs are strings. Other
-//! bytes are a string with one character for each, as in Avro. Every value adds to the text, so the limit of the text
+//! Bytes are a string with one character for each, as in Avro. Every value adds to the text, so the limit of the text
 //! also bounds the time for values that take no bytes.
 
 use super::json::{self, Json, shown};
+use super::logical::Logical;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid};
 
-pub fn record(types: &Types, root: Id, payload: &[u8]) -> Result<String, Invalid> {
-    let mut decoder = Decoder { types, rest: payload, field: None, out: String::new() };
+#[derive(Clone, Copy, PartialEq)]
+pub enum Style {
+    /// For a person: a union is its value alone, and dates, times, decimals and UUIDs are strings.
+    Readable,
+    /// Avro's JSON encoding as Java writes it, except that an outermost union is its value alone. As in Java, bytes
+    /// behind the record are passed over.
+    Java,
+}
+
+pub fn record(types: &Types, root: Id, payload: &[u8], style: Style) -> Result<String, Invalid> {
+    let mut decoder = Decoder { types, style, rest: payload, field: None, out: String::new() };
     let decoded = match types[root].kind {
         // Confluent's serializers write the bytes of this schema without their length.
         Kind::Primitive(Primitive::Bytes) => decoder.bytes(&types[root], payload.len()),
@@ -19,13 +28,27 @@ pub fn record(types: &Types, root: Id, payload: &[u8]) -> Result<String, Invalid
     let at = payload.len() - decoder.rest.len();
     match decoded.and_then(|()| decoder.check_size(0)) {
         Err(why) => Err(Invalid(format!("{why} (at byte {at}{field})"))),
+        Ok(()) if style == Style::Java => Ok(with_escaped_surrogates(&decoder.out)),
         Ok(()) if at < payload.len() => Err(Invalid(format!("the record ends after {at} of {} bytes", payload.len()))),
         Ok(()) => Ok(decoder.out),
     }
 }
 
+/// Jackson writes a character beyond the first 65536 as two escapes.
+fn with_escaped_surrogates(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match letter.encode_utf16(&mut [0; 2]) {
+            [high, low] => out += &format!("\\u{high:04X}\\u{low:04X}"),
+            _ => out.push(letter),
+        }
+    }
+    out
+}
+
 struct Decoder<'a> {
     types: &'a Types,
+    style: Style,
     rest: &'a [u8],
     /// The innermost one that is being read.
     field: Option<&'a str>,
@@ -38,9 +61,14 @@ impl<'a> Decoder<'a> {
             return Err(format!("values are nested more than {DEPTH_MAX} levels deep"));
         }
         self.check_size(0)?;
-        let mut this = &self.types[id];
+        let (mut this, mut is_wrapped) = (&self.types[id], false);
         if let Kind::Union(branches) = &this.kind {
             this = &self.types[branches[self.index(branches.len(), "branches of the union")?]];
+            is_wrapped = self.style == Style::Java && depth > 0 && this.full_name() != "null";
+        }
+        if is_wrapped {
+            self.out.push('{');
+            json::key(this.full_name(), &mut self.out);
         }
         match &this.kind {
             Kind::Primitive(primitive) => self.primitive(this, *primitive)?,
@@ -63,7 +91,14 @@ impl<'a> Decoder<'a> {
             }
             Kind::Union(_) | Kind::Pending(_) => return Err(format!("a {} has no value here", this.kind.word())),
         }
+        if is_wrapped {
+            self.out.push('}');
+        }
         Ok(())
+    }
+
+    fn logical(&self, this: &Type) -> Option<Logical> {
+        this.logical.filter(|_| self.style == Style::Readable)
     }
 
     fn blocks(&mut self, kind: &Kind, inner: Id, depth: usize) -> Result<(), String> {
@@ -104,10 +139,13 @@ impl<'a> Decoder<'a> {
                 if primitive == Primitive::Int && i32::try_from(value).is_err() {
                     return Err(format!("an int is {value}, which takes more than 32 bits"));
                 }
-                match this.logical.and_then(|logical| logical.number_text(value)) {
+                match self.logical(this).and_then(|logical| logical.number_text(value)) {
                     Some(text) => json::quote(&text, &mut self.out),
                     None => self.out.push_str(&value.to_string()),
                 }
+            }
+            Primitive::Float if self.style == Style::Java => {
+                Json::double(f32::from_le_bytes(self.array()?).into()).write(&mut self.out);
             }
             Primitive::Float => Json::float(f32::from_le_bytes(self.array()?)).write(&mut self.out),
             Primitive::Double => Json::double(f64::from_le_bytes(self.array()?)).write(&mut self.out),
@@ -125,7 +163,7 @@ impl<'a> Decoder<'a> {
 
     fn bytes(&mut self, this: &Type, length: usize) -> Result<(), String> {
         let bytes = self.take(length)?;
-        let text = this.logical.and_then(|logical| logical.bytes_text(bytes));
+        let text = self.logical(this).and_then(|logical| logical.bytes_text(bytes));
         json::quote(&text.unwrap_or_else(|| bytes.iter().copied().map(char::from).collect()), &mut self.out);
         Ok(())
     }

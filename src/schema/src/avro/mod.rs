@@ -6,6 +6,7 @@
 
 mod compare;
 mod decode;
+mod encode;
 mod json;
 mod logical;
 mod parse;
@@ -16,6 +17,7 @@ mod types;
 
 use std::collections::HashSet;
 
+use self::decode::Style;
 use self::parse::Parser;
 use self::print::Form;
 use self::types::{Id, Types};
@@ -75,7 +77,25 @@ impl Language for Schema {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
-        decode::record(&self.types, self.root, payload)
+        decode::record(&self.types, self.root, payload, Style::Readable)
+    }
+}
+
+impl Schema {
+    /// The bytes behind the schema's id, from Avro's JSON encoding. `None` for a null: that record has no bytes at all.
+    pub fn encode(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
+        encode::record(&self.types, self.root, json)
+    }
+
+    /// A record in Avro's JSON encoding, as Confluent's console consumer prints it.
+    pub fn decode_as_java(&self, payload: &[u8]) -> Result<String, Invalid> {
+        decode::record(&self.types, self.root, payload, Style::Java)
+    }
+
+    /// The full name, if the schema is a record.
+    pub fn record_name(&self) -> Option<&str> {
+        let root = &self.types[self.root];
+        matches!(root.kind, types::Kind::Record { .. }).then(|| root.full_name())
     }
 }
 

@@ -158,6 +158,11 @@ impl<'a> Compiler<'a> {
         let mut node = Node { has_default: members.contains_key("default"), ..Node::default() };
         if !is_only_reference {
             node.limits = keywords.limits()?;
+            if keywords.draft <= Draft::Seven {
+                let is_known = |format: &&str| keywords.draft == Draft::Seven || !matches!(*format, "date" | "time");
+                node.format = keywords.string("format")?.filter(is_known).map(str::to_owned);
+                node.default = members.get("default").map(|default| default.print(Keys::AsWritten));
+            }
             self.read_combinations(at, keywords, &mut node)?;
             self.read_object(at, keywords, &mut node)?;
             self.read_array(at, keywords, &mut node)?;

@@ -5,7 +5,7 @@
 //! - A property that has a default may become required.
 //! - The reader's `oneOf` counts as an `anyOf`, although it refuses what two of its branches accept.
 //!
-//! Not done: `format` and `content…` are annotations here, and records are not validated.
+//! Not done: `format` and `content…` are annotations to a comparison.
 
 mod arrays;
 mod compare;
@@ -20,9 +20,12 @@ mod resolve;
 mod scalars;
 #[cfg(test)]
 mod tests;
-mod text;
+pub(crate) mod text;
 mod unevaluated;
 mod unions;
+mod validate;
+
+use std::sync::OnceLock;
 
 use self::compare::Policy;
 use self::node::Graph;
@@ -35,6 +38,8 @@ pub struct Schema {
     graph: Graph,
     /// The keyword, and the text of all documents, if what a dynamic reference means depends on the way to it.
     dynamic: Option<(&'static str, String)>,
+    /// Compiled when the first record is checked.
+    expressions: OnceLock<Result<validate::Expressions, Invalid>>,
 }
 
 impl Language for Schema {
@@ -65,7 +70,7 @@ impl Language for Schema {
             let others = others.iter().map(|(name, other)| format!("{name:?}{}", other.print(Keys::Sorted)));
             (keyword, document.print(Keys::Sorted) + &others.collect::<String>())
         });
-        Ok(Schema { document, graph, dynamic })
+        Ok(Schema { document, graph, dynamic, expressions: OnceLock::new() })
     }
 
     fn stored(&self, normalizes: bool) -> String {
@@ -87,6 +92,20 @@ impl Language for Schema {
 }
 
 impl Schema {
+    /// A record that fits the schema, as compact text and with the defaults of the properties that it lacks.
+    pub fn encode(&self, json: &str) -> Result<String, Invalid> {
+        if let Some((keyword, _)) = &self.dynamic {
+            return Err(Invalid(format!("records cannot be checked: a `{keyword}` has several possible targets")));
+        }
+        let expressions = self.expressions.get_or_init(|| validate::compile(&self.graph));
+        validate::record(&self.graph, expressions.as_ref().map_err(Invalid::clone)?, read_record(json)?)
+    }
+
+    pub fn title(&self) -> Option<&str> {
+        let Json::Object(members) = &self.document else { return None };
+        if let Json::String(title) = members.get("title")? { Some(title) } else { None }
+    }
+
     /// As [`Language::differences`], for the policy LENIENT: optional properties, and items of tuples, may be added
     /// and removed whatever is said of additional ones.
     pub fn lenient_differences(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
@@ -105,6 +124,15 @@ impl Schema {
             format!("a `{keyword}` has several possible targets, so the reader cannot be compared with the writer");
         Ok(vec![Difference { rule: compare::KEYWORD_CHANGED, path: "#".to_owned(), text }])
     }
+}
+
+/// A record as compact text, whatever its schema says.
+pub fn compact(json: &str) -> Result<String, Invalid> {
+    Ok(read_record(json)?.print(Keys::AsWritten))
+}
+
+fn read_record(json: &str) -> Result<Json, Invalid> {
+    text::read(json, &mut 0).map_err(|why| Invalid(format!("the record {why}")))
 }
 
 /// A user's text for a message, which stays short whatever the text is.

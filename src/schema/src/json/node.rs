@@ -29,6 +29,9 @@ pub(super) struct Graph {
 pub(super) struct Node {
     pub limits: Limits,
     pub has_default: bool,
+    /// As JSON text. This and `format` are kept only up to draft 7, and only `validate` reads them.
+    pub default: Option<String>,
+    pub format: Option<String>,
     /// What applies to the same value: `$ref`, `allOf`, and a node for each of `anyOf` and `oneOf`.
     pub parts: Vec<Id>,
     /// A node that has this has nothing else.

@@ -10,10 +10,10 @@ use crate::DEPTH_MAX;
 /// Of a schema with its references. It bounds their memory.
 const VALUES_MAX: usize = 1_000_000;
 
-pub(super) type Members = IndexMap<String, Json>;
+pub(crate) type Members = IndexMap<String, Json>;
 
 #[derive(Debug)]
-pub(super) enum Json {
+pub(crate) enum Json {
     Null,
     Bool(bool),
     /// In the stored form.
@@ -24,7 +24,7 @@ pub(super) enum Json {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Keys {
+pub(crate) enum Keys {
     AsWritten,
     Sorted,
     /// Sorted, and with one spelling for each number: equal values have equal texts.
@@ -32,7 +32,7 @@ pub(super) enum Keys {
 }
 
 /// `values` counts what was read. An error continues a sentence whose subject is the text.
-pub(super) fn read(text: &str, values: &mut usize) -> Result<Json, String> {
+pub(crate) fn read(text: &str, values: &mut usize) -> Result<Json, String> {
     Reader { text, at: 0, kept: Some(values) }.whole()
 }
 

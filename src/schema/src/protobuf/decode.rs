@@ -2,21 +2,32 @@
 //! well-known types in their short forms. One of those that has no short form, such as a time in the year 10000 or an
 //! `Any` of an unknown type, is shown as the message that it is. Fields that the schema lacks are left out.
 
-use std::collections::BTreeMap;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Datelike, Timelike};
+use indexmap::IndexMap;
+use ottla_base::java::double_text;
 
+use super::encode::default_of;
 use super::options::float;
 use super::pool::{Field, Label, Message, Pool, Type, camel_case};
 use super::values::{self, Scalar, Values};
 use super::wire::{self, Raw};
 use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
 
-pub fn record(pool: &Pool, mut payload: &[u8]) -> Result<String, Invalid> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Style {
+    /// Only what is set, and maps by their keys.
+    Brief,
+    /// As Confluent's console consumer prints it: with the defaults of fields, and with Java's numbers and escapes.
+    Java,
+    /// The same, with the names that the fields have in the schema.
+    JavaWithFieldNames,
+}
+
+pub fn record(pool: &Pool, mut payload: &[u8], style: Style) -> Result<String, Invalid> {
     let message = indexed(pool, &mut payload)?;
-    let mut decoder = Decoder { pool, out: String::new(), work: Work::default(), depth: 0 };
+    let mut decoder = Decoder { pool, style, out: String::new(), work: Work::default(), depth: 0 };
     decoder.message(message, &[Raw::Bytes(payload)])?;
     decoder.check_size(0)?;
     Ok(decoder.out)
@@ -41,6 +52,7 @@ type Decoded = Result<(), Invalid>;
 
 struct Decoder<'a> {
     pool: &'a Pool,
+    style: Style,
     out: String,
     work: Work,
     depth: usize,
@@ -48,7 +60,7 @@ struct Decoder<'a> {
 
 /// The well-known types that are not shown as an object of their fields.
 #[derive(Clone, Copy, PartialEq)]
-enum Short {
+pub enum Short {
     /// `Struct`, `ListValue` and the wrappers are their only field.
     OnlyField,
     Value,
@@ -58,7 +70,7 @@ enum Short {
     Any,
 }
 
-fn short(message: &Message) -> Option<Short> {
+pub fn short(message: &Message) -> Option<Short> {
     Some(match message.name.strip_prefix("google.protobuf.")? {
         "Struct" | "ListValue" | "DoubleValue" | "FloatValue" | "Int64Value" | "UInt64Value" | "Int32Value"
         | "UInt32Value" | "BoolValue" | "StringValue" | "BytesValue" => Short::OnlyField,
@@ -109,6 +121,9 @@ impl Decoder<'_> {
 
     /// The rest of an object that is open.
     fn members(&mut self, message: &Message, values: &Values<'_>) -> Decoded {
+        if self.style != Style::Brief {
+            return self.all_members(message, values);
+        }
         for (number, raws) in values {
             let field = &message.fields[number];
             if field.has_presence
@@ -117,6 +132,29 @@ impl Decoder<'_> {
             {
                 self.key(&field.json_name)?;
                 self.field(field, raws)?;
+            }
+        }
+        self.out.push('}');
+        Ok(())
+    }
+
+    fn all_members(&mut self, message: &Message, values: &Values<'_>) -> Decoded {
+        let too_much = |_| Invalid(format!("there are more than {} values", Work::STEPS_MAX));
+        self.work.spend(message.fields.len() / 16).map_err(too_much)?;
+        for (number, field) in &message.fields {
+            let has_default = !field.is_proto3 && !field.is_message() && field.oneof.is_none();
+            let is_extension = field.name.starts_with('[');
+            if !values.contains_key(number) && (is_extension || (field.has_presence && !has_default)) {
+                continue;
+            }
+            self.key(if self.style == Style::JavaWithFieldNames { &field.name } else { &field.json_name })?;
+            match values.get(number) {
+                Some(raws) => self.field(field, raws)?,
+                None if field.has_presence => {
+                    let default = default_of(self.pool, field);
+                    self.field(field, wire::field(&mut &default[..]).ok().map(|(_, raw)| raw).as_slice())?;
+                }
+                None => self.field(field, &[])?,
             }
         }
         self.out.push('}');
@@ -149,7 +187,7 @@ impl Decoder<'_> {
     }
 
     fn map(&mut self, entry: &Message, key: &Field, value: &Field, raws: &[Raw<'_>]) -> Decoded {
-        let mut entries = BTreeMap::new();
+        let mut entries = IndexMap::new();
         for raw in raws.chunks(1) {
             let mut values = self.read(entry, raw)?;
             let name = match values::scalar(key.kind, values.get(&1).and_then(|raws| raws.last())) {
@@ -159,6 +197,9 @@ impl Decoder<'_> {
             };
             entries.insert(name, values.remove(&2).unwrap_or_default());
             self.check_size(entries.len() * "\"\":0,".len())?;
+        }
+        if self.style == Style::Brief {
+            entries.sort_keys();
         }
         self.out.push('{');
         for (name, raws) in entries {
@@ -183,7 +224,7 @@ impl Decoder<'_> {
             (Scalar::Bytes(bytes), Type::String) => return self.string(utf8(field, bytes)?),
             (Scalar::Bytes(bytes), _) => {
                 self.check_size(bytes.len())?;
-                return self.string(&STANDARD.encode(bytes));
+                format!("\"{}\"", STANDARD.encode(bytes))
             }
             (Scalar::Integer(number), Type::Enum) => match &self.pool.enums[field.target] {
                 null if null.name == "google.protobuf.NullValue" => "null".into(),
@@ -195,6 +236,11 @@ impl Decoder<'_> {
             }
             (Scalar::Integer(number), _) => number.to_string(),
             (Scalar::Bool(truth), _) => truth.to_string(),
+            // A float goes by way of its shortest digits: widening it would add more.
+            (Scalar::Float(number), _) if self.style != Style::Brief && number.is_finite() => {
+                double_text(number.to_string().parse().unwrap_or(number.into()))
+            }
+            (Scalar::Double(number), _) if self.style != Style::Brief && number.is_finite() => double_text(number),
             (Scalar::Float(number), _) => float(&number),
             (Scalar::Double(number), _) => float(&number),
         };
@@ -209,7 +255,15 @@ impl Decoder<'_> {
 
     fn string(&mut self, text: &str) -> Decoded {
         self.check_size(text.len())?;
-        self.out += &serde_json::to_string(text).unwrap_or_default();
+        for letter in serde_json::to_string(text).unwrap_or_default().chars() {
+            match letter {
+                // Gson makes its text safe for HTML.
+                '<' | '>' | '&' | '=' | '\'' | '\u{2028}' | '\u{2029}' if self.style != Style::Brief => {
+                    self.out += &format!("\\u{:04x}", u32::from(letter));
+                }
+                _ => self.out.push(letter),
+            }
+        }
         Ok(())
     }
 

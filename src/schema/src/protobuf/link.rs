@@ -174,6 +174,7 @@ impl Linker<'_> {
         let json_name = field.json_name.take().unwrap_or_else(|| camel_case(field.name()));
         field.json_name = Some(json_name.clone());
         let is_message = matches!(field.r#type(), Type::Message | Type::Group);
+        let is_number = !is_message && !matches!(field.r#type(), Type::String | Type::Bytes);
         let linked = Field {
             name: field.name().into(),
             json_name,
@@ -183,6 +184,9 @@ impl Linker<'_> {
             oneof: field.oneof_index.filter(|_| !field.proto3_optional()).map(|index| index as usize),
             has_presence: field.label() != Label::Repeated
                 && (!self.is_proto3 || is_message || field.oneof_index.is_some()),
+            is_proto3: self.is_proto3,
+            is_packed: is_number && options::is_packed(field).unwrap_or(self.is_proto3),
+            default: field.default_value.clone(),
         };
         let constants = (linked.kind == Type::Enum).then(|| &self.pool.enums[target]);
         rules::field(&place, field, constants, self.is_proto3)?;

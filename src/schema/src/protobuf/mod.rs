@@ -10,6 +10,7 @@ mod compare;
 mod constant;
 mod decode;
 mod descriptor;
+mod encode;
 mod imports;
 mod link;
 mod options;
@@ -27,6 +28,7 @@ mod wire;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 
+pub use self::decode::Style;
 use self::descriptor::Unresolved;
 use self::pool::Pool;
 use self::print::Layout;
@@ -91,7 +93,23 @@ impl Language for Schema {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
-        decode::record(&self.pool, payload)
+        decode::record(&self.pool, payload, Style::Brief)
+    }
+}
+
+impl Schema {
+    /// The bytes behind the schema's id, from Protobuf's JSON mapping. Without a name the message is the first one.
+    pub fn encode(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
+        encode::record(&self.pool, message, json)
+    }
+
+    pub fn decode_as(&self, payload: &[u8], style: Style) -> Result<String, Invalid> {
+        decode::record(&self.pool, payload, style)
+    }
+
+    /// The full name of the message that [`Schema::encode`] writes.
+    pub fn message_name(&self, message: Option<&str>) -> Result<&str, Invalid> {
+        encode::find(&self.pool, message).map(|(_, message)| message.name.as_str())
     }
 }
 

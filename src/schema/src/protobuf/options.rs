@@ -36,6 +36,13 @@ pub fn is_map_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|options| options.map_entry()) || is_set(written!(message), "map_entry")
 }
 
+/// `None` if the field does not say.
+pub fn is_packed(field: &prost_types::FieldDescriptorProto) -> Option<bool> {
+    let is_named = |option: &&UninterpretedOption| matches!(&option.name[..], [only] if !only.is_extension && only.name_part == "packed");
+    let as_written = written!(field).iter().find(is_named).map(|option| option.identifier_value() == "true");
+    as_written.or(field.options.as_ref().and_then(|options| options.packed))
+}
+
 /// The shortest text that gives this `f32` or `f64` again.
 pub fn float(number: &dyn Debug) -> String {
     let text = format!("{number:?}").to_ascii_lowercase();

@@ -68,6 +68,10 @@ pub struct Field {
     pub oneof: Option<usize>,
     /// Whether being set to the default differs from not being set.
     pub has_presence: bool,
+    pub is_proto3: bool,
+    pub is_packed: bool,
+    /// As a descriptor has it.
+    pub default: Option<String>,
 }
 
 #[derive(Debug, Default)]

@@ -99,7 +99,7 @@ pub fn put(out: &mut Vec<u8>, number: i32, raw: Raw<'_>) {
     }
 }
 
-fn put_value(out: &mut Vec<u8>, raw: Raw<'_>) {
+pub fn put_value(out: &mut Vec<u8>, raw: Raw<'_>) {
     match raw {
         Raw::Varint(number) => encode_varint(number, out),
         Raw::Fixed64(number) => out.extend(number.to_le_bytes()),

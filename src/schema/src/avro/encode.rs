@@ -1,0 +1,159 @@
+//! From Avro's JSON encoding to its binary encoding, as Java's `JsonDecoder` reads the one.
+//!
+//! So a union's value is wrapped in the name of its branch, logical types have the values of the types that carry them,
+//! a field's default is not used, and members that are no fields are passed over.
+
+use prost::encoding::encode_varint;
+
+use super::json::{Json, shown};
+use super::types::{Id, Kind, Primitive, Type, Types};
+use crate::{DEPTH_MAX, Invalid};
+
+/// From here on a double no longer tells one integer from the next.
+const EXACT_MAX: f64 = (1u64 << 53) as f64;
+
+/// `None` for a null, which serializers send as a record without a value.
+pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
+    let json = Json::read(text).map_err(|Invalid(why)| Invalid(why.replacen("the schema", "the record", 1)))?;
+    let mut encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
+    let encoded = match types[root].kind {
+        // Confluent's serializers write the bytes of this schema without their length.
+        Kind::Primitive(Primitive::Bytes) => bytes(&json).map(|bytes| encoder.out = bytes),
+        _ => encoder.value(root, &json, 0),
+    };
+    match encoded {
+        Ok(()) => Ok((literal(&json) != Some("null")).then_some(encoder.out)),
+        Err(why) if encoder.path.is_empty() => Err(Invalid(why)),
+        Err(why) => Err(Invalid(format!("in the field {}: {why}", shown(&encoder.path.join("."))))),
+    }
+}
+
+struct Encoder<'a> {
+    types: &'a Types,
+    /// The fields that are being written, from the outermost.
+    path: Vec<&'a str>,
+    out: Vec<u8>,
+}
+
+impl<'a> Encoder<'a> {
+    fn value(&mut self, id: Id, json: &Json, depth: usize) -> Result<(), String> {
+        if depth > DEPTH_MAX {
+            return Err(format!("values are nested more than {DEPTH_MAX} levels deep"));
+        }
+        let (this, json) = self.branch(&self.types[id], json)?;
+        match (&this.kind, json) {
+            (Kind::Record { fields, .. }, Json::Object(members)) => {
+                for (name, field) in fields {
+                    self.path.push(name);
+                    let member = members.get(name).ok_or("it is missing; even a field with a default must be given")?;
+                    self.value(field.type_id, member, depth + 1)?;
+                    self.path.pop();
+                }
+            }
+            (Kind::Array(inner), Json::Array(items)) => {
+                self.block(items.len());
+                items.iter().try_for_each(|item| self.value(*inner, item, depth + 1))?;
+                self.long(0);
+            }
+            (Kind::Map(inner), Json::Object(members)) => {
+                self.block(members.len());
+                for (key, member) in members.iter() {
+                    self.sized(key.as_bytes());
+                    self.value(*inner, member, depth + 1)?;
+                }
+                self.long(0);
+            }
+            _ => self.scalar(this, json)?,
+        }
+        Ok(())
+    }
+
+    /// Writes which branch a union's value has, and unwraps it. Other values stay as they are.
+    fn branch<'j>(&mut self, this: &'a Type, json: &'j Json) -> Result<(&'a Type, &'j Json), String> {
+        let Kind::Union(branches) = &this.kind else { return Ok((this, json)) };
+        let types = self.types;
+        let wrapped = match json {
+            Json::Object(members) if members.len() == 1 => members.first().map(|(name, inner)| (name.as_str(), inner)),
+            _ => (literal(json) == Some("null")).then_some(("null", json)),
+        };
+        let found = wrapped.and_then(|(name, inner)| {
+            Some((branches.iter().position(|&branch| types[branch].full_name() == name)?, inner))
+        });
+        let Some((index, inner)) = found else {
+            let forms = branches.iter().take(10).map(|&branch| match types[branch].full_name() {
+                "null" => "null".to_owned(),
+                name => format!("{{\"{name}\": ...}}"),
+            });
+            let forms = Vec::from_iter(forms).join(" or ");
+            return Err(format!("{} is no value of the union, which is written as {forms}", json.shown()));
+        };
+        self.long(index as i64);
+        Ok((&types[branches[index]], inner))
+    }
+
+    fn scalar(&mut self, this: &Type, json: &Json) -> Result<(), String> {
+        let unfit = || format!("{} is no value of the type {}", json.shown(), this.full_name());
+        match &this.kind {
+            Kind::Primitive(Primitive::Null) if literal(json) == Some("null") => {}
+            Kind::Primitive(Primitive::Boolean) => {
+                let truth: bool = literal(json).and_then(|text| text.parse().ok()).ok_or_else(unfit)?;
+                self.out.push(truth.into());
+            }
+            Kind::Primitive(Primitive::Int) => {
+                self.long(integer(json).filter(|number| i32::try_from(*number).is_ok()).ok_or_else(unfit)?);
+            }
+            Kind::Primitive(Primitive::Long) => self.long(integer(json).ok_or_else(unfit)?),
+            Kind::Primitive(Primitive::Float) => self.out.extend(real::<f32>(json).ok_or_else(unfit)?.to_le_bytes()),
+            Kind::Primitive(Primitive::Double) => self.out.extend(real::<f64>(json).ok_or_else(unfit)?.to_le_bytes()),
+            Kind::Primitive(Primitive::String) => self.sized(json.as_str().ok_or_else(unfit)?.as_bytes()),
+            Kind::Primitive(Primitive::Bytes) => self.sized(&bytes(json)?),
+            Kind::Fixed(size) => match bytes(json)? {
+                bytes if bytes.len() == *size => self.out.extend(bytes),
+                bytes => return Err(format!("{}: it has {} bytes instead of {size}", unfit(), bytes.len())),
+            },
+            Kind::Enum { symbols, .. } => {
+                self.long(json.as_str().and_then(|symbol| symbols.get_index_of(symbol)).ok_or_else(unfit)? as i64);
+            }
+            _ => return Err(unfit()),
+        }
+        Ok(())
+    }
+
+    /// An empty array or map has only the count that ends it.
+    fn block(&mut self, count: usize) {
+        if count > 0 {
+            self.long(count as i64);
+        }
+    }
+
+    fn sized(&mut self, bytes: &[u8]) {
+        self.long(bytes.len() as i64);
+        self.out.extend(bytes);
+    }
+
+    fn long(&mut self, value: i64) {
+        encode_varint(((value << 1) ^ (value >> 63)) as u64, &mut self.out);
+    }
+}
+
+fn literal(json: &Json) -> Option<&str> {
+    if let Json::Literal(text) = json { Some(text) } else { None }
+}
+
+fn integer(json: &Json) -> Option<i64> {
+    let text = literal(json)?;
+    let whole = || text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
+    text.parse().ok().or_else(|| whole().map(|number| number as i64))
+}
+
+/// Java prints a number that is not finite as a string, so that is read too.
+fn real<T: std::str::FromStr>(json: &Json) -> Option<T> {
+    let not_finite = || json.as_str().filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity"));
+    literal(json).or_else(not_finite)?.parse().ok()
+}
+
+fn bytes(json: &Json) -> Result<Vec<u8>, String> {
+    let bytes = json.as_str().and_then(|text| text.chars().map(|letter| u8::try_from(letter).ok()).collect());
+    let allowed = "which are a string with one character from \\u0000 to \\u00ff for each";
+    bytes.ok_or_else(|| format!("{} is no value of bytes, {allowed}", json.shown()))
+}

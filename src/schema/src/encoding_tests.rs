@@ -1,0 +1,76 @@
+//! JSON to records and back, for all three languages.
+
+use crate::{Invalid, Language, avro, json, protobuf};
+
+/// The bytes, where they are not the text, and what a console consumer prints.
+fn there_and_back(language: &str, schema: &str, text: &str) -> Result<String, Invalid> {
+    let (bytes, printed) = match language {
+        "AVRO" => {
+            let schema = avro::Schema::parse(schema, &[]).unwrap();
+            let bytes = schema.encode(text)?.unwrap();
+            (bytes.clone(), schema.decode_as_java(&bytes).unwrap())
+        }
+        "PROTOBUF" => {
+            let schema = protobuf::Schema::parse(schema, &[]).unwrap();
+            let bytes = schema.encode(None, text)?;
+            (bytes.clone(), schema.decode_as(&bytes, protobuf::Style::Java).unwrap())
+        }
+        _ => return json::Schema::parse(schema, &[]).unwrap().encode(text),
+    };
+    Ok(format!("{} {printed}", String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")))))
+}
+
+#[test]
+fn records_are_written_printed_and_refused_as_the_cases_say() {
+    let mut lines = include_str!("encoding.cases").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let (mut schema, mut count, mut wrong) = (("", ""), 0, Vec::new());
+    while let Some(line) = lines.next() {
+        let Some(text) = line.strip_prefix("< ") else {
+            schema = line.split_once(' ').unwrap();
+            continue;
+        };
+        count += 1;
+        match (there_and_back(schema.0, schema.1, text), lines.next().unwrap().split_at(2)) {
+            (Ok(result), ("> ", expected)) if result == expected => {}
+            (Err(Invalid(why)), ("! ", expected)) if why.contains(expected) => {}
+            (result, _) => wrong.push(format!("{text}: {result:?}")),
+        }
+    }
+    assert!(count > 90 && wrong.is_empty(), "of {count}:\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn avro_has_no_bytes_for_null_no_length_for_outermost_bytes_and_no_name_for_an_outermost_branch() {
+    let parsed = |text| avro::Schema::parse(text, &[]).unwrap();
+    let optional = parsed(r#"["null","int"]"#);
+    assert_eq!(optional.encode("null"), Ok(None));
+    assert_eq!(optional.encode(r#"{"int":1}"#), Ok(Some(vec![2, 2])));
+    assert_eq!(optional.decode_as_java(&[2, 2]).unwrap(), "1");
+    assert_eq!(parsed(r#""bytes""#).encode(r#""ab""#), Ok(Some(b"ab".to_vec())));
+}
+
+#[test]
+fn protobuf_record_begins_with_the_indexes_of_the_named_message() {
+    let text = r#"syntax = "proto3"; package p; message A {} message AB { message C {} message D { int32 n_o = 1; } }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    assert_eq!(schema.encode(Some("p.AB"), "{}").unwrap(), [2, 2]);
+    let nested = schema.encode(Some("AB.D"), r#"{"nO":1}"#).unwrap();
+    assert_eq!(nested, [4, 2, 2, 8, 1]);
+    assert_eq!(schema.decode_as(&nested, protobuf::Style::JavaWithFieldNames).unwrap(), r#"{"n_o":1}"#);
+    assert_eq!(schema.message_name(Some("p.D")), Err(Invalid("the schema has no message `p.D`".into())));
+}
+
+#[test]
+fn deepest_records_take_a_small_stack() {
+    let deep = |levels: usize| "[".repeat(levels) + &"]".repeat(levels);
+    let check = move || {
+        let value =
+            r#"syntax = "proto3"; import "google/protobuf/struct.proto"; message M { google.protobuf.Value v = 1; }"#;
+        let schema = protobuf::Schema::parse(value, &[]).unwrap();
+        assert!(schema.encode(None, &format!(r#"{{"v":{}}}"#, deep(99))).is_ok());
+        let schema = json::Schema::parse(r##"{"anyOf":[{"items":{"$ref":"#"}}]}"##, &[]).unwrap();
+        assert_eq!(schema.encode(&deep(70)), Ok(deep(70)));
+        assert!(schema.encode(&deep(100)).unwrap_err().0.contains("inside each other"));
+    };
+    std::thread::Builder::new().stack_size(512 << 10).spawn(check).unwrap().join().unwrap();
+}

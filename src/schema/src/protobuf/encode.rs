@@ -1,0 +1,292 @@
+//! From Protobuf's JSON mapping to a record, as Java's `JsonFormat.parser()` reads the one and its runtime writes the
+//! other: fields by ascending number, and without the zeros of fields that have no presence.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use chrono::{DateTime, Datelike};
+use prost::encoding::encode_varint;
+
+use super::decode::{Short, short};
+use super::pool::{Field, Label, Message, Pool, Type, joined, keyword};
+use super::tokens::unescaped;
+use super::values;
+use super::wire::{self, Raw};
+use crate::json::text::{self, Json, Keys, Members};
+use crate::{Invalid, Work};
+
+/// From here on a double no longer tells one integer from the next.
+const EXACT_MAX: f64 = (1u64 << 53) as f64;
+const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
+
+/// `name` may lack the package. Without a name it is the first message.
+pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, Invalid> {
+    let (indexes, message) = find(pool, name)?;
+    let json = text::read(text, &mut 0).map_err(|why| Invalid(format!("the record {why}")))?;
+    let mut out = Vec::new();
+    if indexes == [0] {
+        out.push(0);
+    } else {
+        [indexes.len()].iter().chain(&indexes).for_each(|&number| encode_varint(number as u64 * 2, &mut out));
+    }
+    out.extend(Encoder { pool, work: Work::default() }.message(message, &json).map_err(Invalid)?);
+    Ok(out)
+}
+
+/// A message of the schema's own file, and the positions that lead to it.
+pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a Message), Invalid> {
+    let Some(name) = name else {
+        let first = pool.file.messages.first().ok_or_else(|| Invalid("the schema has no message".into()))?;
+        return Ok((vec![0], &pool.messages[*first]));
+    };
+    let lacking = || Invalid(format!("the schema has no message `{name:.200}`"));
+    let wanted = pool.message(name).or_else(|| pool.message(&joined(&pool.file.package, name))).ok_or_else(lacking)?;
+    let leads_there = |&position: &usize| {
+        let rest = wanted.name.strip_prefix(&pool.messages[position].name);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    };
+    let (mut indexes, mut among) = (Vec::new(), &pool.file.messages);
+    loop {
+        let index = among.iter().position(leads_there).ok_or_else(lacking)?;
+        indexes.push(index);
+        let message = &pool.messages[among[index]];
+        if message.name == wanted.name {
+            return Ok((indexes, message));
+        }
+        among = &message.nested;
+    }
+}
+
+/// What a field of proto2 has while it is not set, encoded as field 1. Empty where that is its type's zero.
+pub fn default_of(pool: &Pool, field: &Field) -> Vec<u8> {
+    let default = match (&field.default, field.kind) {
+        (Some(default), Type::Bytes) => STANDARD.encode(unescaped(default).unwrap_or_default()),
+        (Some(default), _) => default.clone(),
+        (None, Type::Enum) => pool.enums[field.target].first.to_string(),
+        (None, _) => return Vec::new(),
+    };
+    let mut out = Vec::new();
+    scalar(pool, field, &Json::String(default), &mut |raw| wire::put(&mut out, 1, raw));
+    out
+}
+
+type Encoded = Result<Vec<u8>, String>;
+type Put<'a> = &'a mut dyn FnMut(Raw<'_>);
+
+struct Encoder<'a> {
+    pool: &'a Pool,
+    work: Work,
+}
+
+impl Encoder<'_> {
+    fn message(&mut self, message: &Message, json: &Json) -> Encoded {
+        let unfit = || unfit(json, &format!("`{}`", message.name));
+        let field = |number| message.fields.get(&number).ok_or_else(unfit);
+        match (short(message), json) {
+            (None, Json::Object(members)) => self.members(message, members, None),
+            (Some(Short::Any), Json::Object(members)) => self.any(members),
+            (Some(Short::OnlyField), _) => self.field(1, field(1)?, json),
+            (Some(Short::Value), _) => {
+                let number = match json {
+                    Json::Null => 1,
+                    Json::Number(_) => 2,
+                    Json::String(_) => 3,
+                    Json::Bool(_) => 4,
+                    Json::Object(_) => 5,
+                    Json::Array(_) => 6,
+                };
+                self.field(number, field(number)?, json)
+            }
+            (Some(kind), Json::String(text)) => of_short_text(kind, text).ok_or_else(unfit),
+            _ => Err(unfit()),
+        }
+    }
+
+    /// The member `passed_over` is no field.
+    fn members(&mut self, message: &Message, members: &Members, passed_over: Option<&str>) -> Encoded {
+        let steps = (1 + members.len()).saturating_mul(1 + message.fields.len() / 64);
+        self.work.spend(steps).map_err(|_| format!("encoding the record takes more than {} steps", Work::STEPS_MAX))?;
+        let (mut encoded, mut oneofs) = (BTreeMap::new(), BTreeSet::new());
+        for (name, json) in members.iter().filter(|(name, _)| Some(name.as_str()) != passed_over) {
+            let found = message.fields.iter().find(|(_, field)| field.json_name == *name || field.name == *name);
+            let (&number, field) = found.ok_or_else(|| format!("`{}` has no field `{name:.200}`", message.name))?;
+            if matches!(json, Json::Null) && (field.label == Label::Repeated || !self.has_null(field)) {
+                continue;
+            }
+            let bytes = self.field(number, field, json).map_err(|why| format!("in `{}`: {why}", field.name))?;
+            if encoded.insert(number, bytes).is_some() {
+                return Err(format!("the field `{}` is given twice", field.name));
+            }
+            if let Some(oneof) = field.oneof.filter(|&oneof| !oneofs.insert(oneof)) {
+                return Err(format!("two fields of the oneof `{}` are given", message.oneofs[oneof]));
+            }
+        }
+        let mut required = message.fields.iter().filter(|(_, field)| field.label == Label::Required);
+        match required.find(|(number, _)| !encoded.contains_key(*number)) {
+            Some((_, field)) => Err(format!("the required field `{}` is missing", field.name)),
+            None => Ok(encoded.into_values().flatten().collect()),
+        }
+    }
+
+    /// Whether JSON's null is a value of the field's type. Otherwise it stands for a field that is not set.
+    fn has_null(&self, field: &Field) -> bool {
+        match field.kind {
+            Type::Message => short(&self.pool.messages[field.target]) == Some(Short::Value),
+            Type::Enum => self.pool.enums[field.target].name == "google.protobuf.NullValue",
+            _ => false,
+        }
+    }
+
+    fn field(&mut self, number: i32, field: &Field, json: &Json) -> Encoded {
+        let mut out = Vec::new();
+        match (self.pool.map(field), json) {
+            (Some((key, value)), Json::Object(members)) => {
+                for (name, json) in members.iter() {
+                    let entry = [self.field(1, key, &Json::String(name.clone()))?, self.field(2, value, json)?];
+                    wire::put(&mut out, number, Raw::Bytes(&entry.concat()));
+                }
+            }
+            (Some(_), _) => return Err(unfit(json, "a map, which is an object")),
+            (None, _) if field.label != Label::Repeated => self.element(field, json, &mut |raw| {
+                if field.has_presence || !values::scalar(field.kind, Some(&raw)).is_zero() {
+                    wire::put(&mut out, number, raw);
+                }
+            })?,
+            (None, Json::Array(items)) if field.is_packed && !items.is_empty() => {
+                let mut packed = Vec::new();
+                for item in items {
+                    self.element(field, item, &mut |raw| wire::put_value(&mut packed, raw))?;
+                }
+                wire::put(&mut out, number, Raw::Bytes(&packed));
+            }
+            (None, Json::Array(items)) => {
+                for item in items {
+                    self.element(field, item, &mut |raw| wire::put(&mut out, number, raw))?;
+                }
+            }
+            (None, _) => return Err(unfit(json, "a repeated field, which is an array")),
+        }
+        Ok(out)
+    }
+
+    fn element(&mut self, field: &Field, json: &Json, put: Put<'_>) -> Result<(), String> {
+        let pool = self.pool;
+        match field.kind {
+            Type::Message => put(Raw::Bytes(&self.message(&pool.messages[field.target], json)?)),
+            Type::Group => put(Raw::Group(&self.message(&pool.messages[field.target], json)?)),
+            Type::Enum if matches!(json, Json::Null) && self.has_null(field) => put(Raw::Varint(0)),
+            Type::Enum => {
+                let name = &pool.enums[field.target].name;
+                scalar(pool, field, json, put).ok_or_else(|| unfit(json, &format!("`{name}`")))?;
+            }
+            kind => scalar(pool, field, json, put).ok_or_else(|| unfit(json, &keyword(kind)))?,
+        }
+        Ok(())
+    }
+
+    fn any(&mut self, members: &Members) -> Encoded {
+        let (pool, mut out) = (self.pool, Vec::new());
+        if members.is_empty() {
+            return Ok(out);
+        }
+        let Some(Json::String(url)) = members.get("@type") else { return Err("an `Any` needs a `@type`".into()) };
+        let name = url.rsplit('/').next().unwrap_or_default();
+        let inner = pool.message(name).ok_or_else(|| format!("the schema has no message `{name:.200}`"))?;
+        let value = match short(inner) {
+            Some(_) => self.message(inner, members.get("value").unwrap_or(&Json::Null))?,
+            None => self.members(inner, members, Some("@type"))?,
+        };
+        wire::put(&mut out, 1, Raw::Bytes(url.as_bytes()));
+        if !value.is_empty() {
+            wire::put(&mut out, 2, Raw::Bytes(&value));
+        }
+        Ok(out)
+    }
+}
+
+/// `None` if the value does not fit. As in Java, quotes around it make no difference.
+fn scalar(pool: &Pool, field: &Field, json: &Json, put: Put<'_>) -> Option<()> {
+    let text = match json {
+        Json::String(text) | Json::Number(text) => text.as_str(),
+        Json::Bool(true) => "true",
+        Json::Bool(false) => "false",
+        Json::Null | Json::Array(_) | Json::Object(_) => return None,
+    };
+    let zigzag = |number: i64| ((number << 1) ^ (number >> 63)) as u64;
+    let is_in_range = |is_infinite: bool| !is_infinite || !text.contains(|letter: char| letter.is_ascii_digit());
+    let bytes;
+    put(match field.kind {
+        Type::String => Raw::Bytes(text.as_bytes()),
+        Type::Bytes => {
+            bytes = STANDARD_NO_PAD.decode(text.trim_end_matches('=').replace('-', "+").replace('_', "/")).ok()?;
+            Raw::Bytes(&bytes)
+        }
+        Type::Bool => Raw::Varint(text.parse::<bool>().ok()?.into()),
+        Type::Float => Raw::Fixed32(text.parse::<f32>().ok().filter(|it| is_in_range(it.is_infinite()))?.to_bits()),
+        Type::Double => Raw::Fixed64(text.parse::<f64>().ok().filter(|it| is_in_range(it.is_infinite()))?.to_bits()),
+        Type::Int32 => Raw::Varint(i64::from(integer::<i32>(text)?) as u64),
+        Type::Int64 => Raw::Varint(integer::<i64>(text)? as u64),
+        Type::Uint32 => Raw::Varint(integer::<u32>(text)?.into()),
+        Type::Uint64 => Raw::Varint(integer(text)?),
+        Type::Sint32 => Raw::Varint(zigzag(integer::<i32>(text)?.into())),
+        Type::Sint64 => Raw::Varint(zigzag(integer(text)?)),
+        Type::Fixed32 => Raw::Fixed32(integer(text)?),
+        Type::Fixed64 => Raw::Fixed64(integer(text)?),
+        Type::Sfixed32 => Raw::Fixed32(integer::<i32>(text)? as u32),
+        Type::Sfixed64 => Raw::Fixed64(integer::<i64>(text)? as u64),
+        Type::Enum => {
+            let known = &pool.enums[field.target];
+            let by_number = || integer(text).filter(|number: &i32| known.is_proto3 || known.names.contains_key(number));
+            Raw::Varint(i64::from(known.numbers.get(text).copied().or_else(by_number)?) as u64)
+        }
+        Type::Message | Type::Group => return None,
+    });
+    Some(())
+}
+
+fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
+    let whole = || text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
+    T::try_from(text.parse().ok().or_else(|| whole().map(|number| number as i128))?).ok()
+}
+
+fn of_short_text(kind: Short, text: &str) -> Option<Vec<u8>> {
+    let mut out = Vec::new();
+    let (seconds, nanos) = match kind {
+        Short::Timestamp => {
+            let time = DateTime::parse_from_rfc3339(text).ok()?.to_utc();
+            let nanos = i64::from(time.timestamp_subsec_nanos());
+            ((1..=9999).contains(&time.year()) && nanos < 1_000_000_000).then_some((time.timestamp(), nanos))?
+        }
+        Short::Duration => duration(text)?,
+        Short::FieldMask => {
+            for path in text.split(',').filter(|path| !path.is_empty()) {
+                let spelled = |letter: char| letter.is_ascii_uppercase().then_some('_').into_iter().chain([letter]);
+                let path = String::from_iter(path.chars().flat_map(spelled)).to_ascii_lowercase();
+                wire::put(&mut out, 1, Raw::Bytes(path.as_bytes()));
+            }
+            return Some(out);
+        }
+        Short::OnlyField | Short::Value | Short::Any => return None,
+    };
+    for (number, value) in [(1, seconds), (2, nanos)].into_iter().filter(|(_, value)| *value != 0) {
+        wire::put(&mut out, number, Raw::Varint(value as u64));
+    }
+    Some(out)
+}
+
+/// Seconds and nanoseconds, from a text such as `-1.5s`.
+fn duration(text: &str) -> Option<(i64, i64)> {
+    let (sign, unsigned) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
+    let number = unsigned.strip_suffix('s')?;
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    if fraction.len() > 9 || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let seconds = whole.parse::<i64>().ok().filter(|seconds| *seconds <= DURATION_SECONDS_MAX)?;
+    Some((sign * seconds, sign * format!("{fraction:0<9}").parse::<i64>().ok()?))
+}
+
+fn unfit(json: &Json, wanted: &str) -> String {
+    format!("{:.200} is no value of {wanted}", json.print(Keys::AsWritten))
+}
