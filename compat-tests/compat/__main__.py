@@ -74,7 +74,7 @@ def main():
     controlled.add_argument("--only", default="", help="a regular expression that names of cases match; default: all")
     schemas = suites.add_parser("schema-registry", help="the schema registry by plain HTTP and with Confluent's client for Python")
     schemas.add_argument("--only", default="", help="a regular expression that names of cases, or `figures`, match; default: all")
-    serializers = suites.add_parser("schema-clients", help="five clients of the schema registry read what each of them wrote")
+    serializers = suites.add_parser("schema-clients", help="six clients of the schema registry read what each of them wrote")
     serializers.add_argument("--client", action="append", help="default: all",
                              choices=["confluent-python", "confluent-go", "confluent-node", "kafkajs", "franz-go"])
     shown = suites.add_parser("examples", help="the programs of docs/examples, run as their READMEs say ($OTTLA_TEST_SIZE=full: those with a JVM too)")

@@ -15,7 +15,8 @@ from . import tools
 PROMISED = [f"kafka-{name}" for name in (
     "broker-api-versions", "cluster", "configs", "console-consumer", "console-producer", "consumer-groups", "consumer-perf-test",
     "delete-records", "dump-log", "features", "get-offsets", "leader-election", "log-dirs", "metadata-quorum", "producer-perf-test",
-    "reassign-partitions", "storage", "topics", "transactions", "groups", "share-groups", "streams-groups", "console-share-consumer")]
+    "reassign-partitions", "storage", "topics", "transactions", "groups", "share-groups", "streams-groups", "console-share-consumer",
+    "e2e-latency", "streams-application-reset")]
 LOG_LINE = re.compile(r"^\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\] ([A-Z]+) (.*?) \(((?:org\.apache\.)?kafka\.[\w.$]+)\)$",
                       re.MULTILINE | re.DOTALL)
 # How long a run may take to print what it is stopped after.

@@ -32,6 +32,7 @@ import org.apache.kafka.common.utils.internals.Exit;
  * while it prints.
  */
 public final class ExtractOptions {
+    /** The name in Rust, the class, and what else the tool needs to print its help. */
     private static final String TOOLS = """
         ACLS org.apache.kafka.tools.AclCommand
         BROKER_API_VERSIONS org.apache.kafka.tools.BrokerApiVersionsCommand
@@ -45,6 +46,7 @@ public final class ExtractOptions {
         DELEGATION_TOKENS org.apache.kafka.tools.DelegationTokenCommand
         DELETE_RECORDS org.apache.kafka.tools.DeleteRecordsCommand
         DUMP_LOG org.apache.kafka.tools.DumpLogSegments
+        E2E_LATENCY org.apache.kafka.tools.EndToEndLatency --topic any
         FEATURES org.apache.kafka.tools.FeatureCommand
         GET_OFFSETS org.apache.kafka.tools.GetOffsetShell
         GROUPS org.apache.kafka.tools.GroupsCommand
@@ -56,6 +58,7 @@ public final class ExtractOptions {
         SERVER_START kafka.Kafka
         SHARE_GROUPS org.apache.kafka.tools.consumer.group.ShareGroupCommand
         STORAGE kafka.tools.StorageTool
+        STREAMS_APPLICATION_RESET org.apache.kafka.tools.StreamsResetter
         STREAMS_GROUPS org.apache.kafka.tools.streams.StreamsGroupCommand
         TOPICS org.apache.kafka.tools.TopicCommand
         TRANSACTIONS org.apache.kafka.tools.TransactionsCommand
@@ -87,7 +90,7 @@ public final class ExtractOptions {
         System.out.printf("pub const KAFKA_COMMIT: &str = %s;%n%n", quoted(AppInfoParser.getCommitId()));
         for (String line : TOOLS.split("\n")) {
             String[] tool = line.split(" ");
-            Help help = ask(tool[1]);
+            Help help = ask(tool[1], Stream.concat(Arrays.stream(tool).skip(2), Stream.of("--help")).toArray(String[]::new));
             String item = help.parser instanceof OptionParser parser
                 ? "Syntax = " + syntax(parser, help.toString()) : "Command = " + command((ArgumentParserImpl) help.parser);
             // That tool draws the number at random.
@@ -95,14 +98,14 @@ public final class ExtractOptions {
         }
     }
 
-    private static Help ask(String tool) throws ReflectiveOperationException {
+    private static Help ask(String tool, String[] args) throws ReflectiveOperationException {
         PrintStream out = System.out;
         PrintStream err = System.err;
         Help help = new Help();
         System.setOut(new PrintStream(help));
         System.setErr(System.out);
         try {
-            Class.forName(tool).getMethod("main", String[].class).invoke(null, (Object) new String[] {"--help"});
+            Class.forName(tool).getMethod("main", String[].class).invoke(null, (Object) args);
         } catch (InvocationTargetException exit) {
             if (help.parser == null) throw exit;
         } finally {

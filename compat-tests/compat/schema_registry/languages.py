@@ -1,4 +1,4 @@
-"""Five clients in three languages write an order with each type of schema, and each reads what all have written.
+"""Six clients in four languages write an order with each type of schema, and each reads what all have written.
 
 A program of compat-tests/schema-clients reads one JSON object: `client`, `bootstrap`, `registry`, `schemas` (a folder),
 `action` and `jobs`. It prints an object with a result for each job's topic, which is a text if the job failed.
@@ -16,10 +16,10 @@ from pathlib import Path
 from typing import Any
 
 from .. import cache, summary
-from . import CLIENTS, python
+from . import CLIENTS, console, python
 from .stage import PATIENCE_SECONDS, Body, Process, Registry, Stage, reference
 
-NAMES = ["confluent-python", "confluent-go", "confluent-node", "kafkajs", "franz-go"]
+NAMES = ["confluent-python", "confluent-go", "confluent-node", "kafkajs", "franz-go", "console"]
 # The suffix of each type's files, and the name by which an order refers to the customer.
 TYPES = {"AVRO": ("avsc", "shop.Customer"), "JSON": ("json", "customer.json"), "PROTOBUF": ("proto", "customer.proto")}
 FIRST, NESTED = "shop.Order", "shop.Shelf.Gift"
@@ -50,6 +50,8 @@ class Job:
             return "kafkajs's neither writes nor reads the path of a Protobuf message"
         if (self.writer, self.how, self.message) == ("confluent-python", "header", NESTED):
             return "with use.latest.version, Python's finds no nested Protobuf message"
+        if (self.writer, self.how) == ("console", "header"):
+            return "the console producers put no ids into headers"
         if self.writer == "kafkajs" and self.how == "lookup":
             return "kafkajs's leaves the references out of a look-up"
         if self.writer == "kafkajs" != reader and self.type == "PROTOBUF":
@@ -107,6 +109,10 @@ def register_the_files(registry: Registry, job: Job) -> None:
 def run(node: Process, name: str, action: str, jobs: list[Job], **changed: str) -> Any:
     if not jobs:
         return {}
+    if name == "console":
+        return {
+            job.topic: read_by_console(node, job) if action == "read" else write_by_console(node, job) for job in jobs
+        }
     listed = [{**asdict(job), "topic": job.topic, "order": job.order, **changed} for job in jobs]
     places = {"bootstrap": node.bootstrap, "registry": node.registry.url, "schemas": str(schemas())}
     work = json.dumps({"client": name, "action": action, "jobs": listed, **places})
@@ -115,6 +121,26 @@ def run(node: Process, name: str, action: str, jobs: list[Job], **changed: str) 
     )
     assert done.returncode == 0, f"{name} {action}: {done.stderr[-3000:]}"
     return json.loads(done.stdout)
+
+
+def write_by_console(node: Process, job: Job) -> str | None:
+    suffix, name = TYPES[job.type]
+    customer = (CLIENTS / "schemas" / f"customer.{suffix}").read_text()
+    node.registry.register(f"customer.{suffix}", {"schemaType": job.type, "schema": customer})
+    properties: console.Properties = {
+        "value.schema.file": CLIENTS / "schemas" / f"order.{suffix}",
+        "value.refs": json.dumps([reference(name, f"customer.{suffix}")]),
+        "value.schema.full.name": job.message,
+        "auto.register.schemas": job.how == "register",
+        "use.latest.version": job.how == "latest",
+    }
+    done = console.produce(node, job.type, job.topic, json.dumps(job.order), properties)
+    return done.stderr if done.returncode else None
+
+
+def read_by_console(node: Process, job: Job) -> object:
+    done = console.consume(node, job.type, job.topic, 1, {})
+    return done.stderr if done.returncode else json.loads(done.stdout)
 
 
 def schemas() -> Path:

@@ -13,7 +13,19 @@ from . import figures
 from .stage import Stage
 
 # The longest first.
-MODULES = ["cluster", "clients", "security", "topic", "contexts", "limits", "options", "levels", "changes", "routes"]
+MODULES = [
+    "cluster",
+    "clients",
+    "security",
+    "console",
+    "topic",
+    "contexts",
+    "limits",
+    "options",
+    "levels",
+    "changes",
+    "routes",
+]
 SIDE_BY_SIDE = 4
 # In the tests' build this case takes seconds of CPU time, which beside the others can outlast the registry's time-out.
 ALONE = "limits: a_comparison_that_takes_too_many_steps_is_refused"

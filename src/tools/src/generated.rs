@@ -1934,6 +1934,54 @@ pub static DUMP_LOG: Syntax = Syntax {
 --version                            Display Kafka version.",
 };
 
+pub static E2E_LATENCY: Syntax = Syntax {
+    about: "This tool measures end-to-end latency in Kafka by sending messages and timing their reception.",
+    abbreviations: false,
+    options: &[
+        Spec { name: "bootstrap-server", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "command-config", takes: Takes::MaybeText, default: None, available_if: &[] },
+        Spec { name: "help", takes: Takes::Nothing, default: None, available_if: &[] },
+        Spec { name: "num-headers", takes: Takes::MaybeNumber, default: Some("0"), available_if: &[] },
+        Spec { name: "num-records", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "producer-acks", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "record-header-key-size", takes: Takes::MaybeNumber, default: Some("0"), available_if: &[] },
+        Spec { name: "record-header-size", takes: Takes::MaybeNumber, default: Some("0"), available_if: &[] },
+        Spec { name: "record-key-size", takes: Takes::MaybeNumber, default: Some("0"), available_if: &[] },
+        Spec { name: "record-size", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "topic", takes: Takes::Value, default: None, available_if: &[] },
+        Spec { name: "version", takes: Takes::Nothing, default: None, available_if: &[] },
+    ],
+    width: 80,
+    table: "Option                                   Description
+------                                   -----------
+--bootstrap-server <String: bootstrap-   REQUIRED: The Kafka broker list string
+  server>                                  in the form HOST1:PORT1,HOST2:PORT2.
+--command-config [String: config-file]   Optional: A property file for Kafka
+                                           producer/consumer/admin client
+                                           configuration.
+--help                                   Print usage information.
+--num-headers [Integer: count]           Optional: The number of headers to
+                                           include in each message. (default: 0)
+--num-records <Integer: count>           REQUIRED: The number of messages to
+                                           send.
+--producer-acks <String: producer-acks>  REQUIRED: Producer acknowledgements.
+                                           Must be '1' or 'all'.
+--record-header-key-size [Integer:       Optional: The size of the message
+  bytes]                                   header key in bytes. Used together
+                                           with record-header-size. (default: 0)
+--record-header-size [Integer: bytes]    Optional: The size of message header
+                                           value in bytes. Use -1 for null
+                                           header value. (default: 0)
+--record-key-size [Integer: bytes]       Optional: The size of the message key
+                                           in bytes. If not set, messages are
+                                           sent without a key. (default: 0)
+--record-size <Integer: bytes>           REQUIRED: The size of each message
+                                           payload in bytes.
+--topic <String: topic-name>             REQUIRED: The topic to use for the
+                                           test.
+--version                                Display Kafka version.",
+};
+
 pub static FEATURES: Command = Command {
     name: "kafka-features",
     arguments: &[
@@ -3908,6 +3956,95 @@ optional arguments:
   -h, --help             show this help message and exit
 ",
 };
+
+pub static STREAMS_APPLICATION_RESET: Syntax = Syntax { about: "This tool helps to quickly reset an application in order to reprocess its data from scratch.
+* This tool resets offsets of input topics to the earliest available offset (by default), or to a specific defined position* This tool deletes the internal topics that were created by Kafka Streams (topics starting with \"<application.id>-\").
+The tool finds these internal topics automatically. If the topics flagged automatically for deletion by the dry-run are unsuitable, you can specify a subset with the \"--internal-topics\" option.
+* This tool will not delete output topics (if you want to delete them, you need to do it yourself with the bin/kafka-topics.sh command).
+* This tool will not clean up the local state on the stream application instances (the persisted stores used to cache aggregation results).
+You need to call KafkaStreams#cleanUp() in your application or manually delete them from the directory specified by \"state.dir\" configuration (${java.io.tmpdir}/kafka-streams/<application.id> by default).
+* When long session timeout has been configured, active members could take longer to get expired on the broker thus blocking the reset job to complete. Use the \"--force\" option could remove those left-over members immediately. Make sure to stop all stream applications when this option is specified to avoid unexpected disruptions.
+
+*** Important! You will get wrong output if you don't clean up the local stores after running the reset tool!
+
+*** Warning! This tool makes irreversible changes to your application. It is strongly recommended that you run this once with \"--dry-run\" to preview your changes before making them.
+
+", abbreviations: false, options: &[Spec { name: "application-id", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "bootstrap-server", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "by-duration", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "command-config", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "config-file", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "dry-run", takes: Takes::Nothing, default: None, available_if: &[] },
+Spec { name: "force", takes: Takes::Nothing, default: None, available_if: &[] },
+Spec { name: "from-file", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "help", takes: Takes::Nothing, default: None, available_if: &[] },
+Spec { name: "input-topics", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "intermediate-topics", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "internal-topics", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "shift-by", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "to-datetime", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "to-earliest", takes: Takes::Nothing, default: None, available_if: &[] },
+Spec { name: "to-latest", takes: Takes::Nothing, default: None, available_if: &[] },
+Spec { name: "to-offset", takes: Takes::Value, default: None, available_if: &[] },
+Spec { name: "version", takes: Takes::Nothing, default: None, available_if: &[] }], width: 78, table: "Option (* = required)                  Description
+---------------------                  -----------
+* --application-id <String: id>        REQUIRED: The Kafka Streams
+                                         application ID (application.id).
+--bootstrap-server <String: server to  The server(s) to connect to. The
+  connect to>                            broker list string in the form HOST1:
+                                         PORT1,HOST2:PORT2. (default:
+                                         localhost:9092)
+--by-duration <String>                 Reset offsets to offset by duration
+                                         from current timestamp. Format:
+                                         'PnDTnHnMnS'
+--command-config <String: file name>   Config properties file to be passed to
+                                         admin clients and embedded consumer.
+--config-file <String: file name>      (DEPRECATED) Property file containing
+                                         configs to be passed to admin
+                                         clients and embedded consumer. This
+                                         option will be removed in a future
+                                         version. Use --command-config
+                                         instead.
+--dry-run                              Display the actions that would be
+                                         performed without executing the
+                                         reset commands.
+--force                                Force the removal of members of the
+                                         consumer group (intended to remove
+                                         stopped members if a long session
+                                         timeout was used). Make sure to shut
+                                         down all stream applications when
+                                         this option is specified to avoid
+                                         unexpected rebalances.
+--from-file <String>                   Reset offsets to values defined in CSV
+                                         file.
+--help                                 Print usage information.
+--input-topics <String: list>          Comma-separated list of user input
+                                         topics. For these topics, the tool
+                                         by default will reset the offset to
+                                         the earliest available offset. Reset
+                                         to other offset position by
+                                         appending other reset offset option,
+                                         ex: --input-topics foo --shift-by 5
+--intermediate-topics <String: list>   [deprecated] Comma-separated list of
+                                         intermediate user topics (topics
+                                         that are input and output topics).
+                                         For these topics, the tool will skip
+                                         to the end.
+--internal-topics <String: list>       Comma-separated list of internal
+                                         topics to delete. Must be a subset
+                                         of the internal topics marked for
+                                         deletion by the default behaviour
+                                         (do a dry-run without this option to
+                                         view these topics).
+--shift-by <Long: number-of-offsets>   Reset offsets shifting current offset
+                                         by 'n', where 'n' can be positive or
+                                         negative
+--to-datetime <String>                 Reset offsets to offset from datetime.
+                                         Format: 'YYYY-MM-DDThh:mm:ss.sss'
+--to-earliest                          Reset offsets to earliest offset.
+--to-latest                            Reset offsets to latest offset.
+--to-offset <Long>                     Reset offsets to a specific offset.
+--version                              Display Kafka version." };
 
 pub static STREAMS_GROUPS: Syntax = Syntax {
     about: "This tool helps to list, describe, delete and manage the offsets of streams groups.",

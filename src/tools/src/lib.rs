@@ -17,6 +17,7 @@ pub mod properties;
 pub mod syntax;
 
 mod acls;
+mod application_reset;
 mod broker_api_versions;
 mod cluster;
 mod configs;
@@ -45,6 +46,7 @@ mod transactions;
 use std::pin::Pin;
 use std::process::ExitCode;
 
+use console::schemas::{self, SchemaType};
 use failure::{Failure, Outcome};
 
 type Main = fn(Vec<String>) -> Pin<Box<dyn Future<Output = Outcome>>>;
@@ -52,6 +54,8 @@ type Main = fn(Vec<String>) -> Pin<Box<dyn Future<Output = Outcome>>>;
 /// Sorted by name.
 const TOOLS: &[(&str, Main)] = &[
     ("kafka-acls", |args| Box::pin(acls::main(args))),
+    ("kafka-avro-console-consumer", |args| Box::pin(schemas::consume(SchemaType::Avro, args))),
+    ("kafka-avro-console-producer", |args| Box::pin(schemas::produce(SchemaType::Avro, args))),
     ("kafka-broker-api-versions", |args| Box::pin(broker_api_versions::main(args))),
     ("kafka-cluster", |args| Box::pin(cluster::main(args))),
     ("kafka-configs", |args| Box::pin(configs::main(args))),
@@ -63,15 +67,21 @@ const TOOLS: &[(&str, Main)] = &[
     ("kafka-delegation-tokens", |args| Box::pin(delegation_tokens::main(args))),
     ("kafka-delete-records", |args| Box::pin(delete_records::main(args))),
     ("kafka-dump-log", |args| Box::pin(dump_log::main(args))),
+    ("kafka-e2e-latency", |args| Box::pin(perf::end_to_end::main(args))),
     ("kafka-features", |args| Box::pin(features::main(args))),
     ("kafka-get-offsets", |args| Box::pin(get_offsets::main(args))),
     ("kafka-groups", |args| Box::pin(groups::all::main(args))),
+    ("kafka-json-schema-console-consumer", |args| Box::pin(schemas::consume(SchemaType::Json, args))),
+    ("kafka-json-schema-console-producer", |args| Box::pin(schemas::produce(SchemaType::Json, args))),
     ("kafka-leader-election", |args| Box::pin(leader_election::main(args))),
     ("kafka-log-dirs", |args| Box::pin(log_dirs::main(args))),
     ("kafka-metadata-quorum", |args| Box::pin(metadata_quorum::main(args))),
     ("kafka-producer-perf-test", |args| Box::pin(perf::producer::main(args))),
+    ("kafka-protobuf-console-consumer", |args| Box::pin(schemas::consume(SchemaType::Protobuf, args))),
+    ("kafka-protobuf-console-producer", |args| Box::pin(schemas::produce(SchemaType::Protobuf, args))),
     ("kafka-reassign-partitions", |args| Box::pin(reassign_partitions::main(args))),
     ("kafka-share-groups", |args| Box::pin(share_groups::main(args))),
+    ("kafka-streams-application-reset", |args| Box::pin(application_reset::main(args))),
     ("kafka-streams-groups", |args| Box::pin(streams_groups::main(args))),
     ("kafka-topics", |args| Box::pin(topics::main(args))),
     ("kafka-transactions", |args| Box::pin(transactions::main(args))),

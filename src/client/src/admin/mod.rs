@@ -9,6 +9,7 @@ pub mod elections;
 pub mod features;
 pub mod groups;
 pub mod log_dirs;
+mod members;
 pub mod producers;
 pub mod quorum;
 pub mod quotas;

@@ -84,6 +84,13 @@ impl Fetcher {
         }
     }
 
+    /// For a new fetcher whose partitions begin at different places.
+    pub fn assign_at(&mut self, starts: BTreeMap<TopicPartition, Start>) {
+        for (name, start) in starts {
+            self.partitions.insert(name, Partition { place: start.into(), leader: None, asked: None, unread: None });
+        }
+    }
+
     pub fn assigned(&self) -> Vec<TopicPartition> {
         self.partitions.keys().cloned().collect()
     }

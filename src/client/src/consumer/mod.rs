@@ -1,4 +1,4 @@
-//! A consumer: of one partition, or of what its group gives it.
+//! A consumer: of the partitions that it is told, or of what its group gives it.
 //!
 //! [`Consumer::poll`] drives everything: `group` (with `assignor`, or `heartbeats` for the new protocol) says which partitions are read, `fetcher` asks their leaders, and
 //! `unread` hands over their records without copying them. `share` has the consumer of share groups.
@@ -25,6 +25,7 @@ use group::Group;
 use ottla_base::ids::is_internal_topic;
 use ottla_base::pattern::Pattern;
 use ottla_net::time::{self, Instant};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +40,8 @@ pub enum Source {
     Pattern(Pattern),
     /// Without a group.
     Partition(TopicPartition, Start),
+    /// Without a group.
+    Partitions(BTreeMap<TopicPartition, Start>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +100,11 @@ impl Consumer {
             Source::Partition(partition, start) => {
                 fetcher.assign(vec![partition.clone()], Some(start));
                 (vec![partition.topic], None, None)
+            }
+            Source::Partitions(starts) => {
+                let topics = BTreeSet::from_iter(starts.keys().map(|partition| partition.topic.clone()));
+                fetcher.assign_at(starts);
+                (Vec::from_iter(topics), None, None)
             }
         };
         Ok(Consumer {

@@ -19,8 +19,19 @@ pub(super) struct Deserializer(Option<ToText>);
 impl Deserializer {
     /// `part` is `key`, `value` or `headers`.
     pub fn new(properties: &Properties, part: &str) -> Deserializer {
+        let found = Deserializer::find(properties, part).unwrap_or_else(|why| {
+            let class = &properties[&format!("{part}.deserializer")];
+            let message = format!("Unable to instantiate a deserializer from {class}");
+            log_error("org.apache.kafka.tools.consumer.DefaultMessageFormatter", &message, &why.trace());
+            None
+        });
+        found.unwrap_or(Deserializer(None))
+    }
+
+    /// `None` if the properties name none.
+    pub fn find(properties: &Properties, part: &str) -> Result<Option<Deserializer>, Exception> {
         let key = format!("{part}.deserializer");
-        let Some(class) = properties.get(&key) else { return Deserializer(None) };
+        let Some(class) = properties.get(&key) else { return Ok(None) };
         let mut encodings = properties
             .iter()
             .filter(|(name, _)| name.starts_with(&format!("{key}.")) && name.ends_with(".deserializer.encoding"));
@@ -28,11 +39,7 @@ impl Deserializer {
             Some((_, encoding)) => Err(wrong(format!("Unsupported encoding {encoding}"))),
             None => of_class(class).ok_or_else(|| Exception::new("java.lang.ClassNotFoundException", class)),
         };
-        found.unwrap_or_else(|why| {
-            let message = format!("Unable to instantiate a deserializer from {class}");
-            log_error("org.apache.kafka.tools.consumer.DefaultMessageFormatter", &message, &why.trace());
-            Deserializer(None)
-        })
+        found.map(Some)
     }
 
     pub fn write(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Exception> {

@@ -1,4 +1,4 @@
-//! How the console consumers print a record: the formatters that come with Kafka.
+//! How the console consumers print a record: the formatters that come with Kafka, and those of `schemas`.
 
 use ottla_client::Properties;
 use ottla_client::consumer::{ConsumerRecord, TimestampType};
@@ -6,16 +6,22 @@ use ottla_client::consumer::{ConsumerRecord, TimestampType};
 use super::deserializer::Deserializer;
 use super::internal::Internal;
 use super::is_true;
+use super::schemas::SchemaType;
+use super::schemas::formatter::{BySchema, Wanted};
 use crate::failure::Exception;
 
 pub(super) enum Formatter {
     Columns(Box<Columns>),
     Internal(Internal),
+    BySchema(Box<BySchema>),
     Nothing,
 }
 
 impl Formatter {
     pub fn new(class: &str, properties: &Properties) -> Result<Formatter, Exception> {
+        if let Some(schema_type) = SchemaType::of_class(class, "Formatter") {
+            return Ok(Formatter::BySchema(Box::new(BySchema::new(schema_type, properties)?)));
+        }
         match class.strip_prefix("org.apache.kafka.tools.consumer.") {
             // The second also logs, at a level that the tools do not show.
             Some("DefaultMessageFormatter" | "LoggingMessageFormatter") => {
@@ -29,10 +35,20 @@ impl Formatter {
         }
     }
 
+    /// A schema that has to be [fetched](Formatter::fetch) before this record can be written.
+    pub fn lacks(&self, record: &ConsumerRecord<'_>) -> Option<Wanted> {
+        if let Formatter::BySchema(formatter) = self { formatter.lacks(record) } else { None }
+    }
+
+    pub async fn fetch(&self, wanted: Wanted) -> Result<(), Exception> {
+        if let Formatter::BySchema(formatter) = self { formatter.fetch(wanted).await } else { Ok(()) }
+    }
+
     pub fn write(&self, record: &ConsumerRecord<'_>, out: &mut Vec<u8>) -> Result<(), Exception> {
         match self {
             Formatter::Columns(columns) => columns.write(record, out),
             Formatter::Internal(internal) => internal.write(record, out),
+            Formatter::BySchema(formatter) => formatter.write(record, out),
             Formatter::Nothing => Ok(()),
         }
     }
@@ -126,7 +142,7 @@ impl Columns {
     }
 }
 
-fn timestamp(record: &ConsumerRecord<'_>) -> String {
+pub(super) fn timestamp(record: &ConsumerRecord<'_>) -> String {
     match record.timestamp_type {
         TimestampType::CreateTime => format!("CreateTime:{}", record.timestamp),
         TimestampType::LogAppendTime => format!("LogAppendTime:{}", record.timestamp),

@@ -1,6 +1,6 @@
 //! Records from standard input (`producer`, with `lines` and `reader`) and to standard output (`consumer` and
 //! `share_consumer`, with `consumer_options`, `printer`, `pipe`, `formatter`, `deserializer` and `internal`), and what
-//! these tools share.
+//! these tools share. `schemas` has their twins for records with a schema.
 
 pub(crate) mod consumer;
 mod consumer_options;
@@ -12,6 +12,7 @@ mod pipe;
 mod printer;
 pub(crate) mod producer;
 mod reader;
+pub(crate) mod schemas;
 pub(crate) mod share_consumer;
 
 use ottla_client::consumer::{Consumer, ConsumerConfig, Source};

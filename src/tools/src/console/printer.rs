@@ -14,6 +14,7 @@ use ottla_net::time;
 
 use super::formatter::Formatter;
 use super::pipe::{self, Line};
+use super::schemas::formatter::Wanted;
 use super::{Signals, log_error};
 use crate::failure::{Exception, Outcome};
 use crate::jopt::Options;
@@ -28,7 +29,8 @@ pub(super) trait Records {
     /// Of each record of the last poll that was written whole.
     fn on_written(&mut self, _line: &Line) {}
 
-    /// When nobody reads any more: of each record that was not written whole, or is still in the pipe.
+    /// When nobody reads any more: of each record that was not written whole, or is still in the pipe. Also of a
+    /// record whose schema has to be fetched first.
     fn on_unread(&mut self, _line: &Line) {}
 
     async fn close(self);
@@ -50,6 +52,8 @@ pub(super) struct Printer<'a> {
     unread: VecDeque<Line>,
     is_pipe: bool,
     failure: Option<Exception>,
+    /// The record that has ended the last poll because its schema is not there yet.
+    postponed: Option<(Line, Wanted)>,
 }
 
 impl<'a> Printer<'a> {
@@ -66,6 +70,7 @@ impl<'a> Printer<'a> {
             unread: VecDeque::new(),
             is_pipe: pipe::is_pipe(),
             failure: None,
+            postponed: None,
         }
     }
 
@@ -108,6 +113,9 @@ impl<'a> Printer<'a> {
                 }
             };
             let polled = signals.or(polling).await?;
+            if let Some((line, _)) = &self.postponed {
+                records.on_unread(line);
+            }
             let is_written = self.write(records, signals).await?;
             let Some(polled) = polled.filter(|_| is_written) else {
                 self.take_back(records);
@@ -115,6 +123,9 @@ impl<'a> Printer<'a> {
                 break;
             };
             self.failure.take().map_or(Ok(()), Err)?;
+            if let Some((_, wanted)) = self.postponed.take() {
+                signals.or(self.formatter.fetch(wanted)).await??;
+            }
             let trace = match polled {
                 Ok(Ok(())) => continue,
                 Ok(Err(error)) => Exception::from(error).trace(),
@@ -128,15 +139,13 @@ impl<'a> Printer<'a> {
     }
 
     fn add(&mut self, record: &ConsumerRecord<'_>) -> ControlFlow<()> {
+        if let Some(wanted) = self.formatter.lacks(record) {
+            self.postponed = Some((self.line(record), wanted));
+            return ControlFlow::Break(());
+        }
         self.count += 1;
         self.failure = self.formatter.write(record, &mut self.text).err();
-        let partition = self.polled.last().map(|line| &line.partition).filter(|last| ***last == *record.partition);
-        self.polled.push(Line {
-            partition: partition.map_or_else(|| Arc::new(record.partition.clone()), Arc::clone),
-            offset: record.offset,
-            end: self.written_bytes + self.text.len() as u64,
-            has_failed: self.failure.is_some(),
-        });
+        self.polled.push(self.line(record));
         if let Some(doing) = self.on_error
             && let Some(failure) = self.failure.take()
         {
@@ -144,6 +153,16 @@ impl<'a> Printer<'a> {
         }
         let wants_more = self.failure.is_none() && self.count < self.count_max && self.text.len() < WRITE_BYTES;
         if wants_more { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    }
+
+    fn line(&self, record: &ConsumerRecord<'_>) -> Line {
+        let partition = self.polled.last().map(|line| &line.partition).filter(|last| ***last == *record.partition);
+        Line {
+            partition: partition.map_or_else(|| Arc::new(record.partition.clone()), Arc::clone),
+            offset: record.offset,
+            end: self.written_bytes + self.text.len() as u64,
+            has_failed: self.failure.is_some(),
+        }
     }
 
     /// Returns whether all was written. A signal lets the write end; a second one does not.

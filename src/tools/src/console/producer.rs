@@ -10,6 +10,8 @@ use ottla_client::{Error, Properties};
 
 use super::lines::Lines;
 use super::reader::{Fields, Reader};
+use super::schemas::SchemaType;
+use super::schemas::serializer::Serializers;
 use super::{Signals, log_error, merge, name_in_use, not_together, open_producer};
 use crate::failure::{Exception, Outcome, catch, executed};
 use crate::jopt::Options;
@@ -38,13 +40,18 @@ pub(crate) async fn main(args: Vec<String>) -> Outcome {
 async fn run(args: &[String]) -> Outcome {
     let options = Options::parse_or_usage(&generated::CONSOLE_PRODUCER, args)?;
     let [property, config, reader_property] = check(&options)?;
+    let schema_type = schema_type(&options)?;
     let of_reader = reader_properties(&options, reader_property)?;
     let (reader, topic) = (Reader::new(&of_reader)?, &of_reader["topic"]);
+    let serializers = match schema_type {
+        Some(schema_type) => Some(Serializers::new(schema_type, &of_reader).await?),
+        None => None,
+    };
     let first_failure = options.has("sync").then(Arc::default);
     let delivery = first_failure.clone().map_or_else(|| log_failures(topic.clone()), keep_failure);
     let mut producer = open_producer(&producer_properties(&options, config, property)?, topic, delivery).await?;
     let mut signals = Signals::new()?;
-    let sent = signals.or(send_lines(&mut producer, reader, first_failure.as_deref())).await;
+    let sent = signals.or(send_lines(&mut producer, reader, serializers, first_failure.as_deref())).await;
     // The lines before a wrong one are sent too. A signal that comes only now is the first, and must not lose them either.
     let flushed = if sent.is_ok() { signals.or(producer.flush()).await } else { Ok(()) };
     signals.or(producer.close()).await?;
@@ -71,11 +78,16 @@ fn check(options: &Options) -> Outcome<[&'static str; 3]> {
     Ok(names)
 }
 
-fn reader_properties(options: &Options, property: &str) -> Result<Properties, Exception> {
-    let class = options.text("line-reader")?;
-    if class != "org.apache.kafka.tools.LineMessageReader" {
-        return Err(Exception::new("java.lang.ClassNotFoundException", class));
+/// `None` for Kafka's own line reader.
+fn schema_type(options: &Options) -> Result<Option<SchemaType>, Exception> {
+    match options.text("line-reader")? {
+        "org.apache.kafka.tools.LineMessageReader" => Ok(None),
+        class if let Some(schema_type) = SchemaType::of_class(class, "Reader") => Ok(Some(schema_type)),
+        class => Err(Exception::new("java.lang.ClassNotFoundException", class)),
     }
+}
+
+fn reader_properties(options: &Options, property: &str) -> Result<Properties, Exception> {
     let mut all = properties::load_if(options.value("reader-config")?)?;
     all.insert("topic".into(), options.text("topic")?.into());
     all.extend(properties::of_pairs(&options.values(property)));
@@ -105,6 +117,7 @@ fn producer_properties(options: &Options, config: &str, property: &str) -> Outco
 async fn send_lines(
     producer: &mut Producer,
     mut reader: Reader<'_>,
+    mut serializers: Option<Serializers>,
     first_failure: Option<&OnceLock<Error>>,
 ) -> Outcome {
     let (mut lines, prompts) = (Lines::default(), io::stdin().is_terminal() && io::stdout().is_terminal());
@@ -114,7 +127,14 @@ async fn send_lines(
         }
         let line = lines.next().await.map_err(|error| Exception::of_file("standard input", &error))?;
         let Some(line) = line.map(String::from_utf8_lossy) else { return Ok(()) };
-        let Fields { headers, key, value } = reader.read(&line)?;
+        // Editors on Windows put a byte-order mark in front of a file, and JSON cannot begin with one.
+        let line = line.strip_prefix('\u{feff}').filter(|_| serializers.is_some()).unwrap_or(&line);
+        let Fields { headers, mut key, mut value } = reader.read(line)?;
+        let serialized;
+        if let Some(serializers) = &mut serializers {
+            serialized = serializers.serialize(key, value).await?;
+            [key, value] = serialized.each_ref().map(Option::as_deref);
+        }
         producer
             .send(Record { timestamp: chrono::Utc::now().timestamp_millis(), key, value, headers: &headers })
             .await?;
@@ -125,7 +145,7 @@ async fn send_lines(
     }
 }
 
-fn keep_failure(first: Arc<OnceLock<Error>>) -> Delivery {
+pub(crate) fn keep_failure(first: Arc<OnceLock<Error>>) -> Delivery {
     Box::new(move |_, failure| {
         if let Some(error) = failure {
             first.get_or_init(|| error.clone());

@@ -37,6 +37,10 @@ pub(crate) async fn main(args: Vec<String>) -> Outcome {
 }
 
 async fn run(options: &Options, properties: &Properties, formatter: &Formatter) -> Outcome {
+    // A share consumer cannot go back to a record whose schema it has had to fetch.
+    if let Formatter::BySchema(_) = formatter {
+        return Err(options.usage("Formatters that ask a schema registry are only for kafka-console-consumer."));
+    }
     let timeout = timeout(options)?;
     librdkafka::check(properties)?;
     let mut config = ConsumerConfig::for_share_group(properties)?;

@@ -5,10 +5,10 @@ pub(crate) mod delete;
 pub(crate) mod list;
 pub(crate) mod options;
 pub(crate) mod partitions;
-mod plan_file;
+pub(crate) mod plan_file;
 pub(crate) mod reset;
 pub(crate) mod table;
-mod times;
+pub(crate) mod times;
 
 use std::fmt::Display;
 use std::time::Duration;

@@ -37,6 +37,14 @@ pub(crate) fn named(options: &Options, option: &str) -> Result<(Vec<TopicPartiti
     Ok((partitions, topics))
 }
 
+pub(crate) async fn of_topics(client: &Client, topics: &[String]) -> Outcome<Vec<TopicPartition>> {
+    let mut partitions = Vec::new();
+    for (name, topic) in client.describe_topics(topics).await? {
+        partitions.extend(topic?.partitions.iter().map(|it| TopicPartition::new(&name, it.partition)));
+    }
+    Ok(partitions)
+}
+
 /// Of every partition of the topics that `partitions` belong to.
 pub(crate) async fn leaders(
     client: &Client,

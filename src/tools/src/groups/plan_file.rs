@@ -41,7 +41,7 @@ pub(super) fn read(options: &Options, path: &str, group: &str) -> Result<Offsets
 
 /// The first line decides whether all have a group. Otherwise `orders,1,1,700` would pass for a line of the group
 /// `orders`.
-fn parse(text: &str, path: &str, group: &str, may_omit_group: bool) -> Result<Offsets, Exception> {
+pub(crate) fn parse(text: &str, path: &str, group: &str, may_omit_group: bool) -> Result<Offsets, Exception> {
     let lines = text.lines().flat_map(|line| line.split('\r')).zip(1..);
     let rows = lines.map(|(line, number)| (fields(line), line, number));
     let mut rows = rows.filter(|(fields, ..)| !fields.is_empty()).peekable();

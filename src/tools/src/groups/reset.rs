@@ -2,7 +2,7 @@
 
 use ottla_client::{Client, Committed, Error, Member, TopicPartition, codes};
 
-use super::partitions::{EARLIEST, LATEST, Offsets, all_at, in_hash_order, leaders, named, offsets_at};
+use super::partitions::{EARLIEST, LATEST, Offsets, all_at, in_hash_order, leaders, named, of_topics, offsets_at};
 use super::table::Width::{self, AtLeast, Fixed};
 use super::table::{length, table};
 use super::{plan_file, print_error, times};
@@ -59,9 +59,7 @@ impl Reset<'_> {
     /// The partitions that the values of `option` stand for.
     pub async fn named(&self, option: &str) -> Outcome<Vec<TopicPartition>> {
         let (mut partitions, topics) = named(self.options, option)?;
-        for (name, topic) in self.client.describe_topics(&topics).await? {
-            partitions.extend(topic?.partitions.iter().map(|it| TopicPartition::new(&name, it.partition)));
-        }
+        partitions.extend(of_topics(self.client, &topics).await?);
         Ok(partitions)
     }
 

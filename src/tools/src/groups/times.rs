@@ -6,7 +6,7 @@ use ottla_base::config::value::iso_duration_nanos;
 use crate::failure::Exception;
 
 /// `Utils.getDateTime`: `2024-01-31T12:00:00.000`, in UTC unless an offset follows.
-pub(super) fn of_datetime(text: &str) -> Result<i64, Exception> {
+pub(crate) fn of_datetime(text: &str) -> Result<i64, Exception> {
     let refuse = |message: &str| Exception::new("java.text.ParseException", message).unchecked();
     let Some((_, time)) = text.split_once('T').filter(|(_, time)| !time.is_empty()) else {
         return Err(refuse("Error parsing timestamp. It does not contain a 'T' according to ISO8601 format"));
@@ -21,7 +21,7 @@ pub(super) fn of_datetime(text: &str) -> Result<i64, Exception> {
 }
 
 /// `PT1H` is an hour ago.
-pub(super) fn ago(text: &str) -> Result<i64, Exception> {
+pub(crate) fn ago(text: &str) -> Result<i64, Exception> {
     let millis = iso_duration_nanos(text).and_then(|nanos| i64::try_from(nanos / 1_000_000).ok());
     let time = millis.and_then(|millis| Utc::now().timestamp_millis().checked_sub(millis));
     time.ok_or_else(|| Exception::new("java.time.format.DateTimeParseException", "Text cannot be parsed to a Duration"))

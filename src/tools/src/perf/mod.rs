@@ -1,9 +1,10 @@
-//! The two tools that measure: `producer` (with `payloads` and `latencies`) and `consumer` (with `dates`).
+//! The tools that measure: `producer` (with `payloads` and `latencies`), `consumer` (with `dates`) and `end_to_end`.
 //!
 //! They measure with Ottla's client on one thread, so their figures are not those of Java's client.
 
 pub(crate) mod consumer;
 mod dates;
+pub(crate) mod end_to_end;
 mod latencies;
 mod payloads;
 pub(crate) mod producer;

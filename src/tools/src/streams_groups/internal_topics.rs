@@ -30,7 +30,7 @@ pub(super) fn of_group(group: &str, subtopologies: &[Subtopology]) -> Vec<String
 }
 
 /// Returns those for which it failed.
-pub(super) async fn delete(client: &Client, topics: Vec<String>) -> Vec<(String, Error)> {
+pub(crate) async fn delete(client: &Client, topics: Vec<String>) -> Vec<(String, Error)> {
     let mut failures = Vec::new();
     for topic in java::hash_set(topics) {
         if let Err(error) = client.delete_topics(std::slice::from_ref(&topic)).await {
@@ -40,7 +40,7 @@ pub(super) async fn delete(client: &Client, topics: Vec<String>) -> Vec<(String,
     failures
 }
 
-fn has_internal_name(topic: &str, group: &str) -> bool {
+pub(crate) fn has_internal_name(topic: &str, group: &str) -> bool {
     const ENDS: [&str; 4] =
         ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
     const OF_JOINS: [&str; 2] = ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE"];

@@ -2,7 +2,7 @@
 
 mod delete;
 mod describe;
-mod internal_topics;
+pub(crate) mod internal_topics;
 mod offsets;
 mod options;
 mod topology;

@@ -1,0 +1,248 @@
+//! The calls that the console tools make to a schema registry, with the properties of Confluent's client.
+//!
+//! Invariant: no message has a login or a token in it.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ottla_client::Properties;
+use ottla_net::time;
+use ottla_schema::{Invalid, Referenced};
+use ottla_security::http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use ottla_security::http::{self, Answer, Client, Method, Proxies, Url};
+use ottla_security::{JavaOptions, Keys};
+use serde_json::Value;
+
+use super::settings::Settings;
+use super::{Schema, SchemaType, misconfigured, unserializable};
+use crate::failure::Exception;
+
+const URL: &str = "schema.registry.url";
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+const REFERENCES_MAX: usize = 1000;
+
+pub(super) struct Registry {
+    client: Client,
+    /// Tried in this order.
+    urls: Vec<Url>,
+    headers: HeaderMap,
+    timeout: Duration,
+    retries: u32,
+    retry_wait: Duration,
+}
+
+/// Why there is no schema.
+pub(super) struct Failed {
+    pub thrown: Exception,
+    /// The fault is with this schema. Otherwise the registry cannot be asked at all.
+    pub is_of_schema: bool,
+}
+
+impl From<Exception> for Failed {
+    fn from(thrown: Exception) -> Failed {
+        Failed { thrown, is_of_schema: true }
+    }
+}
+
+impl Failed {
+    pub fn during(self, message: String) -> Exception {
+        unserializable(message).caused_by(self.thrown)
+    }
+}
+
+impl Registry {
+    pub fn new(settings: Settings<'_>) -> Result<Registry, Exception> {
+        // A key of the client may have this prefix, and then wins over the key without it.
+        let mut properties = settings.0.clone();
+        let prefixed =
+            settings.0.iter().filter_map(|(key, value)| Some((key.strip_prefix("schema.registry.")?, value)));
+        properties.extend(prefixed.map(|(key, value)| (key.to_owned(), value.clone())));
+        let settings = Settings::new(&properties)?;
+
+        let of_process = std::env::var("SCHEMA_REGISTRY_URL").ok().filter(|urls| !urls.trim().is_empty());
+        let urls = settings.get(URL).or(of_process.as_deref()).unwrap_or("http://localhost:8081");
+        let parsed = |url: &str| Url::parse(url.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let urls: Option<Vec<Url>> = urls.trim_end_matches(',').split(',').map(parsed).collect();
+        let malformed = || format!("Invalid value for configuration {URL}: each URL begins with http:// or https://");
+        let millis = |key, default| settings.number(key).map(|it| Duration::from_millis(it.unwrap_or(default)));
+        Ok(Registry {
+            urls: urls.ok_or_else(|| misconfigured(malformed()))?,
+            headers: headers(settings)?,
+            timeout: match millis("http.read.timeout.ms", 60_000)? {
+                Duration::ZERO => Duration::from_secs(u32::MAX.into()),
+                timeout => timeout,
+            },
+            retries: settings.number("max.retries")?.unwrap_or(3),
+            retry_wait: millis("retries.wait.ms", 1000)?,
+            client: client(properties.clone()),
+        })
+    }
+
+    pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value, Failed> {
+        self.call(path, query, None).await
+    }
+
+    pub async fn post(&self, path: &[&str], query: &[(&str, &str)], body: &Value) -> Result<Value, Failed> {
+        self.call(path, query, Some(body)).await
+    }
+
+    /// Parses a schema as a registry's requests and answers have it, with all that it refers to. `subject` has the
+    /// context in which references are looked for.
+    pub async fn parse(&self, schema_type: SchemaType, entry: &Value, subject: &str) -> Result<Schema, Failed> {
+        let found = entry["schemaType"].as_str().unwrap_or("AVRO");
+        if found != schema_type.name() {
+            let message = format!("The schema is of the type {found}, and this tool is for {}", schema_type.name());
+            return Err(unserializable(message).into());
+        }
+        let mut texts = Vec::new();
+        let subject = entry["subject"].as_str().unwrap_or(subject);
+        self.gather(entry, subject, &mut HashSet::new(), &mut texts).await?;
+        let references = Vec::from_iter(texts.iter().map(|(name, text)| Referenced { name, text }));
+        let invalid = |Invalid(why)| unserializable(format!("Invalid schema of the type {found}: {why}")).into();
+        Schema::parse(schema_type, text_of(entry)?, &references).map_err(invalid)
+    }
+
+    /// Adds the name and the text of each reference, behind those that it refers to.
+    async fn gather(
+        &self,
+        entry: &Value,
+        parent: &str,
+        seen: &mut HashSet<String>,
+        texts: &mut Vec<(String, String)>,
+    ) -> Result<(), Failed> {
+        for reference in entry["references"].as_array().into_iter().flatten() {
+            let (Some(name), Some(subject), Some(version)) =
+                (reference["name"].as_str(), reference["subject"].as_str(), reference["version"].as_i64())
+            else {
+                return Err(unserializable(format!("{reference} lacks a name, a subject or a version")).into());
+            };
+            if !seen.insert(name.to_owned()) {
+                continue;
+            }
+            if seen.len() > REFERENCES_MAX {
+                return Err(unserializable(format!("The schema has more than {REFERENCES_MAX} references")).into());
+            }
+            let subject = in_context_of(parent, subject);
+            let path = ["subjects", &subject, "versions", &version.to_string()];
+            let referenced = self.get(&path, &[("deleted", "true")]).await?;
+            Box::pin(self.gather(&referenced, &subject, seen, texts)).await?;
+            texts.push((name.to_owned(), text_of(&referenced)?.to_owned()));
+        }
+        Ok(())
+    }
+
+    async fn call(&self, path: &[&str], query: &[(&str, &str)], body: Option<&Value>) -> Result<Value, Failed> {
+        let attempts = (0..=self.retries).flat_map(|round| self.urls.iter().map(move |url| (round, url)));
+        let mut failure = Exception::new("java.io.IOException", "No registry was asked");
+        let mut last_round = 0;
+        for (round, base) in attempts {
+            if std::mem::replace(&mut last_round, round) != round {
+                time::sleep(self.retry_wait).await;
+            }
+            let is_final;
+            (failure, is_final) = match self.ask(base, path, query, body).await {
+                Ok(Answer { status, body }) => match (status.as_u16(), serde_json::from_slice(&body)) {
+                    (200..300, Ok(answer)) => return Ok(answer),
+                    (404, Ok(answer)) => return Err(refusal(404, &answer).into()),
+                    (code, answer) => (refusal(code, &answer.unwrap_or_default()), !matches!(code, 408 | 429 | 500..)),
+                },
+                Err(http::Failure { why, is_final }) => {
+                    let message = format!("The schema registry at {}: {why}", base.origin().ascii_serialization());
+                    (Exception::new("java.io.IOException", message), is_final)
+                }
+            };
+            if is_final {
+                break;
+            }
+        }
+        Err(Failed { thrown: failure, is_of_schema: false })
+    }
+
+    async fn ask(
+        &self,
+        base: &Url,
+        path: &[&str],
+        query: &[(&str, &str)],
+        body: Option<&Value>,
+    ) -> Result<Answer, http::Failure> {
+        let mut url = base.clone();
+        if let Ok(mut segments) = url.path_segments_mut() {
+            segments.pop_if_empty().extend(path);
+        }
+        if !query.is_empty() {
+            url.query_pairs_mut().extend_pairs(query);
+        }
+        let mut request = http::request(if body.is_some() { Method::POST } else { Method::GET }, url)?;
+        request.headers_mut().extend(self.headers.clone());
+        if let Some(body) = body {
+            request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
+            *request.body_mut() = Some(body.to_string().into());
+        }
+        self.client.call(request, ANSWER_BYTES_MAX, self.timeout).await
+    }
+}
+
+/// Confluent's scripts take the JVM's options, and with them a trust store, from a variable of their own.
+fn client(properties: Properties) -> Client {
+    let variable = |name: &str| {
+        let own = std::env::var("SCHEMA_REGISTRY_OPTS").ok().filter(|_| name == "KAFKA_OPTS");
+        own.or_else(|| std::env::var(name).ok())
+    };
+    Client::new(Keys::new(properties, JavaOptions::of_tool(variable)), Proxies::of_process())
+}
+
+fn headers(settings: Settings<'_>) -> Result<HeaderMap, Exception> {
+    const SOURCE: &str = "basic.auth.credentials.source";
+    if settings.get(SOURCE).is_some_and(|source| !matches!(source, "URL" | "USER_INFO")) {
+        return Err(settings.invalid(SOURCE, "it is URL or USER_INFO"));
+    }
+    settings.only("bearer.auth.credentials.source", "STATIC_TOKEN")?;
+    let value = |key: &str, value: &str| {
+        let malformed = |_| misconfigured(format!("Invalid value for configuration {key}: no header can have it"));
+        HeaderValue::from_str(value).map_err(malformed)
+    };
+    let mut headers = HeaderMap::new();
+    headers.insert(ACCEPT, HeaderValue::from_static(MEDIA_TYPE));
+    if let Some(login) = settings.get("basic.auth.user.info").filter(|_| settings.get(SOURCE) != Some("URL")) {
+        headers.insert(AUTHORIZATION, value("basic.auth.user.info", &format!("Basic {}", STANDARD.encode(login)))?);
+    }
+    if let Some(token) = settings.get("bearer.auth.token") {
+        headers.insert(AUTHORIZATION, value("bearer.auth.token", &format!("Bearer {token}"))?);
+    }
+    for (key, text) in settings.0 {
+        let name = match key.as_str() {
+            "bearer.auth.logical.cluster" => "target-sr-cluster",
+            "bearer.auth.identity.pool.id" => "Confluent-Identity-Pool-Id",
+            _ if let Some(name) = key.strip_prefix("request.header.") => name,
+            _ => continue,
+        };
+        let name = HeaderName::try_from(name).map_err(|_| misconfigured(format!("{key} names no header")))?;
+        headers.insert(name, value(key, text)?);
+    }
+    Ok(headers)
+}
+
+fn refusal(status: u16, answer: &Value) -> Exception {
+    let message = match answer["message"].as_str() {
+        Some(message) => message.to_owned(),
+        None => format!("The answer has the status {status}, and is not that of a schema registry"),
+    };
+    let code = answer["error_code"].as_u64().unwrap_or(status.into());
+    let class = "io.confluent.kafka.schemaregistry.client.rest.exceptions.RestClientException";
+    Exception::new(class, format!("{message}; error code: {code}"))
+}
+
+fn text_of(entry: &Value) -> Result<&str, Exception> {
+    entry["schema"].as_str().ok_or_else(|| unserializable("The registry's answer has no schema"))
+}
+
+/// A reference that names no context is in that of the schema that has it.
+fn in_context_of(parent: &str, subject: &str) -> String {
+    match parent.strip_prefix(":.").and_then(|rest| rest.split_once(':')) {
+        Some((context, _)) if !subject.starts_with(":.") => format!(":.{context}:{subject}"),
+        _ => subject.to_owned(),
+    }
+}
