@@ -200,6 +200,8 @@ def check_alerts(report: summary.Report, ours: dict[str, float]) -> None:
     report.check("alerts that need time fire for their causes alone", tested.returncode == 0, tested.stdout + tested.stderr)
     # It has series only while a transaction is open. The Rust tests see it.
     shown = {*map(name_of, ours), "ottla_partition_open_transaction_offset"}
+    # These exist only with tiered storage, whose suite sees them.
+    shown |= {f"kafka_server_brokertopicmetrics_remotecopy{name}" for name in ("lagbytes", "errors_total")}
     unknown = set(re.findall(r"\b(?:kafka|ottla)_\w+", ALERTS.read_text())) - shown
     report.check("alerts name only metrics that exist", not unknown, unknown)
 

@@ -53,3 +53,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="OttlaCommittedRecordsAtRisk", instance="refuses"}', value: 1}
           - {labels: '{alertname="OttlaCommittedRecordsAtRisk", instance="just-started"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'kafka_server_brokertopicmetrics_remotecopylagbytes{topic="grows"}', values: 1+1x60}
+      - {series: 'kafka_server_brokertopicmetrics_remotecopylagbytes{topic="fails"}', values: 5x60}
+      - {series: 'kafka_server_brokertopicmetrics_remotecopyerrors_total{topic="fails"}', values: 0+2x60}
+      - {series: 'kafka_server_brokertopicmetrics_remotecopylagbytes{topic="waits-on-purpose"}', values: 5x60}
+      - {series: 'kafka_server_brokertopicmetrics_remotecopyerrors_total{topic="waits-on-purpose"}', values: 3x60}
+      - {series: 'kafka_server_brokertopicmetrics_remotecopylagbytes{topic="catches-up"}', values: 1+1x39 0 50+1x19}
+    promql_expr_test:
+      - expr: count by (alertname, topic) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{alertname="OttlaRemoteCopyLagging", topic="grows"}', value: 1}
+          - {labels: '{alertname="OttlaRemoteCopyLagging", topic="fails"}', value: 1}

@@ -69,6 +69,20 @@ groups:
           summary: "Less than 15 % of {{ $labels.path }} on {{ $labels.instance }} is free"
           description: A full disk refuses writes. Enlarge it, lower retention.ms or retention.bytes, or move partitions.
 
+      # With remote.copy.lag.ms or remote.copy.lag.bytes some lag is normal, so it has to grow, or uploads have to fail.
+      - alert: OttlaRemoteCopyLagging
+        expr: >-
+          min_over_time(kafka_server_brokertopicmetrics_remotecopylagbytes{topic!=""}[30m]) > 0
+          and (
+            kafka_server_brokertopicmetrics_remotecopylagbytes > kafka_server_brokertopicmetrics_remotecopylagbytes offset 30m
+            or increase(kafka_server_brokertopicmetrics_remotecopyerrors_total[10m]) > 0
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} falls behind with uploading {{ $labels.topic }} to the remote storage"
+          description: Segments stay on its disks until they are copied. Its log says why uploads fail; otherwise the link or a rate limit is too slow.
+
       # A consumer that has read all records keeps a lag of 1 where a transaction's marker ends the partition.
       - alert: OttlaConsumerGroupStuck
         expr: >-

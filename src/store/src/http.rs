@@ -1,21 +1,40 @@
-//! Sends the requests of `object_store` by the node's HTTP client.
+//! Sends the requests of `object_store` by the node's HTTP client, and watches their progress.
+//!
+//! A request that falls silent is sent again on a new connection, with twice the time. A request amid an upload is also
+//! repeated while the store is busy or away. Other failures are left to the few quick retries of `object_store`. Every
+//! request may be repeated, since an object is only ever written with the same bytes.
 //!
 //! Invariant: an answer is at most [`ANSWER_BYTES_MAX`] longer than the range that was asked for.
 
+use crate::timeouts::{Call, Patience, Timeouts, silence};
 use async_trait::async_trait;
+use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
+use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::RANGE;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
+    HttpService,
 };
-use ottla_security::http::{Body, Client, Failure, Request};
+use ottla_net::time::{self, Instant, Sleep};
+use ottla_security::http::{self, Client, Failure, Request, Response};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// hyper asks for the next piece of a body when it has room, which is the only sign of an upload's progress.
+const PIECE_BYTES: usize = 16 << 10;
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Connector(pub Arc<Client>);
+pub(crate) struct Connector {
+    pub client: Arc<Client>,
+    pub timeouts: Timeouts,
+}
 
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
@@ -26,19 +45,136 @@ impl HttpConnector for Connector {
 #[async_trait]
 impl HttpService for Connector {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let limit = ANSWER_BYTES_MAX.saturating_add(range_bytes(&request).unwrap_or(0));
-        let request = Request::try_from(request.map(Body::wrap))
-            .map_err(|error| HttpError::new(HttpErrorKind::InvalidRequest, Failure::from(error)))?;
-        // Every request of a store may be repeated: an object is only ever written with the same bytes.
-        let response = self.0.send(request).await.map_err(|error| HttpError::new(HttpErrorKind::Request, error))?;
-        let interrupted = |error| HttpError::new_boxed(HttpErrorKind::Interrupted, error);
-        let response = hyper::Response::<Body>::from(response);
-        Ok(response
-            .map(|body| HttpResponseBody::new(Limited::new(body.map_err(Failure::from), limit).map_err(interrupted))))
+        let call = Call::current().unwrap_or_else(|| self.timeouts.begin(Patience::Read));
+        let mut silence_max = self.timeouts.of_attempt(request.method(), request.body().content_length());
+        let mut pause = PAUSE_MIN;
+        let mut troubled_since = None;
+        loop {
+            let outcome = tokio::select! {
+                biased;
+                outcome = self.send(request.clone(), &call) => Some(outcome),
+                () = call.silent_for(silence_max, Instant::now()) => None,
+            };
+            let trouble = troubled_since.get_or_insert(call.last_progress()).elapsed();
+            let has_time = trouble + pause < call.silence_max;
+            let is_patient = has_time && call.patience == Patience::Upload;
+            match outcome {
+                Some(Ok(response)) if is_patient && is_busy(&response) => {}
+                Some(Ok(response)) => return Ok(self.receive(response, &request, silence_max)),
+                Some(Err(failure)) if failure.is_final => return Err(HttpError::new(HttpErrorKind::Unknown, failure)),
+                Some(Err(_)) if is_patient => {}
+                Some(Err(failure)) => return Err(HttpError::new(HttpErrorKind::Request, failure)),
+                None => {
+                    // What has cut this connection off has probably cut off the idle ones too.
+                    self.client.forget_connections();
+                    if !has_time {
+                        return Err(HttpError::new_boxed(HttpErrorKind::Unknown, silence(call.silence_max).into()));
+                    }
+                    silence_max = silence_max.saturating_mul(2);
+                }
+            }
+            time::sleep(jittered(pause)).await;
+            pause = PAUSE_MAX.min(2 * pause);
+        }
     }
+}
+
+impl Connector {
+    async fn send(&self, request: HttpRequest, call: &Call) -> Result<Response, Failure> {
+        let request = request.map(|rest| http::Body::wrap(Outgoing { piece: Bytes::new(), rest, call: call.clone() }));
+        self.client.send(Request::try_from(request)?).await
+    }
+
+    fn receive(&self, response: Response, request: &HttpRequest, silence_max: Duration) -> HttpResponse {
+        let bytes_max = ANSWER_BYTES_MAX.saturating_add(range_bytes(request).unwrap_or(0));
+        hyper::Response::<http::Body>::from(response).map(|body| {
+            let deadline = Box::pin(time::sleep(silence_max));
+            let body = Incoming { body, silence_max, deadline, client: Arc::clone(&self.client) };
+            let interrupted = |error| HttpError::new_boxed(HttpErrorKind::Interrupted, error);
+            HttpResponseBody::new(Limited::new(body, bytes_max).map_err(interrupted))
+        })
+    }
+}
+
+fn is_busy(response: &Response) -> bool {
+    matches!(response.status().as_u16(), 408 | 429 | 500 | 502..=504)
+}
+
+/// Between half of `pause` and all of it, so that uploads that were refused together do not return together.
+fn jittered(pause: Duration) -> Duration {
+    let [share] = ottla_security::random();
+    pause / 2 + pause * u32::from(share) / 512
 }
 
 fn range_bytes(request: &HttpRequest) -> Option<usize> {
     let (first, last) = request.headers().get(RANGE)?.to_str().ok()?.strip_prefix("bytes=")?.split_once('-')?;
     last.parse::<usize>().ok()?.checked_sub(first.parse().ok()?)
+}
+
+/// A request's body, in pieces that each count as progress.
+struct Outgoing {
+    piece: Bytes,
+    rest: HttpRequestBody,
+    call: Call,
+}
+
+impl Body for Outgoing {
+    type Data = Bytes;
+    type Error = HttpError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
+        while self.piece.is_empty() {
+            match ready!(Pin::new(&mut self.rest).poll_frame(cx)) {
+                Some(frame) => self.piece = frame?.into_data().unwrap_or_default(),
+                None => return Poll::Ready(None),
+            }
+        }
+        self.call.note_progress();
+        let length = self.piece.len().min(PIECE_BYTES);
+        Poll::Ready(Some(Ok(Frame::data(self.piece.split_to(length)))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.piece.is_empty() && self.rest.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.piece.len() as u64 + self.rest.size_hint().lower())
+    }
+}
+
+/// An answer's body, which fails when it falls silent. `object_store` then asks for the rest of the range.
+struct Incoming {
+    body: http::Body,
+    silence_max: Duration,
+    deadline: Pin<Box<Sleep>>,
+    client: Arc<Client>,
+}
+
+impl Body for Incoming {
+    type Data = Bytes;
+    type Error = Failure;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Failure>>> {
+        let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
+            ready!(self.deadline.as_mut().poll(cx));
+            self.client.forget_connections();
+            return Poll::Ready(Some(Err(Failure { why: silence(self.silence_max), is_final: false })));
+        };
+        // The body may be read by another call than the one that has sent the request.
+        if let Some(call) = Call::current() {
+            call.note_progress();
+        }
+        let deadline = Instant::now() + self.silence_max;
+        self.deadline.as_mut().reset(deadline);
+        Poll::Ready(frame.map(|frame| frame.map_err(Failure::from)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
 }

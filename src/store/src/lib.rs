@@ -1,22 +1,28 @@
 //! Segments in an object store (Kafka's `RemoteStorageManager`), with the names and formats of Aiven's plugin.
 //!
-//! In reading order: `settings` (the keys), `backend` (S3, GCS, Azure or a directory, by `object_store`), `http` (their connections), `names`
-//! (of the three objects of a segment), `manifest`, `store` (copy, read, delete).
+//! In reading order: `settings` (the keys), `backend` (S3, GCS, Azure or a directory, by `object_store`), `timeouts`,
+//! `http` (requests and their retries), `names` (of the three objects of a segment), `manifest`, `store` (copy, read,
+//! delete) with `upload`, `directory` and `probe`.
 //!
 //! Invariants
-//! - Every call ends within a bounded time, and takes memory by what was asked for, whatever the store answers.
+//! - Every call ends once it makes no progress, and takes memory by what was asked for, whatever the store answers.
 //! - No error has a secret.
 
 mod backend;
+mod directory;
 mod http;
 mod manifest;
 mod names;
+mod probe;
 mod settings;
 mod store;
 #[cfg(test)]
 mod tests;
+mod timeouts;
+mod upload;
 
 pub use manifest::{Index, Manifest};
+pub use probe::Fault;
 pub use store::{Presence, Store};
 
 /// Why the store has not done what it was asked.

@@ -20,7 +20,7 @@ const FIELDS: [&str; 3] = ["REMOTE_SIZE", "OBJECT_PREFIX", "OBJECT_KEY"];
 #[derive(Debug)]
 pub(crate) struct Names {
     /// A store's directory, with a slash at its end.
-    pub root: String,
+    root: String,
     prefix: String,
     /// Which of [`FIELDS`] are written.
     noted: [bool; 3],
@@ -56,6 +56,11 @@ impl Names {
             })?;
         }
         Ok(Path::parse(format!("{}{prefix}{main}.{suffix}", self.root))?)
+    }
+
+    /// The path of an object that belongs to no segment.
+    pub fn behind_prefix(&self, name: &str) -> Result<Path> {
+        Ok(Path::parse(format!("{}{}{name}", self.root, self.prefix))?)
     }
 
     /// For a segment whose objects have `size` bytes together.

@@ -45,9 +45,6 @@ impl Settings {
         if settings.get("segment.format").is_some_and(|format| !format.eq_ignore_ascii_case("kafka")) {
             return Err(settings.invalid("segment.format", "only kafka is built in"));
         }
-        if settings.get("storage.proxy.host").is_some() {
-            return Err(settings.invalid("storage.proxy.host", "this broker reaches stores without a proxy"));
-        }
         Ok(settings)
     }
 

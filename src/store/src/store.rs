@@ -10,33 +10,33 @@ use crate::backend::Backend;
 use crate::http::ANSWER_BYTES_MAX;
 use crate::manifest::{Index, Manifest};
 use crate::names::{INDEXES, LOG, MANIFEST, Names};
+use crate::probe::{self, Fault};
 use crate::settings::Settings;
-use crate::{Error, Result};
+use crate::timeouts::{Patience, Timeouts};
+use crate::upload::{PART_BYTES, Uploads};
+use crate::{Error, Result, directory};
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, ObjectStore, ObjectStoreExt, PutPayload,
-    WriteMultipart,
 };
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_core::log::SegmentData;
 use ottla_core::remote_log::RemoteSegment;
-use ottla_net::time::{self, Instant};
 use ottla_record::batch::{BatchHeader, COMPRESSION_CODEC_MASK, RECORD_BATCH_OVERHEAD};
+use ottla_security::http::Client;
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// A larger object is uploaded in parts of this size, two at a time.
-const PART_BYTES: u64 = 8 << 20;
 const CHUNK_BYTES: u64 = 4 << 20;
-const CALL_TIME_MAX_MS: u64 = 60_000;
 
 #[derive(Debug)]
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
-    is_directory: bool,
+    directory: Option<PathBuf>,
+    secured: Option<Arc<Client>>,
     name: String,
     names: Names,
     attributes: Attributes,
@@ -44,9 +44,9 @@ pub struct Store {
     compresses: bool,
     /// A segment whose first batch is compressed is not compressed again.
     spares_compressed: bool,
-    upload_bytes_per_second: Option<u64>,
+    uploads: Uploads,
     custom_metadata_bytes_max: usize,
-    call_time_max: Duration,
+    timeouts: Timeouts,
 }
 
 impl std::fmt::Display for Store {
@@ -65,32 +65,52 @@ impl Store {
             return Ok(None);
         }
         let settings = Settings::of(config)?;
-        let Backend { objects, directory, prefix, name } = Backend::of(&settings, environment)?;
+        let timeouts = Timeouts::new(&settings)?;
+        let Backend { objects, directory, secured, prefix, name } = Backend::of(&settings, environment, timeouts)?;
         let root = directory.as_ref().map(|path| format!("{}/", path.to_string_lossy().trim_matches('/')));
         let class = settings.get("storage.s3.storage.class").filter(|class| *class != "STANDARD" && root.is_none());
-        let call_time_max_ms = settings.number("storage.s3.api.call.timeout", 1..=u32::MAX.into())?;
+        let upload_rate = settings.number("upload.rate.limit.bytes.per.second", 1..=u64::MAX)?;
         Ok(Some(Store {
             objects,
-            is_directory: root.is_some(),
+            directory,
+            secured,
             name,
             names: Names::new(&settings, root.unwrap_or_default(), &prefix)?,
             attributes: class.map(|class| (Attribute::StorageClass, class.to_owned())).into_iter().collect(),
             chunk_size: settings.number("chunk.size", 1..=i32::MAX as u64 / 2)?.unwrap_or(CHUNK_BYTES),
             compresses: settings.flag("compression.enabled")?.unwrap_or(false),
             spares_compressed: settings.flag("compression.heuristic.enabled")?.unwrap_or(false),
-            upload_bytes_per_second: settings.number("upload.rate.limit.bytes.per.second", 1..=u64::MAX)?,
+            uploads: Uploads::new(timeouts, upload_rate),
             custom_metadata_bytes_max: config
                 .values
                 .of(keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES)
                 .try_into()
                 .unwrap_or(0),
-            call_time_max: Duration::from_millis(call_time_max_ms.unwrap_or(CALL_TIME_MAX_MS)),
+            timeouts,
         }))
     }
 
     async fn in_time<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
-        let late = |_| Error(format!("it has not answered within {} ms", self.call_time_max.as_millis()));
-        Ok(time::timeout(self.call_time_max, call).await.map_err(late)??)
+        self.timeouts.watch(Patience::Read, call).await
+    }
+
+    /// Reads the key store and the trust store, and asks the store for an object. It writes nothing.
+    pub async fn probe(&self) -> std::result::Result<(), Fault> {
+        if let Some(root) = self.directory.clone() {
+            let checked = tokio::task::spawn_blocking(move || directory::check_writable(&root)).await;
+            return checked.unwrap_or_else(|error| Err(error.into())).map_err(|error| Fault::Possible(error.into()));
+        }
+        if let Some(client) = &self.secured {
+            client.load_tls().map_err(|error| Fault::Certain(Error(error.0)))?;
+        }
+        let path = self.names.behind_prefix(probe::OBJECT).map_err(Fault::Certain)?;
+        let answer = self.in_time(async { Ok(self.objects.get(&path).await) }).await.map_err(Fault::Possible)?;
+        answer.map(drop).or_else(probe::judge)
+    }
+
+    /// Aborts the uploads in parts that are open, and refuses new ones. The store would keep their parts otherwise.
+    pub async fn abort_uploads(&self) {
+        self.uploads.stop().await;
     }
 
     /// Uploads a segment, and returns its custom metadata. It may be repeated: the same objects get the same bytes.
@@ -114,11 +134,11 @@ impl Store {
         Manifest::decode(&manifest, segment)
             .map_err(|_| Error(format!("chunk.size is {}: that is too small for it", self.chunk_size)))?;
         let sizes = [(LOG, log_size), (INDEXES, end), (MANIFEST, manifest.len() as u64)];
-        self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect()).await?;
-        self.put(&self.names.of(segment, MANIFEST)?, manifest.into()).await?;
+        self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect(), Patience::Upload).await?;
+        self.put(&self.names.of(segment, MANIFEST)?, manifest.into(), Patience::Upload).await?;
         for (suffix, size) in sizes {
             let path = self.names.of(segment, suffix)?;
-            let shown = self.in_time(self.objects.head(&path)).await?.size;
+            let shown = self.timeouts.watch(Patience::Upload, self.objects.head(&path)).await?.size;
             if shown != size {
                 return Err(Error(format!("{path} has {shown} bytes of the {size} that were uploaded")));
             }
@@ -126,8 +146,11 @@ impl Store {
         self.names.custom_metadata(segment, sizes.iter().map(|(_, size)| size).sum())
     }
 
-    async fn put(&self, path: &Path, payload: PutPayload) -> Result<()> {
-        self.in_time(self.objects.put_opts(path, payload, self.attributes.clone().into())).await.map(drop)
+    async fn put(&self, path: &Path, payload: PutPayload, patience: Patience) -> Result<()> {
+        self.timeouts
+            .watch(patience, self.objects.put_opts(path, payload, self.attributes.clone().into()))
+            .await
+            .map(drop)
     }
 
     /// The object's size, and the bounds of its chunks if they are compressed.
@@ -139,14 +162,12 @@ impl Store {
             compresses = BatchHeader::parse_stored(&header).is_ok_and(|it| it.attributes & COMPRESSION_CODEC_MASK == 0);
         }
         let step = if compresses { self.chunk_size } else { PART_BYTES };
-        let (began, mut bounds) = (Instant::now(), vec![0]);
+        let mut bounds = vec![0];
         let mut piece = async |from: u64| {
             let bytes = read_local(data, from..size.min(from + step), compresses).await?;
             let end = bounds.last().unwrap_or(&0) + bytes.len() as u64;
             bounds.push(end);
-            if let Some(rate) = self.upload_bytes_per_second {
-                time::sleep_until(began + Duration::from_millis(end * 1_000 / rate)).await;
-            }
+            self.uploads.pace(bytes.len() as u64).await;
             Result::Ok(bytes)
         };
         if size <= PART_BYTES {
@@ -154,25 +175,18 @@ impl Store {
             for from in (0..size).step_by(step as usize) {
                 pieces.push(piece(from).await?);
             }
-            self.put(&path, pieces.into_iter().collect()).await?;
+            self.put(&path, pieces.into_iter().collect(), Patience::FirstWrite).await?;
         } else {
-            let upload = self.in_time(self.objects.put_multipart_opts(&path, self.attributes.clone().into())).await?;
-            let (mut parts, mut sent) = (WriteMultipart::new_with_chunk_size(upload, PART_BYTES as usize), Ok(()));
-            for from in (0..size).step_by(step as usize) {
-                sent = self.in_time(parts.wait_for_capacity(2)).await;
-                if sent.is_ok() {
-                    sent = piece(from).await.map(|bytes| parts.put(bytes));
+            let create = self.objects.put_multipart_opts(&path, self.attributes.clone().into());
+            let mut parts = self.uploads.begin(create).await?;
+            let write = async {
+                for from in (0..size).step_by(step as usize) {
+                    parts.write(piece(from).await?).await?;
                 }
-                if sent.is_err() {
-                    break;
-                }
-            }
-            if let Err(error) = sent.and(self.in_time(parts.wait_for_capacity(0)).await) {
-                // The first failure is the one to tell.
-                let _ = self.in_time(parts.abort()).await;
-                return Err(error);
-            }
-            self.in_time(parts.finish()).await?;
+                Ok(())
+            };
+            let written = self.uploads.unless_stopped(write).await;
+            parts.finish(written).await?;
         }
         Ok((*bounds.last().unwrap_or(&0), compresses.then_some(bounds)))
     }
@@ -225,23 +239,23 @@ impl Store {
         Ok(Bytes::from(bytes).slice((range.start - first * chunk) as usize..))
     }
 
-    /// What is not there is fine.
+    /// An object that is not there counts as deleted, unless the whole bucket or directory is not there.
     pub async fn delete(&self, segment: &RemoteSegment) -> Result<()> {
+        let mut files = Vec::new();
         for suffix in [MANIFEST, INDEXES, LOG] {
             let path = self.names.of(segment, suffix)?;
             self.in_time(async {
                 match self.objects.delete(&path).await {
-                    Err(object_store::Error::NotFound { .. }) => {}
-                    deleted => deleted?,
+                    Err(error @ object_store::Error::NotFound { .. }) if !probe::lacks_bucket(&error) => Ok(()),
+                    deleted => deleted,
                 }
-                if self.is_directory {
-                    tokio::task::spawn_blocking(move || tidy(&path, suffix == LOG)).await?;
-                }
-                Ok(())
             })
             .await?;
+            files.push(format!("/{path}"));
         }
-        Ok(())
+        let Some(root) = self.directory.clone() else { return Ok(()) };
+        let finish = tokio::task::spawn_blocking(move || directory::finish_deletion(&root, &files));
+        Ok(self.in_time(async { Ok(finish.await?) }).await??)
     }
 }
 
@@ -265,13 +279,4 @@ async fn read_local(data: &SegmentData, range: Range<u64>, compresses: bool) -> 
         if compresses { zstd::bulk::compress(&bytes, 0) } else { Ok(bytes) }
     });
     read.await?.map(Bytes::from).map_err(|error| Error(format!("the local segment cannot be read: {error}")))
-}
-
-/// Removes what uploads to a directory have left when their process was killed, and the directories of a partition and topic that are empty.
-fn tidy(object: &Path, is_last: bool) {
-    let path = format!("/{object}");
-    // `object_store` writes to the first of these names that is free.
-    (1..).take_while(|number| std::fs::remove_file(format!("{path}#{number}")).is_ok()).for_each(drop);
-    let directories = std::path::Path::new(&path).ancestors().skip(1).take(if is_last { 2 } else { 0 });
-    directories.take_while(|directory| std::fs::remove_dir(directory).is_ok()).for_each(drop);
 }

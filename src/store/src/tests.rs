@@ -1,5 +1,9 @@
 //! A directory as the store, and a server on loopback that answers wrongly.
 
+mod logins;
+mod server;
+mod troubles;
+
 use crate::{Index, Presence, Store};
 use bytes::Bytes;
 use ottla_base::config::{BrokerConfig, Settings};
@@ -12,6 +16,11 @@ use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 fn store(pairs: &[(&str, &str)]) -> Result<Store, String> {
+    Store::of(&config(pairs), &[]).map(Option::unwrap).map_err(|error| error.0)
+}
+
+/// A `~` in a key stands for `rsm.config.`.
+fn config(pairs: &[(&str, &str)]) -> BrokerConfig {
     let own: Vec<_> = pairs.iter().map(|(key, value)| (key.replace("~", "rsm.config."), *value)).collect();
     let node = [
         ("process.roles", "broker,controller"),
@@ -21,8 +30,7 @@ fn store(pairs: &[(&str, &str)]) -> Result<Store, String> {
         ("controller.quorum.voters", "1@127.0.0.1:9093"),
     ];
     let pairs = node.into_iter().chain(own.iter().map(|(key, value)| (key.as_str(), *value)));
-    let config = BrokerConfig::new(Settings::from_pairs(pairs)).unwrap();
-    Store::of(&config, &[]).map(Option::unwrap).map_err(|error| error.0)
+    BrokerConfig::new(Settings::from_pairs(pairs)).unwrap()
 }
 
 fn segment(size: usize) -> (RemoteSegment, SegmentData, Vec<u8>) {
@@ -47,7 +55,7 @@ fn segment(size: usize) -> (RemoteSegment, SegmentData, Vec<u8>) {
 }
 
 #[tokio::test]
-async fn a_segment_is_copied_read_and_deleted_without_a_trace() {
+async fn a_segment_is_copied_read_and_deleted_with_its_folders() {
     for (size, compresses) in [(0, "true"), (2_500, "false"), (2_500, "true"), (9 << 20, "false"), (9 << 20, "true")] {
         let dir = tempfile::tempdir().unwrap();
         let (root, chunk) = (dir.path().join("a b%"), (size / 3 + 1).to_string());
@@ -74,7 +82,8 @@ async fn a_segment_is_copied_read_and_deleted_without_a_trace() {
         assert!(store.index(&segment, &manifest, Index::ProducerSnapshot).await.is_err());
         std::fs::write(root.join(format!("{name}#1")), "of an upload that was killed").unwrap();
         assert_eq!([store.delete(&segment).await, store.delete(&segment).await], [Ok(()), Ok(())]);
-        assert_eq!(std::fs::read_dir(&root).unwrap().count(), 0);
+        let left = std::fs::read_dir(&root).unwrap().map(|entry| entry.unwrap().file_name());
+        assert_eq!(Vec::from_iter(left), [".ottla-store"]);
     }
 }
 
@@ -160,8 +169,15 @@ async fn a_server_that_is_silent_or_never_ends_its_answer_is_given_up() {
         });
         let login = [("~storage.aws.access.key.id", "key"), ("~storage.aws.secret.access.key", "secret")];
         let limit = ("~storage.s3.api.call.timeout", if talks { "600000" } else { "300" });
-        let keys =
-            [("~storage.url", "s3://bucket/in/"), ("~storage.s3.endpoint.url", &endpoint), login[0], login[1], limit];
+        let attempt = ("~storage.s3.api.call.attempt.timeout", "600000");
+        let keys = [
+            ("~storage.url", "s3://bucket/in/"),
+            ("~storage.s3.endpoint.url", &endpoint),
+            login[0],
+            login[1],
+            limit,
+            attempt,
+        ];
         let error = store(&keys).unwrap().manifest(&segment(1).0).await.unwrap_err();
         assert!(error.0.contains(words), "{error}");
         if talks {

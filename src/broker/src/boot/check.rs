@@ -11,6 +11,7 @@ use crate::controller::peers::FRAME_MAX;
 use crate::node::config::NodeConfig;
 use crate::node::configs::DynamicMaps;
 use crate::security::Security;
+use crate::time;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::config::effect::{Effect, REFUSAL};
 use ottla_base::config::{Scope, dynamic, keys, table};
@@ -21,10 +22,12 @@ use ottla_core::log_dirs::{MetaPropertiesEnsemble, ScanError, scan_log_dir};
 use ottla_core::metadata::features::{METADATA_VERSION, MetadataVersion, supported_features};
 use ottla_core::metadata::image::{ConfigResource, MetadataImage, TopicImage};
 use ottla_core::raft::inspection::Inspection;
+use ottla_store::{Fault, Store};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A leader of Kafka's resigns within this time if a majority does not follow. A log that goes on for longer has its voters committed.
 const VOTERS_SETTLE_MS: i64 = 5_000;
@@ -34,6 +37,7 @@ const VOTERS_RECENT_MS: i64 = 60_000;
 const KAFKA_4_3: MetadataVersion = MetadataVersion(30);
 /// For what travels with a snapshot, and what is added to the metadata until the move.
 const SNAPSHOT_MARGIN: usize = 1 << 20;
+const PROBE_TIME_MAX: Duration = Duration::from_secs(15);
 /// Of a list in one line.
 const NAMES_MAX: usize = 5;
 
@@ -66,7 +70,7 @@ pub fn check(options: &Options) -> Verdict {
     let is_supported = verdict.passes(config.check_supported()).is_some();
     verdict.differences.extend(config.notices().iter().map(ToString::to_string));
     if let Some(Some(store)) = verdict.passes(super::config::remote_store(&config, &options.environment)) {
-        verdict.facts.push(format!("tiered storage in {store}, which is not asked"));
+        verdict.store(&store);
     }
     verdict.passes(connection_limits(&config));
     let security = Security::new(&config, &options.environment).map(Arc::new);
@@ -115,6 +119,21 @@ impl Verdict {
             (true, true) => "a broker and a controller: all nodes with a controller stop and move together",
         };
         self.facts.push(format!("node {} is {role}", config.node_id));
+    }
+
+    fn store(&mut self, store: &Store) {
+        self.facts.push(format!("tiered storage in {store}"));
+        let Some(runtime) = self.passes(tokio::runtime::Builder::new_current_thread().enable_all().build()) else {
+            return;
+        };
+        let probed = runtime.block_on(async { time::timeout(PROBE_TIME_MAX, store.probe()).await });
+        runtime.shutdown_background();
+        match probed {
+            Ok(Ok(())) => {}
+            Ok(Err(fault @ Fault::Certain(_))) => self.obstacles.push(format!("the remote storage {store} {fault}")),
+            Ok(Err(fault)) => self.differences.push(format!("the remote storage {store} {fault}")),
+            Err(_) => self.differences.push(format!("the remote storage {store} does not answer")),
+        }
     }
 
     fn directories(&mut self, config: &NodeConfig, cluster_id: Option<&str>, storage: &dyn Storage) {

@@ -158,6 +158,7 @@ impl RunningNode {
         self.node.coordinators.iter().for_each(|coordinators| coordinators.unload_all());
         self.node.replicas.stop_cleaning();
         if let Some(runtime) = self.remote.take() {
+            self.node.remote.iter().for_each(|remote| runtime.block_on(remote.abort_uploads()));
             // A thread of it may hang in the store. It can change no log that is closed.
             runtime.shutdown_timeout(Duration::from_secs(1));
         }

@@ -37,6 +37,19 @@ impl RemoteLogManager {
     pub fn start(self: &Arc<Self>) {
         tracing::info!("Tiered storage is on, with the remote storage {}", self.store);
         self.runtime.spawn(Arc::clone(self).run());
+        self.runtime.spawn(Arc::clone(self).probe());
+    }
+
+    /// Without this, a store that cannot work would show only when the first segment closes, perhaps after a week.
+    async fn probe(self: Arc<Self>) {
+        if let Err(fault) = self.store.probe().await {
+            tracing::warn!("The remote storage {} {fault}", self.store);
+        }
+    }
+
+    /// Aborts the uploads that are open. A store that does not answer delays the stop by 5 s at most.
+    pub async fn abort_uploads(&self) {
+        let _ = time::timeout(Duration::from_secs(5), self.store.abort_uploads()).await;
     }
 
     async fn run(self: Arc<Self>) {

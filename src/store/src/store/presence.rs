@@ -3,10 +3,10 @@
 //! Invariant: a store that fails or does not answer gives an error, never a [`Presence`].
 
 use super::{Store, content};
-use crate::Result;
 use crate::http::ANSWER_BYTES_MAX;
 use crate::manifest::Manifest;
 use crate::names::{INDEXES, LOG, MANIFEST};
+use crate::{Result, directory};
 use object_store::ObjectStoreExt;
 use ottla_core::remote_log::RemoteSegment;
 
@@ -56,11 +56,7 @@ impl Store {
 
     /// Whether the store is a directory that is empty or missing, as one whose volume is not mounted.
     pub async fn is_empty_directory(&self) -> Result<bool> {
-        if !self.is_directory {
-            return Ok(false);
-        }
-        let root = format!("/{}", self.names.root);
-        let has_entry = move || std::fs::read_dir(root).is_ok_and(|mut entries| entries.next().is_some());
-        Ok(!tokio::task::spawn_blocking(has_entry).await?)
+        let Some(root) = self.directory.clone() else { return Ok(false) };
+        Ok(tokio::task::spawn_blocking(move || directory::is_vacant(&root).unwrap_or(true)).await?)
     }
 }

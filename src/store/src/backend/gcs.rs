@@ -1,0 +1,112 @@
+//! Google Cloud Storage. `object_store` reads the credentials of service accounts and users, and `federation` those of
+//! the type `external_account`. A bare `access_token` is read here.
+
+use super::federation::Federation;
+use super::{Built, Environment, options, retries, variable};
+use crate::http::Connector;
+use crate::settings::Settings;
+use async_trait::async_trait;
+use object_store::CredentialProvider;
+use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKey};
+use ottla_base::config::ConfigError;
+use serde_json::Value;
+use std::sync::Arc;
+
+pub(super) fn build(
+    settings: &Settings,
+    environment: Environment<'_>,
+    bucket: &str,
+    http: Connector,
+) -> Result<Built, ConfigError> {
+    let values = settings.below("storage.gcs.");
+    let has_own = values.contains_key("credentials.json") || values.contains_key("credentials.path");
+    let is_anonymous = !has_own && settings.flag("storage.gcs.credentials.default")? == Some(false);
+    let source = Source::find(settings, environment);
+    // `object_store` says what is wrong with credentials that cannot be read.
+    let json = source.as_ref().and_then(|source| source.read().ok()).unwrap_or_default();
+    let mut names = vec![("endpoint.url", "google_base_url")];
+    let mut builder = GoogleCloudStorageBuilder::new();
+    match (json["type"].as_str(), source) {
+        (Some("external_account"), _) => {
+            let federation = Federation::new(&json, Arc::clone(&http.client))
+                .map_err(|why| ConfigError(format!("the credentials of GCS cannot be used: {why}")))?;
+            builder = builder.with_credentials(Arc::new(federation));
+        }
+        (None, Some(source)) if json["access_token"].is_string() => {
+            builder = builder.with_credentials(Arc::new(source));
+        }
+        (Some("authorized_user"), _) if !values.contains_key("credentials.json") => {
+            names.push(("credentials.path", "google_application_credentials"));
+        }
+        _ => {
+            names.push(("credentials.json", "google_service_account_key"));
+            names.push(("credentials.path", "google_service_account"));
+        }
+    }
+    for (key, value) in options::<GoogleConfigKey>((environment, "GOOGLE_"), &values, &names) {
+        builder = builder.with_config(key, value);
+    }
+    let builder = builder.with_bucket_name(bucket).with_skip_signature(is_anonymous).with_disable_bulk_delete(true);
+    Ok(builder.with_retry(retries(&http)).with_http_connector(http).build().map(|store| Arc::new(store) as _))
+}
+
+/// Where the JSON with the credentials is.
+enum Source {
+    Text(String),
+    File(String),
+}
+
+impl std::fmt::Debug for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Source::Text(_) => f.write_str("storage.gcs.credentials.json"),
+            Source::File(path) => f.write_str(path),
+        }
+    }
+}
+
+impl Source {
+    /// `None` also where one of `object_store`'s own variables names a service account or a token.
+    fn find(settings: &Settings, environment: Environment<'_>) -> Option<Source> {
+        if let Some(text) = settings.get("storage.gcs.credentials.json") {
+            return Some(Source::Text(text.to_owned()));
+        }
+        if let Some(path) = settings.get("storage.gcs.credentials.path") {
+            return Some(Source::File(path.to_owned()));
+        }
+        let is_login = |name: &str| name.starts_with("GOOGLE_SERVICE_ACCOUNT") || name == "GOOGLE_BEARER_TOKEN";
+        if environment.iter().any(|(name, value)| is_login(name) && !value.is_empty()) {
+            return None;
+        }
+        let named = variable(environment, "GOOGLE_APPLICATION_CREDENTIALS").map(str::to_owned);
+        let usual = |home| format!("{home}/.config/gcloud/application_default_credentials.json");
+        named.or_else(|| variable(environment, "HOME").map(usual)).map(Source::File)
+    }
+
+    fn read(&self) -> Result<Value, String> {
+        let parsed = match self {
+            Source::Text(text) => serde_json::from_str(text),
+            Source::File(path) => {
+                serde_json::from_slice(&ottla_security::read_file(path).map_err(|error| error.to_string())?)
+            }
+        };
+        parsed.map_err(|_| "it is no JSON".to_owned())
+    }
+}
+
+/// A file with an `access_token` is read for each request, because another program renews it.
+#[async_trait]
+impl CredentialProvider for Source {
+    type Credential = GcpCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<GcpCredential>> {
+        let failure = |why: String| {
+            let source = format!("{self:?}: {why}").into();
+            object_store::Error::Generic { store: "GCS", source }
+        };
+        match self.read().map_err(failure)?["access_token"].as_str() {
+            Some(token) => Ok(Arc::new(GcpCredential { bearer: token.to_owned() })),
+            None => Err(failure("it has no access_token".to_owned())),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Which store it is, and how `object_store` is told of it. Aiven's keys come before the variables of each cloud
+//! (`AWS_*`, `GOOGLE_*`, `AZURE_*`). Nothing is asked of the store here.
+
+mod azure;
+mod federation;
+mod gcs;
+mod profile;
+mod s3;
+
+use crate::http::Connector;
+use crate::settings::Settings;
+use crate::timeouts::Timeouts;
+use object_store::local::LocalFileSystem;
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
+use ottla_base::config::{ConfigError, STORAGE_URL};
+use ottla_security::http::{Client, Proxies};
+use ottla_security::{JavaOptions, Keys};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::Arc;
+
+const CLASS: &str = "storage.backend.class";
+const PACKAGE: &str = "io.aiven.kafka.tieredstorage.storage.";
+/// Aiven's class, the scheme of a URL, and the key that has what follows the scheme.
+const KINDS: [(&str, &str, &str); 4] = [
+    ("s3.S3Storage", "s3", "storage.s3.bucket.name"),
+    ("gcs.GcsStorage", "gs", "storage.gcs.bucket.name"),
+    ("azure.AzureBlobStorage", "az", "storage.azure.container.name"),
+    ("filesystem.FileSystemStorage", "file", "storage.root"),
+];
+
+type Environment<'a> = &'a [(String, String)];
+
+pub(crate) struct Backend {
+    pub objects: Arc<dyn ObjectStore>,
+    /// The root of a store that is a directory.
+    pub directory: Option<PathBuf>,
+    /// The HTTP client, if it has a key store or a trust store of its own.
+    pub secured: Option<Arc<Client>>,
+    /// What a URL has behind its bucket, with a slash at its end.
+    pub prefix: String,
+    /// For the log.
+    pub name: String,
+}
+
+impl Backend {
+    pub fn of(settings: &Settings, environment: Environment<'_>, timeouts: Timeouts) -> Result<Backend, ConfigError> {
+        let (scheme, place, prefix) = location(settings)?;
+        let name = format!("{scheme}://{place}");
+        let mut keys = settings.below("storage.");
+        if let Some(bundle) = variable(environment, "AWS_CA_BUNDLE").filter(|_| scheme == "s3")
+            && !keys.keys().any(|key| key.starts_with("ssl.truststore."))
+        {
+            keys.insert("ssl.truststore.location".to_owned(), bundle.to_owned());
+            keys.insert("ssl.truststore.type".to_owned(), "PEM".to_owned());
+        }
+        let has_stores = scheme != "file" && keys.keys().any(|key| key.starts_with("ssl."));
+        let java = JavaOptions::of(|name| variable(environment, name).map(str::to_owned));
+        let client = Arc::new(Client::new(Keys::new(keys, java), proxies(settings, environment)?));
+        let secured = has_stores.then(|| Arc::clone(&client));
+        let http = Connector { client, timeouts };
+        let (objects, directory) = match scheme {
+            "s3" => (s3::build(settings, environment, &place, http)?, None),
+            "gs" => (gcs::build(settings, environment, &place, http)?, None),
+            "az" => (azure::build(settings, environment, &place, http), None),
+            _ => (Ok(Arc::new(LocalFileSystem::new().with_fsync(true)) as _), Some(directory(settings, &place)?)),
+        };
+        let objects =
+            objects.map_err(|error| ConfigError(format!("the remote storage {name} cannot be used: {error}")))?;
+        Ok(Backend { objects, directory, secured, prefix, name })
+    }
+}
+
+/// `None` for a variable that is empty.
+fn variable<'a>(environment: Environment<'a>, name: &str) -> Option<&'a str> {
+    environment.iter().find(|(own, value)| own == name && !value.is_empty()).map(|(_, value)| value.as_str())
+}
+
+/// The plugin's SOCKS5 proxy if there is one, otherwise the proxies of the environment.
+fn proxies(settings: &Settings, environment: Environment<'_>) -> Result<Proxies, ConfigError> {
+    const PORT: &str = "storage.proxy.port";
+    let Some(host) = settings.get("storage.proxy.host") else {
+        return Ok(Proxies::new(|name| variable(environment, name).map(str::to_owned)));
+    };
+    let port = settings.number(PORT, 1..=65_535)?.ok_or_else(|| settings.invalid(PORT, "a proxy needs its port"))?;
+    let encoded = |key| settings.get(key).map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string());
+    let password = encoded("storage.proxy.password").unwrap_or_default();
+    let login = encoded("storage.proxy.username").map(|user| format!("{user}:{password}@")).unwrap_or_default();
+    Ok(Proxies::new(|name| (name == "all_proxy").then(|| format!("socks5h://{login}{host}:{port}"))))
+}
+
+/// The scheme, the bucket or directory, and the prefix.
+fn location(settings: &Settings) -> Result<(&'static str, String, String), ConfigError> {
+    let Some(url) = &settings.url else {
+        let class = settings.required(CLASS)?.strip_prefix(PACKAGE);
+        let known = KINDS.map(|kind| kind.0).join(", ");
+        let kind = KINDS.iter().find(|kind| Some(kind.0) == class);
+        let (_, scheme, key) =
+            kind.ok_or_else(|| settings.invalid(CLASS, format!("built in are {known} of {PACKAGE}")))?;
+        return Ok((scheme, settings.required(key)?.to_owned(), String::new()));
+    };
+    if settings.get(CLASS).is_some() {
+        return Err(settings.invalid(CLASS, format!("set either this key or {STORAGE_URL}")));
+    }
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    let scheme = KINDS.iter().map(|kind| kind.1).find(|known| known.eq_ignore_ascii_case(scheme));
+    let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+    let prefix = prefix.trim_end_matches('/');
+    let has_login = bucket.contains(['@', ':']) || rest.contains('?');
+    match scheme {
+        Some("file") if bucket.is_empty() && !prefix.is_empty() => {
+            Ok(("file", percent_encoding::percent_decode_str(rest).decode_utf8_lossy().into_owned(), String::new()))
+        }
+        Some(scheme) if scheme != "file" && !bucket.is_empty() && !has_login => {
+            Ok((scheme, bucket.to_owned(), if prefix.is_empty() { String::new() } else { format!("{prefix}/") }))
+        }
+        _ => Err(ConfigError(format!(
+            "{STORAGE_URL} is {}: allowed are s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX and file:///DIRECTORY",
+            if url.contains(['@', '?']) { "a URL with a login or a query" } else { url }
+        ))),
+    }
+}
+
+/// That of a URL is made by the first upload. Aiven's has to be there, as for its plugin.
+fn directory(settings: &Settings, path: &str) -> Result<PathBuf, ConfigError> {
+    let refusal = |why: &dyn std::fmt::Display| match settings.url {
+        Some(_) => ConfigError(format!("{STORAGE_URL} is file://{path}: {why}")),
+        None => settings.invalid("storage.root", why),
+    };
+    match std::fs::canonicalize(path) {
+        Ok(found) if found.is_dir() => Ok(found),
+        Ok(_) => Err(refusal(&"that is no directory")),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && settings.url.is_some() => Ok(path.into()),
+        Err(error) => Err(refusal(&error)),
+    }
+}
+
+type Built = object_store::Result<Arc<dyn ObjectStore>>;
+
+/// Few and quick, because a task that fails is run again anyway. The connector adds the patience of uploads.
+fn retries(http: &Connector) -> RetryConfig {
+    RetryConfig { backoff: BackoffConfig::default(), max_retries: 3, retry_timeout: http.timeouts.call }
+}
+
+/// `object_store`'s keys with their values: the variables that begin with `of_cloud`, then Aiven's keys by their `names` there.
+fn options<K: FromStr>(
+    (environment, of_cloud): (Environment<'_>, &str),
+    values: &BTreeMap<String, String>,
+    names: &[(&str, &str)],
+) -> Vec<(K, String)> {
+    let variables = environment.iter().filter(|(name, value)| name.starts_with(of_cloud) && !value.is_empty());
+    let variables = variables.map(|(name, value)| (name.to_ascii_lowercase(), value));
+    let set = names.iter().filter_map(|(key, name)| Some(((*name).to_owned(), values.get(*key)?)));
+    variables.chain(set).filter_map(|(name, value)| Some((name.parse().ok()?, value.clone()))).collect()
+}

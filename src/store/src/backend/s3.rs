@@ -1,0 +1,160 @@
+//! S3, and the stores that speak its API.
+//!
+//! Credentials are looked for in the order of AWS's SDK for Java: the plugin's keys, the variables, web identity, a
+//! profile, the role of the container, the role of the instance.
+
+use super::profile::{Login, Profile};
+use super::{Built, Environment, options, retries, variable};
+use crate::http::Connector;
+use crate::settings::Settings;
+use async_trait::async_trait;
+use object_store::CredentialProvider;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
+use ottla_base::config::{ConfigError, properties};
+use ottla_security::http::Url;
+use std::sync::Arc;
+
+pub(super) fn build(
+    settings: &Settings,
+    environment: Environment<'_>,
+    bucket: &str,
+    http: Connector,
+) -> Result<Built, ConfigError> {
+    const PROVIDER: &str = "storage.aws.credentials.provider.class";
+    const CHECK: &str = "storage.aws.certificate.check.enabled";
+    const PROVIDERS: [&str; 6] =
+        ["Default", "EnvironmentVariable", "WebIdentityTokenFile", "Profile", "Container", "InstanceProfile"];
+    let provider =
+        settings.get(PROVIDER).map(|class| class.trim_start_matches("software.amazon.awssdk.auth.credentials."));
+    let provider = provider.map_or("Default", |class| class.trim_end_matches("CredentialsProvider"));
+    if !PROVIDERS.contains(&provider) {
+        return Err(settings.invalid(PROVIDER, format!("built in are the SDK's providers {}", PROVIDERS.join(", "))));
+    }
+    if settings.flag(CHECK)? == Some(false) {
+        return Err(settings
+            .invalid(CHECK, "certificates are always checked; name whom to trust by storage.ssl.truststore.location"));
+    }
+    let names = [
+        ("s3.region", "aws_region"),
+        ("s3.endpoint.url", "aws_endpoint_url_s3"),
+        ("aws.access.key.id", "aws_access_key_id"),
+        ("aws.secret.access.key", "aws_secret_access_key"),
+        ("aws.session.token", "aws_session_token"),
+    ];
+    // A token of the environment belongs to the key there.
+    let has_own_key = settings.get("storage.aws.access.key.id").is_some();
+    let environment: Vec<_> =
+        environment.iter().filter(|it| !has_own_key || it.0 != "AWS_SESSION_TOKEN").cloned().collect();
+    let options = options((&environment, "AWS_"), &settings.below("storage."), &names).into_iter();
+    let mut builder = options.fold(AmazonS3Builder::new(), |builder, (key, value)| builder.with_config(key, value));
+    let endpoint = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint]
+        .iter()
+        .find_map(|key| builder.get_config_value(key));
+    let has_paths =
+        settings.flag("storage.s3.path.style.access.enabled")?.unwrap_or(endpoint.is_some() || bucket.contains('.'));
+    let asks_for_checksums = settings.flag("storage.aws.checksum.check.enabled")? == Some(true);
+    if builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_none()
+        && (asks_for_checksums || is_of_aws(endpoint.as_deref()))
+    {
+        // A bucket with Object Lock demands a checksum. This one is computed for the signature anyway.
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    if let Some(url) = variable(&environment, "AWS_EC2_METADATA_SERVICE_ENDPOINT")
+        && builder.get_config_value(&AmazonS3ConfigKey::MetadataEndpoint).is_none()
+    {
+        builder = builder.with_metadata_endpoint(url.trim_end_matches('/'));
+    }
+    if let Some(endpoint) = endpoint {
+        let Some((scheme @ ("http" | "https"), host)) = endpoint.split_once("://") else {
+            return Err(ConfigError(format!(
+                "the endpoint of S3 is {endpoint}: it has to begin with http:// or https://"
+            )));
+        };
+        if !has_paths {
+            builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, format!("{scheme}://{bucket}.{host}"));
+        }
+    }
+    if let Some(path) = settings.get("storage.aws.credentials.file") {
+        let file = CredentialsFile(path.to_owned());
+        file.read().map_err(|why| settings.invalid("storage.aws.credentials.file", why))?;
+        builder = builder.with_credentials(Arc::new(file));
+    } else if provider == "Profile" || provider == "Default" && !has_login(&builder) {
+        builder = with_profile(builder, Profile::of(&environment));
+    }
+    let builder = builder.with_bucket_name(bucket).with_virtual_hosted_style_request(!has_paths);
+    // Not every S3 deletes in bulk.
+    let builder = builder.with_disable_bulk_delete(true).with_retry(retries(&http)).with_http_connector(http);
+    Ok(builder.build().map(|store| Arc::new(store) as _))
+}
+
+/// Not every other S3 knows AWS's checksums.
+fn is_of_aws(endpoint: Option<&str>) -> bool {
+    let is_aws = |host: &str| host.trim_end_matches(".cn").ends_with(".amazonaws.com");
+    endpoint.is_none_or(|endpoint| Url::parse(endpoint).is_ok_and(|url| url.host_str().is_some_and(is_aws)))
+}
+
+/// Whether a login is configured that comes before a profile.
+fn has_login(builder: &AmazonS3Builder) -> bool {
+    let keys = [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::WebIdentityTokenFile];
+    keys.iter().any(|key| builder.get_config_value(key).is_some())
+}
+
+/// A profile that cannot be used does not stop the start: the role of the container or instance may do.
+fn with_profile(mut builder: AmazonS3Builder, profile: Profile) -> AmazonS3Builder {
+    let (login, region) = match profile.read() {
+        Ok(Some(found)) => found,
+        Ok(None) => return builder,
+        Err(why) => {
+            tracing::warn!("The AWS profile {} is not used for the remote storage: {why}", profile.name);
+            return builder;
+        }
+    };
+    if let Some(region) = region.filter(|_| builder.get_config_value(&AmazonS3ConfigKey::Region).is_none()) {
+        builder = builder.with_region(region);
+    }
+    match login {
+        Login::Keys(_) => builder.with_credentials(Arc::new(profile)),
+        Login::WebIdentity { role, token_file } => builder
+            .with_config(AmazonS3ConfigKey::RoleArn, role)
+            .with_config(AmazonS3ConfigKey::WebIdentityTokenFile, token_file),
+    }
+}
+
+/// Properties that something else renews.
+#[derive(Debug)]
+struct CredentialsFile(String);
+
+impl CredentialsFile {
+    fn read(&self) -> Result<AwsCredential, String> {
+        let bytes = ottla_security::read_file(&self.0).map_err(|error| error.to_string())?;
+        let all = properties::parse(&bytes).map_err(|_| "it is no properties file")?;
+        let get = |key: &str| all.iter().rfind(|it| it.key.ends_with(key)).map(|it| it.value.trim().to_owned());
+        match (get("aws.access.key.id"), get("aws.secret.access.key")) {
+            (Some(key_id), Some(secret_key)) => {
+                Ok(AwsCredential { key_id, secret_key, token: get("aws.session.token") })
+            }
+            _ => Err("it has to set aws.access.key.id and aws.secret.access.key".to_owned()),
+        }
+    }
+}
+
+#[async_trait]
+impl CredentialProvider for CredentialsFile {
+    type Credential = AwsCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
+        let failure = |why| object_store::Error::Generic { store: "S3", source: format!("{}: {why}", self.0).into() };
+        self.read().map(Arc::new).map_err(failure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_of_aws;
+
+    #[test]
+    fn only_endpoints_of_aws_get_checksums_unasked() {
+        assert!(is_of_aws(None) && is_of_aws(Some("https://s3.cn-north-1.amazonaws.com.cn/")));
+        assert!(!is_of_aws(Some("http://minio:9000/.amazonaws.com")));
+    }
+}

@@ -1,0 +1,50 @@
+//! What a store that is a directory needs beyond `object_store`. Everything here blocks.
+//!
+//! Invariant: a deletion never leaves the directory empty. So one that is empty or missing has never had an object, or
+//! its volume is not mounted.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+/// An empty folder that takes the place of the last topic's.
+const PLACEHOLDER: &str = ".ottla-store";
+
+/// Finishes the deletion of a segment's `objects`: removes what killed uploads have left of them, and the folders of
+/// their partition and topic if those are empty. Fails if the objects may only be out of sight.
+pub(crate) fn finish_deletion(root: &Path, objects: &[String]) -> io::Result<()> {
+    if is_vacant(root)? {
+        let why = "it is empty or missing, as if its volume were not mounted. If its objects are lost for good, \
+                   create any file in it";
+        return Err(io::Error::other(why));
+    }
+    for path in objects {
+        // `object_store` writes to the first of these names that is free.
+        (1..).take_while(|number| std::fs::remove_file(format!("{path}#{number}")).is_ok()).for_each(drop);
+    }
+    let folders = objects.iter().take(1).flat_map(|path| Path::new(path).ancestors().skip(1).take(2));
+    folders.take_while(|folder| *folder != root && std::fs::remove_dir(folder).is_ok()).for_each(drop);
+    if is_vacant(root)? {
+        // Another deletion may have made it meanwhile, and this one has succeeded in any case.
+        let _ = std::fs::create_dir(root.join(PLACEHOLDER));
+    }
+    Ok(())
+}
+
+/// Fails if this process could not write to the directory, or could not make it.
+pub(crate) fn check_writable(root: &Path) -> io::Result<()> {
+    match root.ancestors().find(|path| path.exists()) {
+        Some(found) if !found.is_dir() || !ottla_os::file::is_writable(found) => {
+            Err(io::Error::other(format!("{} is no directory that can be written", found.display())))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Whether the directory is empty or missing.
+pub(crate) fn is_vacant(root: &Path) -> io::Result<bool> {
+    match std::fs::read_dir(root) {
+        Ok(mut entries) => Ok(entries.next().is_none()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(true),
+        Err(error) => Err(error),
+    }
+}

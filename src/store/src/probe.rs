@@ -1,0 +1,58 @@
+//! Finds out whether a store can work, before the first segment is due: it asks for an object that does not exist.
+//!
+//! It writes nothing, because a versioned or locked bucket would keep that. So it does not notice a missing permission
+//! to write.
+
+use crate::Error;
+use ottla_security::http::Failure;
+use std::error::Error as _;
+
+/// The name that is asked for, behind the store's prefix.
+pub(crate) const OBJECT: &str = "ottla-probe";
+
+/// What [`crate::Store::probe`] has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// The store will not work until its configuration, its credentials or its bucket change.
+    Certain(Error),
+    /// The store is down or out of reach, or its answer leaves the question open.
+    Possible(Error),
+}
+
+impl std::fmt::Display for Fault {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Fault::Certain(why) => write!(f, "cannot be used: {why}"),
+            Fault::Possible(why) => write!(f, "may not work: {why}"),
+        }
+    }
+}
+
+/// What the failure of a GET of [`OBJECT`] says about the store.
+pub(crate) fn judge(error: object_store::Error) -> Result<(), Fault> {
+    use object_store::Error::{NotFound, PermissionDenied, Unauthenticated};
+    let text = error.to_string();
+    let is_certain = match &error {
+        NotFound { .. } if !lacks_bucket(&error) => return Ok(()),
+        // S3 answers so for an object that is missing, too, unless the caller may list the bucket.
+        PermissionDenied { .. } if text.contains("<Code>AccessDenied</Code>") => {
+            let why = format!("it denies access, or only s3:ListBucket: {}", Error::from(error));
+            return Err(Fault::Possible(Error(why)));
+        }
+        NotFound { .. } | PermissionDenied { .. } | Unauthenticated { .. } => true,
+        _ => {
+            let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+            // The last two are answers to a wrong region, for which `object_store` has no variant.
+            causes.any(|cause| cause.downcast_ref::<Failure>().is_some_and(|failure| failure.is_final))
+                || text.contains("Received redirect")
+                || text.contains("400 Bad Request")
+        }
+    };
+    Err(if is_certain { Fault::Certain(error.into()) } else { Fault::Possible(error.into()) })
+}
+
+/// Whether a 404 means the whole bucket or container. Only the body of the answer tells.
+pub(crate) fn lacks_bucket(error: &object_store::Error) -> bool {
+    let text = error.to_string();
+    text.contains("<Code>NoSuchBucket</Code>") || text.contains("<Code>ContainerNotFound</Code>")
+}

@@ -1,0 +1,115 @@
+//! How long a call to the store may go without progress. Progress is a byte that is sent or received.
+//!
+//! No call has a fixed deadline: uploads share one link, so on a thin one all of them would miss it together.
+
+use crate::settings::Settings;
+use crate::{Error, Result};
+use hyper::Method;
+use ottla_base::config::ConfigError;
+use ottla_net::time::{self, Instant};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CALL_SILENCE_MAX: Duration = Duration::from_secs(60);
+const ATTEMPT_SILENCE_MAX: Duration = Duration::from_secs(5);
+/// A write may be silent this many times as long as a read: three minutes by default.
+const WRITE_FACTOR: u32 = 3;
+/// A longer body may take long to leave the socket's buffer, and that progress cannot be seen.
+const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
+
+tokio::task_local! {
+    /// Tells the HTTP connector on whose behalf it sends. `object_store` has no parameter for that in most calls.
+    static CALL: Call;
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timeouts {
+    pub call: Duration,
+    attempt: Option<Duration>,
+}
+
+/// What would be lost if a call failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Patience {
+    /// A read or a deletion. Its caller tries again, and should learn of a failure soon.
+    Read,
+    /// The first request of a segment's upload. No work is lost yet.
+    FirstWrite,
+    /// A later request of an upload. It is repeated while the store is busy or away.
+    Upload,
+}
+
+/// One call of `object_store`, which may make several requests.
+#[derive(Clone, Debug)]
+pub(crate) struct Call {
+    pub patience: Patience,
+    pub silence_max: Duration,
+    last_progress: Arc<Mutex<Instant>>,
+}
+
+impl Timeouts {
+    pub fn new(settings: &Settings) -> std::result::Result<Timeouts, ConfigError> {
+        let read = |key| Ok(settings.number(key, 1..=i64::MAX as u64)?.map(|ms| ms.min(u32::MAX.into())));
+        let call_ms: Option<u64> = read("storage.s3.api.call.timeout")?;
+        let attempt_ms = read("storage.s3.api.call.attempt.timeout")?;
+        Ok(Timeouts {
+            call: call_ms.map_or(CALL_SILENCE_MAX, Duration::from_millis),
+            attempt: attempt_ms.map(Duration::from_millis),
+        })
+    }
+
+    pub fn begin(self, patience: Patience) -> Call {
+        let silence_max = if patience == Patience::Read { self.call } else { self.call * WRITE_FACTOR };
+        Call { patience, silence_max, last_progress: Arc::new(Mutex::new(Instant::now())) }
+    }
+
+    /// Runs a call of `object_store` until it ends or makes no more progress.
+    pub async fn watch<T>(self, patience: Patience, work: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        let call = self.begin(patience);
+        tokio::select! {
+            biased;
+            done = CALL.scope(call.clone(), work) => Ok(done?),
+            () = call.silent_for(call.silence_max, Instant::now()) => Err(Error(silence(call.silence_max))),
+        }
+    }
+
+    /// How long the first attempt of a request may be silent before another connection is tried.
+    pub fn of_attempt(self, method: &Method, body_bytes: usize) -> Duration {
+        // A POST completes an upload. That may take the store long, and some stores refuse it the second time.
+        if method == Method::POST {
+            return self.call;
+        }
+        self.attempt.unwrap_or(if body_bytes > SMALL_BODY_BYTES_MAX { self.call } else { ATTEMPT_SILENCE_MAX })
+    }
+}
+
+impl Call {
+    /// The call that [`Timeouts::watch`] runs in this task.
+    pub fn current() -> Option<Call> {
+        CALL.try_with(Call::clone).ok()
+    }
+
+    pub fn note_progress(&self) {
+        *self.last_progress.lock() = Instant::now();
+    }
+
+    pub fn last_progress(&self) -> Instant {
+        *self.last_progress.lock()
+    }
+
+    /// Ends once there has been no progress for `limit`. The time before `since` does not count.
+    pub async fn silent_for(&self, limit: Duration, since: Instant) {
+        loop {
+            let deadline = self.last_progress().max(since) + limit;
+            if deadline <= Instant::now() {
+                return;
+            }
+            time::sleep_until(deadline).await;
+        }
+    }
+}
+
+pub(crate) fn silence(limit: Duration) -> String {
+    format!("it has not answered within {} ms", limit.as_millis())
+}
