@@ -59,7 +59,7 @@ def tls_sasl_acls_and_node_ports(release: Release) -> None:
         "the manifests": release.kubectl("get", "configmaps,statefulsets,pods", "--output=yaml"),
         "the logs": release.kubectl("logs", "--tail=-1", "-l", "app.kubernetes.io/name=ottla"),
         "the command line and volume": release.kubectl(
-            "exec", f"{NAME}-0", "--", "sh", "-c", f"cat /proc/1/cmdline; grep -rs {MARK} /var/lib/kafka/data || true"
+            "exec", f"{NAME}-0", "--", "sh", "-c", f"pgrep -ax ottla; grep -rs {MARK} /var/lib/kafka/data || true"
         ),
     }
     assert all(visible.values()) and not [place for place, text in visible.items() if MARK in text], "a password shows"

@@ -154,7 +154,17 @@ def spare_variables_are_a_warning_where_clients_log_in() -> None:
         assert "These listeners let everybody in: CONTROLLER INTERNAL." in node.log()
         for user, password, is_let_in in (("shop", "one", True), ("shop", "two", False), ("node", "two", False)):
             assert with_login(node, f"{TOPICS} --list", "PLAIN", user, password) == is_let_in, (user, password)
-    expect_refusal(create(env=[*OPEN, *spare[-2:]]), "no listener would use them")
+    only_nodes = [
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT,INTERNAL:SSL",
+        "KAFKA_CFG_SSL_KEYSTORE_LOCATION=/absent",
+    ]
+    controller = ["KAFKA_CFG_PROCESS_ROLES=controller", "KAFKA_CFG_LISTENERS=CONTROLLER://:9093"]
+    for env in (
+        [*OPEN, *spare[-2:]],
+        [*SASL, *spare[:3], *only_nodes],
+        [*controller, "KAFKA_CONTROLLER_USER=node", "KAFKA_CONTROLLER_PASSWORD=two"],
+    ):
+        expect_refusal(create(env=env), "no listener would use them")
 
 
 def a_single_node_needs_no_user_for_nodes() -> None:

@@ -52,7 +52,23 @@ def other_files_keep_kafkas_three_replicas() -> None:
         assert "offsets.topic.replication.factor" not in properties(container), env
 
 
+def files_that_expect_guards_get_no_open_listeners() -> None:
+    for guard in ("KAFKA_CLIENT_USERS=shop", "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"):
+        container = create("sleep", "1000", env=[ROLES, guard])
+        container.shell("/etc/confluent/docker/configure")
+        assert "listeners" not in properties(container), guard
+
+
+def a_missing_variable_does_not_move_the_data() -> None:
+    container = create("sleep", "1000", env=[ROLES])
+    container.shell("mkdir /tmp/kraft-combined-logs; touch /var/lib/kafka/data/meta.properties")
+    container.shell("/etc/confluent/docker/configure")
+    assert properties(container)["log.dirs"] == "/var/lib/kafka/data"
+
+
 CASES = [
+    files_that_expect_guards_get_no_open_listeners,
+    a_missing_variable_does_not_move_the_data,
     empty_entries_of_lists_are_dropped,
     files_for_confluent_local_get_its_defaults,
     other_files_keep_kafkas_three_replicas,

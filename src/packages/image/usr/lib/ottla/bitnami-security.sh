@@ -70,18 +70,25 @@ add_security() {
 
 # report_unused LISTENER:PROTOCOL…: a node that asks no client who it is may be believed to be guarded, so it stops.
 report_unused() {
-    local pair listener client_auth is_guarded='' open=''
+    local pair listener client_auth name is_guarded='' open='' has_open_clients=''
     for pair; do
         listener=${pair%:*}
         client_auth=${settings[listener.name.${listener,,}.ssl.client.auth]:-${settings[ssl.client.auth]-}}
         if [[ $pair != *:SASL_* && ($pair != *:SSL || $client_auth != required) ]]; then
             open+=" $listener"
+            if [[ $controllers != *,"$listener",* && $listener != "${between^^}" ]]; then has_open_clients=1; fi
         elif [[ $controllers != *,"$listener",* ]]; then
             is_guarded=1
         fi
     done
     # A controller has no listener for clients, and often shares its variables with the brokers.
-    if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* ]]; then is_guarded=1; fi
+    if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* && $map != "$PROTOCOLS" ]]; then
+        is_guarded=1
+    fi
+    # Beside an open listener for clients, only the nodes' own users are spare. The others may be meant for it.
+    for name in "${!unused[@]}"; do
+        if [[ -n $has_open_clients && ! $name =~ ^KAFKA_(INTER_BROKER|CONTROLLER)_ ]]; then is_guarded=''; fi
+    done
     [[ -n $is_guarded ]] || refuse "These variables are set, but no listener would use them: ${unused[*]}." \
         "Choose SASL or SSL in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or remove them." \
         "Your own JAAS options, stores or server.properties take their place."

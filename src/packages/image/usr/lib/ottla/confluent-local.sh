@@ -2,10 +2,11 @@
 # confluentinc/confluent-local has a default for each variable, and Kafka's other images have none. Nothing tells its
 # files from theirs, so its defaults count only for a node that could not start without one of them.
 . /usr/lib/ottla/common.sh
+. /usr/lib/ottla/storage.sh
 
 take_defaults_of_confluent_local() {
     local taken=() listeners=${KAFKA_LISTENERS-},${KAFKA_ADVERTISED_LISTENERS-}
-    if [[ -e $MOUNTED_FILE ]] || is_zookeeper_mode || has_unusual_names; then return; fi
+    if [[ -e $MOUNTED_FILE ]] || is_zookeeper_mode || has_unusual_names || may_expect_guards; then return; fi
     if [[ $listeners == *PLAINTEXT_HOST://* ]]; then default_protocols; fi
     if find_own_voter; then default PROCESS_ROLES broker,controller; fi
     # Without roles, the image's single node has the other defaults.
@@ -33,6 +34,15 @@ has_unusual_names() {
         if [[ ${pair%%=*} == KAFKA_*[.a-z]* ]]; then return 0; fi
     done
     return 1
+}
+
+# The defaults let everybody in. They do not complete Bitnami's files, or choose the protocols beside keys of security.
+may_expect_guards() {
+    local guards=() names="${!KAFKA_*}"
+    find_bitnami_guards
+    [[ -z ${!KAFKA_CFG_*}${guards[*]} ]] || return 0
+    [[ ! -e /bitnami/kafka/config/server.properties && ! -e /opt/bitnami/kafka/config/server.properties ]] || return 0
+    [[ -z ${KAFKA_LISTENER_SECURITY_PROTOCOL_MAP-} && ($names =~ _(SSL|SASL)_ || ${KAFKA_OPTS-} == *auth.login.config=*) ]]
 }
 
 default_protocols() {
@@ -69,11 +79,18 @@ default_combined_node() {
 default_the_rest() {
     local name
     default GROUP_INITIAL_REBALANCE_DELAY_MS 0
-    if [[ -d /tmp/kraft-combined-logs && -z ${KAFKA_LOG_DIR-} ]]; then default LOG_DIRS /tmp/kraft-combined-logs; fi
+    if [[ -d /tmp/kraft-combined-logs && -z ${KAFKA_LOG_DIR-} ]] && ! has_data_elsewhere; then
+        default LOG_DIRS /tmp/kraft-combined-logs
+    fi
     # A cluster with three voters keeps Kafka's three replicas: its file may only have forgotten a variable.
     [[ ${KAFKA_CONTROLLER_QUORUM_VOTERS-}${KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS-} != *,*,* ]] || return 0
     default OFFSETS_TOPIC_REPLICATION_FACTOR 1
     for name in {TRANSACTION_STATE_LOG,SHARE_COORDINATOR_STATE_TOPIC}_{REPLICATION_FACTOR,MIN_ISR}; do
         default "$name" 1
     done
+}
+
+# Whether the node has data from a start that needed no default.
+has_data_elsewhere() {
+    [[ ! -e /tmp/kraft-combined-logs/meta.properties && (-e $VOLUME/meta.properties || -e /tmp/kafka-logs/meta.properties) ]]
 }

@@ -69,7 +69,8 @@ drop_empty_entries() {
         for entry in "${entries[@]}"; do
             if [[ $entry == *[![:space:]]* ]]; then kept+=,$entry; fi
         done
-        export "$name=${kept#,}"
+        # A list of nothing but commas stays for the node to refuse: without an audience, any token's would do.
+        if [[ -n $kept ]]; then export "$name=${kept#,}"; fi
     done
 }
 
