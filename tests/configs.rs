@@ -17,7 +17,7 @@ const SUBTRACT: i8 = 3;
 
 const MALFORMED: &str = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details.";
 
-fn describe(client: &mut Client, kind: i8, name: &str, keys: Option<&[&str]>) -> DescribeConfigsResult {
+pub fn describe(client: &mut Client, kind: i8, name: &str, keys: Option<&[&str]>) -> DescribeConfigsResult {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(kind)
         .with_resource_name(s(name))
@@ -53,6 +53,33 @@ pub fn alter_request(kind: i8, name: &str, changes: &[(&str, i8, Option<&str>)])
 pub fn alter(client: &mut Client, topic: &str, changes: &[(&str, i8, Option<&str>)]) -> (i16, String) {
     let result = client.call(&alter_request(TOPIC, topic, changes), 1).responses.remove(0);
     (result.error_code, result.error_message.map(|m| m.to_string()).unwrap_or_default())
+}
+
+#[test]
+fn documentation_comes_only_when_it_is_asked_for() {
+    let broker = Broker::with(&["listener.name.plaintext.max.connections=100"]);
+    let mut client = broker.connect();
+    create(&mut client, "t", 1, &[]);
+    let mut documentation = |kind: i8, name: &str, key: &str, is_asked: bool| {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(kind)
+            .with_resource_name(s(name))
+            .with_configuration_keys(Some(vec![s(key)]));
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let mut result = client.call(&request.with_include_documentation(is_asked), 4).results.remove(0);
+        result.configs.remove(0).documentation.map(|text| text.to_string())
+    };
+    for (kind, name, key, start) in [
+        (TOPIC, "t", "retention.ms", "This configuration controls the maximum time we will retain a log"),
+        (BROKER, "1", "node.id", "The node ID associated with the roles"),
+        (32, "g", "consumer.session.timeout.ms", "The timeout to detect client failures"),
+        (16, "m", "interval.ms", "Metrics push interval in milliseconds"),
+    ] {
+        let text = documentation(kind, name, key, true);
+        assert!(text.as_ref().is_some_and(|text| text.starts_with(start)), "{key}: {text:?}");
+        assert_eq!(documentation(kind, name, key, false), None, "{key}");
+    }
+    assert_eq!(documentation(BROKER, "1", "listener.name.plaintext.max.connections", true), None);
 }
 
 #[test]

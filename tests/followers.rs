@@ -28,7 +28,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 /// Broker 2: it is registered and alive, and fetches when it is told to.
-struct Follower {
+pub struct Follower {
     client: Client,
     /// Whoever wants something of it connects and waits: a broker that cannot be connected to is taken for dead.
     listener: TcpListener,
@@ -36,7 +36,7 @@ struct Follower {
 
 impl Follower {
     /// Has it registered with a leader whose sessions last.
-    fn join(leader: &Broker) -> Follower {
+    pub fn join(leader: &Broker) -> Follower {
         Follower::join_from(leader, None, "PLAINTEXT")
     }
 
@@ -94,7 +94,7 @@ fn replicated(client: &mut Client, topic: &str, partitions: i32) {
     replicated_on(client, topic, partitions, [1, 2]);
 }
 
-fn replicated_on(client: &mut Client, topic: &str, partitions: i32, brokers: [i32; 2]) {
+pub fn replicated_on(client: &mut Client, topic: &str, partitions: i32, brokers: [i32; 2]) {
     let assignments = (0..partitions).map(|index| {
         let replicas = brokers.map(BrokerId).to_vec();
         CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(replicas)

@@ -40,6 +40,7 @@ mod refusals;
 mod released;
 mod replies;
 mod restart;
+mod schema_validation;
 mod scram;
 mod security;
 mod share_partitions;

@@ -16,6 +16,7 @@ from .stage import Stage
 MODULES = [
     "cluster",
     "clients",
+    "validation",
     "security",
     "console",
     "topic",

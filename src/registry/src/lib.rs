@@ -5,6 +5,7 @@
 //! [`parameters`], [`errors`], [`content`] (a schema as it is stored), [`records`], [`state`] (what they add up to),
 //! [`settings`], [`parsed`] (the three languages), then what decides: [`search`], [`reads`], [`register`],
 //! [`version_property`], [`compatibility`], [`deletion`], [`configuration`]; and [`machine`].
+//! [`validation`] is for a broker that checks the schema ids of records.
 //!
 //! Invariants
 //! - The state changes only when a record is replayed. What decides returns records.
@@ -18,7 +19,7 @@ mod content;
 mod deletion;
 pub mod errors;
 pub mod machine;
-mod names;
+pub mod names;
 mod parameters;
 pub mod parsed;
 mod reads;
@@ -30,6 +31,7 @@ pub mod settings;
 mod state;
 #[cfg(test)]
 mod tests;
+pub mod validation;
 mod version_property;
 
 pub const TOPIC: &str = ottla_base::ids::SCHEMAS_TOPIC;

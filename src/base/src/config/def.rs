@@ -1,6 +1,6 @@
 //! The shape of the table: what a configuration key is. Plain data, made by `scripts/extract-config`.
 //!
-//! Deliberately absent: Kafka's documentation texts.
+//! Kafka's documentation texts are apart, in [`super::documentation`].
 
 /// What a key belongs to. A name may exist in several scopes with different meanings (`compression.type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -2,7 +2,7 @@
 //! (`KafkaConfigSchema.resolveEffectiveTopicConfigs`): every key with value, source, type and synonyms.
 //!
 //! Pure: overrides and dynamic configuration are handed in from the metadata image. The order of entries is Kafka's,
-//! which is that of a Java hash map. Documentation texts are null: they are Kafka's, not ours.
+//! which is that of a Java hash map. The texts of the documentation are in [`super::documentation`].
 
 use super::broker::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Unit};
@@ -11,7 +11,7 @@ use super::listeners::listener_suffix;
 use super::table;
 use super::value::ConfigError;
 use super::values::Values;
-use super::{generated, group};
+use super::{generated, group, schema_validation};
 use crate::java;
 use std::collections::BTreeMap;
 
@@ -323,9 +323,11 @@ pub fn created_topic(config: &BrokerConfig, dynamic: DynamicConfigs<'_>, overrid
         }
         (def.default_text().map(str::to_owned), ConfigSource::Default)
     };
-    generated::TOPIC
-        .iter()
-        .filter(|def| !def.internal || overrides.contains_key(def.name))
+    let all = generated::TOPIC.iter().chain(&schema_validation::KEYS);
+    let mut shown: Vec<&ConfigDef> = all.filter(|def| !def.internal || overrides.contains_key(def.name)).collect();
+    shown.sort_by_key(|def| def.name);
+    shown
+        .into_iter()
         .map(|def| {
             let (value, source) = resolve(def);
             DescribedConfig {

@@ -12,7 +12,8 @@ const HEAD: &str = "\
 
 <!-- Written by scripts/configuration-page from the table in src/base/src/config. Do not edit. -->
 
-Every key of Apache Kafka 4.4.0. [Configuration](../configuration.md#the-table-of-keys) explains the columns.
+Every key of Apache Kafka 4.4.0, and Confluent's for [schema validation](../schema-registry.md#validation-at-the-broker).
+[Configuration](../configuration.md#the-table-of-keys) explains the columns.
 
 | key | kind | type | default | allowed | changes | effect |
 |---|---|---|---|---|---|---|
@@ -24,12 +25,13 @@ fn render() -> String {
         ("broker", table::all(Scope::Broker)),
         ("broker, dynamic only", generated::BROKER_DYNAMIC_ONLY),
         ("topic", table::all(Scope::Topic)),
+        ("topic, not in Kafka", &schema_validation::KEYS[..]),
         ("group", table::all(Scope::Group)),
         ("client metrics", table::all(Scope::ClientMetrics)),
     ] {
         for def in keys {
             let (name, default, effect) = (def.name, default(def), effect(def));
-            let internal = if def.internal { " (internal)" } else { "" };
+            let internal = if def.internal && schema_validation::find(name).is_none() { " (internal)" } else { "" };
             let ty = def.ty.kafka_name().to_lowercase();
             let allowed = def.valid_values.replace('|', "\\|");
             let changes = if def.scope == Scope::Broker { def.dynamic.kafka_name() } else { "any time" };

@@ -349,6 +349,11 @@ const EFFECTIVE_BROKER: &[&str] = &[
 ];
 
 const EFFECTIVE_TOPIC: &[&str] = &[
+    "confluent.key.schema.validation",
+    "confluent.key.subject.name.strategy",
+    "confluent.schema.validation.context.name",
+    "confluent.value.schema.validation",
+    "confluent.value.subject.name.strategy",
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
     "unclean.leader.election.enable",

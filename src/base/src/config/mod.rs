@@ -1,7 +1,8 @@
 //! Configuration: one table of every key of Apache Kafka 4.4.0, and what is made of it.
 //!
 //! Each file uses only those before it in this list.
-//! - The table: [`def`] (its types), [`generated`] (its rows), [`table`] (look-ups), [`effect`] (what a key does here).
+//! - The table: [`def`] (its types), [`generated`] (its rows), [`table`] (look-ups), [`effect`] (what a key does here),
+//!   [`documentation`] (Kafka's texts). [`schema_validation`] has the five topic keys that are Confluent's.
 //! - Values: [`value`] (parsing and validation with Kafka's texts), [`values`] (every key's parsed value), [`keys`]
 //!   (keys as constants), [`listeners`], [`topic`], [`group`].
 //! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
@@ -18,6 +19,7 @@ pub mod def;
 pub mod describe;
 #[cfg(test)]
 mod docs;
+pub mod documentation;
 pub mod dynamic;
 pub mod effect;
 pub mod explain;
@@ -33,6 +35,7 @@ mod parse;
 pub mod properties;
 pub mod providers;
 mod reconfiguration;
+pub mod schema_validation;
 pub mod table;
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 //! Invariant: each table of [`generated`] is sorted by name, so look-ups are binary searches.
 
 use super::def::{ConfigDef, Scope};
-use super::generated;
+use super::{generated, schema_validation};
 
 /// The keys of a scope, sorted by name. For brokers: those of a file (see [`generated::BROKER_DYNAMIC_ONLY`] for the
 /// rest).
@@ -16,10 +16,11 @@ pub fn all(scope: Scope) -> &'static [ConfigDef] {
     }
 }
 
-/// The key called `name` in `scope`.
+/// The key called `name` in `scope`: Kafka's, or one of [`schema_validation::KEYS`].
 pub fn find(scope: Scope, name: &str) -> Option<&'static ConfigDef> {
     let table = all(scope);
-    table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i])
+    let of_kafka = table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i]);
+    of_kafka.or_else(|| schema_validation::find(name).filter(|def| def.scope == scope))
 }
 
 /// The key called `name` among those that a broker only has dynamically.

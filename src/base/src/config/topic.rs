@@ -4,10 +4,12 @@
 //! changes.
 
 use super::def::Scope;
+use super::schema_validation::SchemaValidation;
 use super::table;
 use super::value::{ConfigError, Value, parse_value};
 use super::values::Values;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The values of all topic keys, by name, as DescribeConfigs shows them (overrides of a topic, or a broker's defaults).
 pub type TopicOverrides = BTreeMap<String, String>;
@@ -70,6 +72,8 @@ pub struct TopicSettings {
     pub message_timestamp_after_max_ms: i64,
     /// With `remote.storage.enable`.
     pub tiering: Option<Tiering>,
+    /// With `confluent.key.schema.validation` or `confluent.value.schema.validation`.
+    pub schema_validation: Option<Arc<SchemaValidation>>,
 }
 
 /// The keys of a tiered topic, with what −2 and −1 stand for put in. A negative value means no limit.
@@ -105,7 +109,8 @@ impl TopicSettings {
         let values = Values::parse(Scope::Topic, |name| {
             overrides.get(name).or_else(|| defaults.map.get(name)).map(String::as_str)
         })?;
-        Ok(TopicSettings::from_values(&values))
+        let schema_validation = SchemaValidation::of(overrides)?.map(Arc::new);
+        Ok(TopicSettings { schema_validation, ..TopicSettings::from_values(&values) })
     }
 
     /// The settings in a full set of parsed topic values.
@@ -151,6 +156,7 @@ impl TopicSettings {
             message_timestamp_before_max_ms: values.long("message.timestamp.before.max.ms"),
             message_timestamp_after_max_ms: values.long("message.timestamp.after.max.ms"),
             tiering: values.boolean("remote.storage.enable").then(|| Tiering::of(values, has_policy("compact"))),
+            schema_validation: None,
         }
     }
 
@@ -232,6 +238,7 @@ pub fn validate(
     validate_names(new.keys().map(String::as_str))?;
     let values = Values::parse(Scope::Topic, |name| new.get(name).map(String::as_str).or_else(|| defaults.get(name)))?;
     validate_lags(&values)?;
+    SchemaValidation::of(new)?;
     if values.boolean("remote.storage.enable") {
         validate_remote(&values, remote_storage_enabled)
     } else {
@@ -260,7 +267,10 @@ pub fn validate_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<()
 /// Parses one value of a topic key as it would be in force, for callers that need a single one.
 pub fn parse_one(name: &str, text: &str) -> Result<Option<Value>, ConfigError> {
     match table::find(Scope::Topic, name) {
-        Some(def) => parse_value(def, Some(Some(text))),
+        Some(def) => {
+            SchemaValidation::of(&TopicOverrides::from([(name.to_owned(), text.to_owned())]))?;
+            parse_value(def, Some(Some(text)))
+        }
         None => Err(ConfigError(format!("Unknown topic config name: {name}"))),
     }
 }

@@ -254,6 +254,7 @@ impl Wiring<'_> {
             transactions,
             share_coordinators,
             schemas,
+            schema_verdicts: Default::default(),
             dead_letter_leaders,
             admin_brokers,
             api_support,

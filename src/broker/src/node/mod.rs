@@ -3,7 +3,7 @@
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
 //! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into
 //! being by being used), `streams_topics` (those that streams groups ask for), [`controls`] and [`as_version`] (for
-//! tests).
+//! tests), [`schema_verdicts`] (the cache of schema validation).
 
 pub mod as_version;
 pub mod config;
@@ -11,6 +11,7 @@ pub mod configs;
 pub mod controls;
 pub mod lifecycle;
 pub mod progress;
+pub mod schema_verdicts;
 pub mod shares;
 mod streams_topics;
 pub mod topics;
@@ -79,6 +80,8 @@ pub struct Node {
     pub transactions: Arc<Transactions>,
     pub share_coordinators: Arc<ShareCoordinators>,
     pub schemas: Arc<Schemas>,
+    /// For topics with schema validation.
+    pub schema_verdicts: schema_verdicts::SchemaVerdicts,
     /// The way to the leaders of dead-letter topics.
     pub dead_letter_leaders: Brokers,
     /// The way of the admin listener and the schema registry to other brokers.

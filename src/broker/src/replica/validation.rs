@@ -5,10 +5,10 @@ use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::config::topic::{TopicCompression, TopicSettings};
 use ottla_core::log::AppendOrigin;
-use ottla_record::batch::MAX_DECOMPRESSED_BYTES;
 use ottla_record::batch::validate::{
     ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, validate_for_produce,
 };
+use ottla_record::batch::{BatchError, MAX_DECOMPRESSED_BYTES};
 use ottla_record::compression::Compression;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -39,15 +39,28 @@ pub async fn validate(
         return Some(validated);
     }
     let (replica, settings, records) = (Arc::clone(replica), Arc::clone(settings), records.clone());
+    on_blocking_pool(move || validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms))
+        .await
+}
+
+/// Runs a walk over a batch's records where [`validate`] would. `walk` gets the most bytes that it may decompress.
+pub async fn walk_records<T: Send + 'static>(
+    walk: impl Fn(usize) -> Result<T, BatchError> + Send + 'static,
+) -> Option<Result<T, BatchError>> {
+    match walk(INLINE_BYTES) {
+        Err(BatchError::TooLarge { .. }) => {}
+        walked => return Some(walked),
+    }
+    on_blocking_pool(move || walk(MAX_DECOMPRESSED_BYTES)).await
+}
+
+async fn on_blocking_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     // On its own: this future is not polled while an earlier Produce of the connection waits for replicas, and would keep its slot.
-    let validating = tokio::spawn(async move {
+    let working = tokio::spawn(async move {
         let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
-        let validating = tokio::task::spawn_blocking(move || {
-            validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms)
-        });
-        validating.await.ok()
+        tokio::task::spawn_blocking(work).await.ok()
     });
-    validating.await.ok()?
+    working.await.ok()?
 }
 
 /// `None` for a batch that takes long.

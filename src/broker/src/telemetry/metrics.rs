@@ -29,6 +29,8 @@ pub enum TopicMeter {
     FailedProduceRequests,
     TotalFetchRequests,
     FailedFetchRequests,
+    SchemaRefusedBatches,
+    SchemaDeferredBatches,
     RemoteCopyBytes,
     RemoteCopyRequests,
     RemoteCopyErrors,
@@ -41,7 +43,7 @@ pub enum TopicMeter {
     BuildRemoteLogAuxStateErrors,
 }
 
-const TOPIC_METERS: usize = 18;
+const TOPIC_METERS: usize = 20;
 
 impl TopicMeter {
     pub const LOCAL: [TopicMeter; 8] = [

@@ -10,7 +10,9 @@ use crate::errors::{ApiError, KafkaError};
 use crate::metadata::{ConfigResource, Configs, MetadataImage, TopicImage, VersionedRecord};
 use crate::remote_log::metadata_topic;
 use ottla_base::config::group::{self, ClientMetricsError};
-use ottla_base::config::{BrokerConfig, ConfigDef, Scope, TopicDefaults, Type, Values, keys, table, topic};
+use ottla_base::config::{
+    BrokerConfig, ConfigDef, Scope, TopicDefaults, Type, Values, keys, schema_validation, table, topic,
+};
 use ottla_base::java;
 use ottla_record::generated::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -242,7 +244,10 @@ pub(crate) fn alter_resource(
             OpType::Append | OpType::Subtract => Some(alter_list(resource, op, current_value)?),
         };
         // Broker configurations are written again even if unchanged: brokers reload on it (KAFKA-14136).
-        if current_value != new_value.as_ref() || resource.resource_type == ConfigResource::BROKER {
+        // So are the keys of schema validation, which a node lacks if it replayed them in a release without them.
+        let is_rewritten = resource.resource_type == ConfigResource::BROKER
+            || resource.resource_type == ConfigResource::TOPIC && schema_validation::find(key).is_some();
+        if current_value != new_value.as_ref() || is_rewritten {
             altered.push((key.to_owned(), new_value));
         }
     }

@@ -130,6 +130,25 @@ impl ProduceError {
     fn new(code: ProduceErrorCode, with_log_start_offset: bool, detail: String) -> ProduceError {
         ProduceError { code, record_errors: Vec::new(), message: None, with_log_start_offset, detail }
     }
+
+    /// INVALID_RECORD for `count` records, of which `record_errors` names the first. The message is Kafka's.
+    pub fn invalid_records(record_errors: Vec<(i32, String)>, count: usize) -> ProduceError {
+        let first: Vec<String> = record_errors
+            .iter()
+            .take(3)
+            .map(|(index, text)| format!("RecordError(batchIndex={index}, message='{text}')"))
+            .collect();
+        let message = format!(
+            "One or more records have been rejected due to {count} record errors in total, and only showing the first three errors at most: [{}]",
+            first.join(", ")
+        );
+        ProduceError { record_errors, ..ProduceError::invalid_batch(message) }
+    }
+
+    /// INVALID_RECORD for a batch as a whole, with a message for the producer.
+    pub fn invalid_batch(message: String) -> ProduceError {
+        ProduceError { message: Some(message.clone()), ..invalid(ProduceErrorCode::InvalidRecord, message) }
+    }
 }
 
 /// A failure of the request's own checks, before the partition is looked at.
@@ -576,25 +595,12 @@ impl<'a> RecordChecks<'a> {
         if self.count_of_errors == 0 {
             return Ok(self.max_timestamp);
         }
-        let (code, message) = if self.any_invalid_timestamp {
-            let message = "One or more records have been rejected due to invalid timestamp".to_owned();
-            (ProduceErrorCode::InvalidTimestamp, message)
-        } else {
-            let first: Vec<String> = self
-                .errors
-                .iter()
-                .take(3)
-                .map(|(index, text)| format!("RecordError(batchIndex={index}, message='{text}')"))
-                .collect();
-            let message = format!(
-                "One or more records have been rejected due to {} record errors in total, and only showing the first three errors at most: [{}]",
-                self.count_of_errors,
-                first.join(", ")
-            );
-            (ProduceErrorCode::InvalidRecord, message)
-        };
+        if !self.any_invalid_timestamp {
+            return Err(ProduceError::invalid_records(self.errors, self.count_of_errors));
+        }
+        let message = "One or more records have been rejected due to invalid timestamp".to_owned();
         Err(ProduceError {
-            code,
+            code: ProduceErrorCode::InvalidTimestamp,
             record_errors: self.errors,
             detail: message.clone(),
             message: Some(message),

@@ -51,6 +51,14 @@ pub struct Schema {
     descriptor: Vec<u8>,
 }
 
+impl Schema {
+    /// The full names of the messages that this file declares, nested ones too.
+    pub fn message_names(&self) -> impl Iterator<Item = &str> {
+        let own = self.pool.messages.iter().filter(|message| message.file == self.pool.file.index);
+        own.filter(|message| !message.is_map_entry).map(|message| message.name.as_str())
+    }
+}
+
 impl Language for Schema {
     fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Schema, Invalid> {
         text::check_size(text.len())?;

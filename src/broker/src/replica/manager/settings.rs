@@ -3,7 +3,7 @@
 use super::ReplicaManager;
 use ottla_base::config::topic::{self, TopicOverrides};
 use ottla_base::config::{BrokerConfig, TopicSettings, keys};
-use ottla_base::ids::is_internal_topic;
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_core::metadata::image::MetadataImage;
 use ottla_core::remote_log::metadata_topic;
 use std::collections::BTreeSet;
@@ -26,6 +26,8 @@ impl ReplicaManager {
         };
         // Brokers read these from their own disks.
         settings.tiering.take_if(|_| is_internal_topic(topic) || topic == ottla_registry::TOPIC);
+        // Brokers write this one with Produce, and its records have no schema ids.
+        settings.schema_validation.take_if(|_| topic == REMOTE_LOG_METADATA_TOPIC);
         settings
     }
 

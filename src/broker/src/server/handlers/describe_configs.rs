@@ -5,7 +5,7 @@
 //! - A broker is described under its own id, or under "" for what was set for all brokers. Broker loggers are those of this
 //!   process' log.
 //! Versions
-//! - 1: synonyms. 3: types and documentation (ours is always null).
+//! - 1: synonyms. 3: types and documentation, which is Kafka's text.
 
 use super::{
     INVALID_REQUEST_TEXT, RESPONSE_TOO_LARGE, ResponseBudget, owner_of_config, text, typed_api, with_own_text,
@@ -13,6 +13,7 @@ use super::{
 use crate::node::configs;
 use crate::server::context::RequestContext;
 use ottla_base::config::describe::DescribedConfig;
+use ottla_base::config::{Scope, documentation};
 use ottla_core::acl::Operation;
 use ottla_core::controller::topics::validate_topic_name;
 use ottla_core::errors::{ApiError, KafkaError};
@@ -58,8 +59,12 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
                 out.configs = entries
                     .into_iter()
                     .filter(|entry| wanted(&entry.name))
-                    .inspect(|entry| budget.use_up(weight(entry, request.include_synonyms)))
-                    .map(|entry| convert(entry, request.include_synonyms, version))
+                    .map(|entry| {
+                        let documentation = documented(resource.resource_type, &entry.name, &request);
+                        let text_bytes = documentation.as_ref().map_or(0, String::len);
+                        budget.use_up(weight(&entry, request.include_synonyms) + text_bytes);
+                        convert(entry, documentation, request.include_synonyms, version)
+                    })
                     .collect();
             }
         }
@@ -114,6 +119,18 @@ fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<Descri
     }
 }
 
+fn documented(kind: i8, key: &str, request: &DescribeConfigsRequest) -> Option<String> {
+    let scope = match kind {
+        ConfigResource::TOPIC => Scope::Topic,
+        ConfigResource::BROKER => Scope::Broker,
+        ConfigResource::GROUP => Scope::Group,
+        ConfigResource::CLIENT_METRICS => Scope::ClientMetrics,
+        // Kafka leaves the field of a logger at its default, whether documentation is asked for or not.
+        _ => return Some(String::new()),
+    };
+    request.include_documentation.then(|| documentation::of(scope, key)).flatten()
+}
+
 /// Roughly what one entry takes in memory.
 fn weight(entry: &DescribedConfig, with_synonyms: bool) -> usize {
     let texts = entry.name.len() + entry.value.as_ref().map_or(0, String::len);
@@ -121,7 +138,12 @@ fn weight(entry: &DescribedConfig, with_synonyms: bool) -> usize {
     (1 + synonyms) * (256 + texts)
 }
 
-fn convert(entry: DescribedConfig, with_synonyms: bool, version: i16) -> DescribeConfigsResourceResult {
+fn convert(
+    entry: DescribedConfig,
+    documentation: Option<String>,
+    with_synonyms: bool,
+    version: i16,
+) -> DescribeConfigsResourceResult {
     let mut out = DescribeConfigsResourceResult::default();
     out.name = text(entry.name);
     out.value = entry.value.map(text);
@@ -143,7 +165,7 @@ fn convert(entry: DescribedConfig, with_synonyms: bool, version: i16) -> Describ
     }
     if version >= 3 {
         out.config_type = entry.type_code;
-        out.documentation = None;
+        out.documentation = documentation.map(text);
     }
     out
 }

@@ -8,10 +8,12 @@
 //!   durability. The wait for room in a full inbox has no time limit, and holds up the partitions that follow.
 //! - acks=0: no response; after an error the connection is closed.
 //! - Record bytes are not copied: what is written is the received frame behind a patched header.
+//! - On a topic with Confluent's keys for it, the schema ids of the records are validated (`schemas.rs`).
 //! Versions
 //! - 5: log start offset. 7: zstd. 8: record errors. 10: current leader with NOT_LEADER_OR_FOLLOWER. 13: topic ids.
 //! - For transactions 11: TRANSACTION_ABORTABLE. 12: the leader adds the partition (KIP-890).
 
+mod schemas;
 mod transactional;
 
 use self::transactional::Verdict;
@@ -118,6 +120,13 @@ impl Turn {
     }
 }
 
+/// What the partitions of one request share.
+struct Allowance {
+    record_errors_left: usize,
+    /// When the first batch needed schema validation. The wait for the registry is bounded from then on.
+    validates_since: Option<Instant>,
+}
+
 /// Counts this request among those whose batches are not all in their inboxes yet.
 struct Unordered<'a>(&'a RequestContext);
 
@@ -153,7 +162,7 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
             }
         }
     }
-    let mut record_errors_left = MAX_RECORD_ERRORS;
+    let mut allowance = Allowance { record_errors_left: MAX_RECORD_ERRORS, validates_since: None };
     let mut turn = Turn::default();
     let mut topics = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
@@ -167,7 +176,7 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
                     let records =
                         (partition.records.unwrap_or_default(), verdicts.next().unwrap_or(Ok(TxnCheck::None)));
                     let target = target.as_ref();
-                    append(&context, target, partition.index, records, acks, frame_bytes, &mut record_errors_left).await
+                    append(&context, target, partition.index, records, acks, frame_bytes, &mut allowance).await
                 }
             };
             outcomes.push(outcome);
@@ -375,7 +384,7 @@ async fn append(
     (records, verdict): (Bytes, Verdict),
     acks: i16,
     frame_bytes: usize,
-    record_errors_left: &mut usize,
+    allowance: &mut Allowance,
 ) -> Outcome {
     let node = context.node();
     let version = context.version();
@@ -429,20 +438,35 @@ async fn append(
     let settings = replica.settings();
     let validated = match validate(&replica, &settings, &records, version, node.skipped.after(context.received)).await {
         Some(Ok(validated)) => validated,
-        Some(Err(mut error)) => {
-            count_failure(&replica, error.code.code(), records.len());
-            error.record_errors.truncate(*record_errors_left);
-            error.record_errors.shrink_to_fit();
-            *record_errors_left -= error.record_errors.len();
-            return Outcome::Done(refused_response(index, &replica, error));
-        }
+        Some(Err(error)) => return invalid(&replica, error, records.len(), allowance),
         None => return refuse(KafkaError::UnknownServerError),
     };
+    if let Some(validation) = &settings.schema_validation {
+        let arrived = *allowance.validates_since.get_or_insert_with(Instant::now);
+        // In a box: other Produces do not carry its state.
+        match Box::pin(schemas::validate(node, &replica, validation, &validated, arrived)).await {
+            Ok(()) => {}
+            Err(schemas::Failure::Invalid(error)) => return invalid(&replica, error, records.len(), allowance),
+            Err(schemas::Failure::Retriable(error, why)) => {
+                count_failure(&replica, error.code(), 0);
+                return Outcome::Done(whole_response(index, error.code(), Some(&why)));
+            }
+        }
+    }
     let (work, size, result) = entering(validated, txn, acks, frame_bytes);
     if let Some(work) = context.connection.cork.hold(&replica, work) {
         replica.append(work).await;
     }
     Outcome::Appending { index, replica, size, result }
+}
+
+/// Counts a refused batch of `bytes`, and names as many of its records as the response still has room for.
+fn invalid(replica: &Replica, mut error: ProduceError, bytes: usize, allowance: &mut Allowance) -> Outcome {
+    count_failure(replica, error.code.code(), bytes);
+    error.record_errors.truncate(allowance.record_errors_left);
+    error.record_errors.shrink_to_fit();
+    allowance.record_errors_left -= error.record_errors.len();
+    Outcome::Done(refused_response(replica.index, replica, error))
 }
 
 /// What enters the partition's inbox, its size, and where its result will be.

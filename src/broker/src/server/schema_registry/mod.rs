@@ -2,10 +2,11 @@
 //! runs it.
 //!
 //! In reading order: this file (who may call a node), [`port`] (HTTP), [`calls`] (the way to the leader), [`front`] (a
-//! port without a node). Runs on the data runtime.
+//! port without a node), [`lookup`] (the calls of schema validation). Runs on the data runtime.
 
 pub mod calls;
 pub mod front;
+pub mod lookup;
 mod port;
 
 use self::port::{Peer, Service, refused};

@@ -39,6 +39,7 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         let local: Vec<Local> = node.replicas.all().into_iter().filter_map(|r| Local::of(r, &image)).collect();
         broker(page, node, &image)?;
         topics(page, node)?;
+        schema_validation(page, node)?;
         node.remote.iter().try_for_each(|remote| tiered_storage(page, remote))?;
         replica_manager(page, node, &local)?;
         partitions(page, &local)?;
@@ -177,6 +178,21 @@ fn topics(page: &mut Page<'_>, node: &Node) -> fmt::Result {
         ("kafka.server:ReplicaManager:FailedIsrUpdatesPerSec", &metrics.failed_isr_updates),
     ];
     meters.into_iter().try_for_each(|(name, meter)| page.counter(name, meter.count() as f64))
+}
+
+/// A topic has a series only once it has counted something: most topics validate nothing.
+fn schema_validation(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let meters = [
+        ("ottla_schema_validation_refused_batches", TopicMeter::SchemaRefusedBatches),
+        ("ottla_schema_validation_deferred_batches", TopicMeter::SchemaDeferredBatches),
+    ];
+    for (name, meter) in meters {
+        let (all, each) = node.metrics.of_topics(meter);
+        let each = each.into_iter().filter(|(_, count)| *count > 0);
+        let each = each.map(|(topic, count)| (vec![("topic", topic.to_string())], count as f64));
+        page.family(name, Counter, &mut [(Vec::new(), all as f64)].into_iter().chain(each))?;
+    }
+    Ok(())
 }
 
 fn tiered_storage(page: &mut Page<'_>, remote: &RemoteLogManager) -> fmt::Result {

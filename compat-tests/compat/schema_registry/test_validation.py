@@ -1,0 +1,46 @@
+"""Schema validation at the broker, as Confluent's client for Python meets it."""
+
+from confluent_kafka import KafkaError, Producer
+from confluent_kafka.schema_registry import SchemaRegistryClient, header_schema_id_serializer
+from confluent_kafka.schema_registry.avro import AvroSerializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+
+from .stage import PATIENCE_SECONDS, Stage, avro, same, until
+
+BROKERS = 3
+
+
+def test_brokers_without_a_registry_port_validate(stage: Stage) -> None:
+    nodes = stage.process("cluster", "--dir", "cluster").start()
+    front = stage.process("schema-registry", "--bootstrap-server", nodes.bootstrap, "--listen", "0").start()
+    client = SchemaRegistryClient({"url": front.file("ready")})
+    validation = "--config confluent.value.schema.validation=true"
+    nodes.tool(f"kafka-topics --create --topic orders --replica-assignment 1,2,3 {validation}")
+    producer = Producer({"bootstrap.servers": nodes.bootstrap, "enable.idempotence": True})
+    until(lambda: producer.list_topics("orders", PATIENCE_SECONDS).topics["orders"].partitions, "the topic")
+
+    def errors(value: bytes | None, context: SerializationContext | None = None) -> list[int | None]:
+        """Sends one record to each broker."""
+        codes: list[int | None] = []
+        for partition in range(BROKERS):
+            producer.produce(
+                "orders",
+                value,
+                partition=partition,
+                headers=context.headers if context else None,
+                on_delivery=lambda error, _: codes.append(error.code() if error else None),
+            )
+        same(producer.flush(PATIENCE_SECONDS), 0)
+        return codes
+
+    def serialized(topic: str, name: str, conf: dict[str, object]) -> tuple[bytes | None, SerializationContext]:
+        context = SerializationContext(topic, MessageField.VALUE, [])
+        return AvroSerializer(client, avro(name, item="string")["schema"], conf=conf)({"item": "tea"}, context), context
+
+    refused = [KafkaError.INVALID_RECORD] * BROKERS
+    same(errors(b"plain text"), refused)
+    for conf in ({}, {"schema.id.serializer": header_schema_id_serializer}):
+        same(errors(*serialized("orders", "Order", conf)), [None] * BROKERS)
+        same(errors(*serialized("others", "Other", conf)), refused)
+    same(errors(None), [None] * BROKERS)
+    same(nodes.tool("kafka-get-offsets --topic orders").split(), [f"orders:{index}:3" for index in range(BROKERS)])

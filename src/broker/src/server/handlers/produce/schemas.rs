@@ -1,0 +1,153 @@
+//! Schema validation of a batch that has passed Kafka's checks, on a topic with Confluent's keys.
+//!
+//! One walk collects the batch's distinct schema ids, and each is looked up once. Only a refused batch is walked again,
+//! to name its records. The request keeps its place on the connection meanwhile, so no later Produce overtakes it.
+
+use crate::node::Node;
+use crate::node::schema_verdicts::{Question, Verdict};
+use crate::replica::Replica;
+use crate::replica::validation::walk_records;
+use crate::server::schema_registry::lookup;
+use crate::telemetry::metrics::TopicMeter;
+use crate::time::Instant;
+use ottla_base::config::schema_validation::SchemaValidation;
+use ottla_core::errors::KafkaError;
+use ottla_record::batch::validate::MAX_RECORD_ERRORS;
+use ottla_record::batch::{BatchError, ProduceError, ValidatedBatch};
+use ottla_registry::TOPIC;
+use ottla_registry::validation::{Field, SchemaId, for_each_id};
+use smallvec::SmallVec;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The most distinct schemas that the keys and values of one batch may have.
+const SCHEMAS_MAX: usize = 1000;
+/// After so many refusals the batch's other ids are not looked up: bytes that only look like ids differ in each record.
+const REFUSALS_MAX: usize = 8;
+
+/// Why a batch is not appended.
+#[derive(Debug)]
+pub enum Failure {
+    Invalid(ProduceError),
+    /// The producer is to send the batch again.
+    Retriable(KafkaError, String),
+}
+
+/// A field and its schema id, if it has one.
+type Use = (Field, Option<SchemaId>);
+/// Sorted, and without repetitions.
+type Uses = SmallVec<[Use; 4]>;
+
+/// `arrived` is an instant by which the request had arrived. The wait for the registry counts from it.
+pub async fn validate(
+    node: &Arc<Node>,
+    replica: &Replica,
+    validation: &Arc<SchemaValidation>,
+    batch: &ValidatedBatch,
+    arrived: Instant,
+) -> Result<(), Failure> {
+    if node.schema_verdicts.overtakes(replica, &batch.header) {
+        let why = "An earlier batch of this producer has to be sent again first".to_owned();
+        return Err(Failure::Retriable(KafkaError::OutOfOrderSequenceNumber, why));
+    }
+    let uses = walk(batch, validation, distinct_uses).await?;
+    if uses.len() > SCHEMAS_MAX {
+        replica.meters.mark(TopicMeter::SchemaRefusedBatches, 1);
+        let why = format!("The batch has more than {SCHEMAS_MAX} different schema ids");
+        return Err(Failure::Invalid(ProduceError::invalid_batch(why)));
+    }
+    let registry = node.metadata.image().topic(TOPIC).map(|topic| topic.id);
+    let mut refused = BTreeMap::<Use, Arc<str>>::new();
+    for (field, schema) in uses {
+        let verdict = match schema {
+            None => Verdict::Refused(without_id(field)),
+            Some(_) if refused.len() >= REFUSALS_MAX => continue,
+            Some(schema) => {
+                let topic = Arc::clone(&replica.topic);
+                let question = Question { registry, topic, validation: Arc::clone(validation), field, schema };
+                lookup::verdict(node, &question, arrived).await
+            }
+        };
+        match verdict {
+            Verdict::Accepted => {}
+            Verdict::Refused(why) => _ = refused.insert((field, schema), why),
+            Verdict::Unavailable(why) if refused.is_empty() => return Err(deferred(node, replica, batch, &why)),
+            Verdict::Unavailable(_) => break,
+        }
+    }
+    if refused.is_empty() {
+        return Ok(());
+    }
+    replica.meters.mark(TopicMeter::SchemaRefusedBatches, 1);
+    let name_records = move |batch: &_, validation: &_, limit| record_errors(batch, validation, limit, &refused);
+    Err(Failure::Invalid(walk(batch, validation, name_records).await?))
+}
+
+async fn walk<T: Send + 'static>(
+    batch: &ValidatedBatch,
+    validation: &Arc<SchemaValidation>,
+    work: impl Fn(&ValidatedBatch, &SchemaValidation, usize) -> Result<T, BatchError> + Send + 'static,
+) -> Result<T, Failure> {
+    let batch = batch.clone();
+    let validation = Arc::clone(validation);
+    match walk_records(move |limit| work(&batch, &validation, limit)).await {
+        Some(walked) => walked.map_err(|error| Failure::Invalid(error.into())),
+        None => Err(Failure::Retriable(KafkaError::NotLeaderOrFollower, "The broker stops".to_owned())),
+    }
+}
+
+/// Collects at most one more than [`SCHEMAS_MAX`].
+fn distinct_uses(batch: &ValidatedBatch, validation: &SchemaValidation, limit: usize) -> Result<Uses, BatchError> {
+    let mut uses = Uses::new();
+    for_each_id(&batch.header, &batch.payload, validation, limit, |_, field, schema| {
+        if let Err(at) = uses.binary_search(&(field, schema))
+            && uses.len() <= SCHEMAS_MAX
+        {
+            uses.insert(at, (field, schema));
+        }
+    })?;
+    Ok(uses)
+}
+
+/// Names each refused record once: Java's producer keeps one error per record.
+fn record_errors(
+    batch: &ValidatedBatch,
+    validation: &SchemaValidation,
+    limit: usize,
+    refused: &BTreeMap<Use, Arc<str>>,
+) -> Result<ProduceError, BatchError> {
+    let mut errors = Vec::new();
+    let mut count = 0;
+    let mut last_index = None;
+    for_each_id(&batch.header, &batch.payload, validation, limit, |index, field, schema| {
+        if let Some(why) = refused.get(&(field, schema))
+            && last_index.replace(index) != Some(index)
+        {
+            count += 1;
+            if errors.len() < MAX_RECORD_ERRORS {
+                errors.push((index, why.to_string()));
+            }
+        }
+    })?;
+    Ok(ProduceError::invalid_records(errors, count))
+}
+
+fn without_id(field: Field) -> Arc<str> {
+    let text = format!(
+        "The {name} has no schema id in its first bytes or in the header {}, and the topic has \
+         confluent.{name}.schema.validation=true",
+        field.header(),
+        name = field.name()
+    );
+    text.into()
+}
+
+/// All producers retry NOT_ENOUGH_REPLICAS, which says that nothing was written.
+fn deferred(node: &Node, replica: &Replica, batch: &ValidatedBatch, why: &str) -> Failure {
+    node.schema_verdicts.defer(replica, &batch.header);
+    replica.meters.mark(TopicMeter::SchemaDeferredBatches, 1);
+    if node.schema_verdicts.should_warn(Instant::now()) {
+        tracing::warn!(topic = %replica.topic, "Schemas cannot be validated, so producers have to retry: {why}");
+    }
+    Failure::Retriable(KafkaError::NotEnoughReplicas, format!("Unable to validate the schemas of the records: {why}"))
+}

@@ -1,0 +1,150 @@
+//! Asks the registry whether a topic accepts a schema, for the validation of records.
+//!
+//! The calls are those of any client and go to the leader of `_schemas`, so this broker needs no registry port. Each
+//! look-up runs in a task of its own: a Produce is not polled while an earlier one waits for replicas, and others may
+//! wait for the same answer.
+
+use super::calls;
+use crate::node::Node;
+use crate::node::schema_verdicts::{Known, Lookup, Question, Verdict};
+use crate::time::{self, Instant};
+use ottla_base::config::schema_validation::SubjectNameStrategy;
+use ottla_registry::call::Call;
+use ottla_registry::validation::{SchemaId, record_names};
+use ottla_registry::{TOPIC, names};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a request waits for the registry. The five requests that a producer has in flight wait one after the other,
+/// and together stay below its `request.timeout.ms`.
+const WAIT_TIME_MAX: Duration = Duration::from_secs(3);
+/// Bounds the text of a verdict, which is cached and repeated for each record.
+const TEXT_BYTES_MAX: usize = 500;
+
+/// The verdict for a request that had arrived at `arrived`: from the cache, or else from the registry.
+pub async fn verdict(node: &Arc<Node>, question: &Question, arrived: Instant) -> Verdict {
+    loop {
+        let (known, lookup) = node.schema_verdicts.get(question, arrived, Instant::now());
+        if let Some(lookup) = lookup {
+            tokio::spawn(look_up(Arc::clone(node), question.clone(), lookup));
+        }
+        let (since, mut ended) = match known {
+            Known::Verdict(verdict) => return verdict,
+            Known::Pending(since, ended) => (since, ended),
+        };
+        // Behind a look-up that is overdue, a request fails at once and does not hold up its connection.
+        if time::timeout_at(since.min(arrived) + WAIT_TIME_MAX, ended.changed()).await.is_err() {
+            return no_answer();
+        }
+    }
+}
+
+async fn look_up(node: Arc<Node>, question: Question, lookup: Lookup) {
+    if lookup.not_before > Instant::now() {
+        time::sleep_until(lookup.not_before).await;
+    }
+    let asked = Instant::now();
+    let verdict = match time::timeout(calls::TIME_MAX, ask(&node, &question)).await {
+        Ok(Ok(verdict)) => verdict,
+        Ok(Err(Unavailable(why))) => Verdict::Unavailable(shortened(&why)),
+        Err(_) => no_answer(),
+    };
+    node.schema_verdicts.answered(question, lookup, asked, verdict);
+}
+
+fn no_answer() -> Verdict {
+    Verdict::Unavailable(format!("the leader of {TOPIC} does not answer").into())
+}
+
+/// The registry's reason for giving no answer.
+struct Unavailable(String);
+
+async fn ask(node: &Arc<Node>, question: &Question) -> Result<Verdict, Unavailable> {
+    let Question { topic, validation, field, schema, .. } = question;
+    // The registry writes a context as the prefix of its subjects.
+    let context = validation.context.as_ref().map(|name| format!(":{name}:")).unwrap_or_default();
+    let accepted = match field.strategy(validation) {
+        Some(SubjectNameStrategy::RecordName) => record_subjects(node, *schema, &context, "").await?,
+        Some(SubjectNameStrategy::TopicRecordName) => {
+            record_subjects(node, *schema, &context, &format!("{topic}-")).await?
+        }
+        Some(SubjectNameStrategy::TopicName) | None => {
+            let subject = unaliased(node, format!("{context}{topic}-{}", field.name())).await?;
+            return compare(node, question, names::context_of(&subject), std::slice::from_ref(&subject)).await;
+        }
+    };
+    compare(node, question, &context, &accepted).await
+}
+
+/// The subject for which `subject` is an alias, or else `subject` itself.
+async fn unaliased(node: &Arc<Node>, subject: String) -> Result<String, Unavailable> {
+    let config = get(node, format!("/config/{}", encoded(&subject))).await?;
+    let alias = config["alias"].as_str().filter(|alias| !alias.is_empty());
+    Ok(alias.map(|alias| names::within(names::context_of(&subject), alias)).unwrap_or(subject))
+}
+
+/// The subjects that are named after the schema's records, behind `prefix`.
+async fn record_subjects(
+    node: &Arc<Node>,
+    schema: SchemaId,
+    context: &str,
+    prefix: &str,
+) -> Result<Vec<String>, Unavailable> {
+    let answer = get(node, format!("{}?subject={}&withReferenced=true", path(schema), encoded(context))).await?;
+    let records = tokio::task::spawn_blocking(move || record_names(&answer)).await;
+    let records = records.map_err(|_| Unavailable("the node stops".to_owned()))?;
+    Ok(records.iter().map(|name| format!("{context}{prefix}{name}")).collect())
+}
+
+/// Accepts the schema if one of the `accepted` subjects has it in a version that is not deleted.
+async fn compare(
+    node: &Arc<Node>,
+    question: &Question,
+    context: &str,
+    accepted: &[String],
+) -> Result<Verdict, Unavailable> {
+    let Question { field, schema, .. } = question;
+    let answer = get(node, format!("{}/subjects?subject={}", path(*schema), encoded(context))).await?;
+    let registered: BTreeSet<&str> = answer.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    if accepted.iter().any(|subject| registered.contains(subject.as_str())) {
+        return Ok(Verdict::Accepted);
+    }
+    let why = match accepted {
+        _ if node.metadata.image().topic(TOPIC).is_none() => format!(
+            "but the cluster has no schemas: {TOPIC} does not exist. Start a broker with --schema-registry, and \
+             register the schema there"
+        ),
+        [] if answer.is_null() => "which is not registered".to_owned(),
+        [] => "whose schema has no record name from which to make a subject".to_owned(),
+        subjects => format!("which is not registered under the subject {}", subjects.join(" or ")),
+    };
+    Ok(Verdict::Refused(shortened(&format!("The {} has the {schema}, {why}", field.name()))))
+}
+
+fn path(schema: SchemaId) -> String {
+    match schema {
+        SchemaId::Id(id) => format!("/schemas/ids/{id}"),
+        SchemaId::Guid(guid) => format!("/schemas/guids/{guid}"),
+    }
+}
+
+/// The answer is null if the registry does not have what is asked for, or cannot have it by that name.
+async fn get(node: &Arc<Node>, target: String) -> Result<Value, Unavailable> {
+    let reply = calls::answer(node, &Call::get(target), None).await;
+    match reply.status {
+        200 => Ok(reply.json()),
+        404 | 422 => Ok(Value::Null),
+        _ => Err(Unavailable(reply.json()["message"].as_str().unwrap_or_default().to_owned())),
+    }
+}
+
+fn encoded(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}
+
+fn shortened(text: &str) -> Arc<str> {
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].into()
+}

@@ -1,0 +1,144 @@
+//! What a broker needs to validate records: the schema ids in a batch, and the names of a schema's records.
+//!
+//! Pure. The broker asks the registry through its REST routes (`server/schema_registry/lookup.rs`).
+//! Deliberately absent: any look at the bytes behind an id. As in Confluent's broker, data is not decoded.
+
+use crate::parsed::Parsed;
+use ottla_base::config::schema_validation::{SchemaValidation, SubjectNameStrategy};
+use ottla_base::ids::Uuid;
+use ottla_record::batch::{BatchError, BatchHeader, RecordStream, RecordView, records};
+use ottla_record::compression::CompressionType;
+use serde_json::Value;
+use std::fmt;
+
+/// The part of a record that has a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Field {
+    Key,
+    Value,
+}
+
+impl Field {
+    pub fn name(self) -> &'static str {
+        match self {
+            Field::Key => "key",
+            Field::Value => "value",
+        }
+    }
+
+    /// The header in which a serializer may put the id, in place of a prefix.
+    pub fn header(self) -> &'static str {
+        match self {
+            Field::Key => "__key_schema_id",
+            Field::Value => "__value_schema_id",
+        }
+    }
+
+    /// `None` if the topic does not validate this field.
+    pub fn strategy(self, validation: &SchemaValidation) -> Option<SubjectNameStrategy> {
+        match self {
+            Field::Key => validation.key,
+            Field::Value => validation.value,
+        }
+    }
+}
+
+/// How a record names its schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum SchemaId {
+    Id(i32),
+    Guid(Uuid),
+}
+
+impl SchemaId {
+    /// Reads the wire format: the byte 0 and an id, or the byte 1 and a GUID.
+    pub fn read(bytes: &[u8]) -> Option<SchemaId> {
+        match bytes.split_first()? {
+            (0, rest) => rest.first_chunk().map(|id| SchemaId::Id(i32::from_be_bytes(*id))),
+            (1, rest) => rest.first_chunk().map(|guid| SchemaId::Guid(Uuid::from_bytes(*guid))),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SchemaId::Id(id) => write!(f, "schema id {id}"),
+            SchemaId::Guid(guid) => write!(f, "schema GUID {guid}"),
+        }
+    }
+}
+
+/// Calls `each` with the record's index for every validated key and value that is not null. The id is `None` where the
+/// field has none. At most `decompressed_bytes_max` bytes are decompressed.
+pub fn for_each_id(
+    header: &BatchHeader,
+    payload: &[u8],
+    validation: &SchemaValidation,
+    decompressed_bytes_max: usize,
+    mut each: impl FnMut(i32, Field, Option<SchemaId>),
+) -> Result<(), BatchError> {
+    let mut index = 0;
+    let mut visit = |record: RecordView<'_>| {
+        for (field, bytes) in [(Field::Key, record.key), (Field::Value, record.value)] {
+            if let (Some(bytes), Some(_)) = (bytes, field.strategy(validation)) {
+                // Confluent's deserializers for Java prefer the last header to the prefix, so that is what must be valid.
+                let last = record.headers().filter(|(name, _)| *name == field.header().as_bytes()).last();
+                each(index, field, SchemaId::read(last.and_then(|(_, id)| id).unwrap_or(bytes)));
+            }
+        }
+        index += 1;
+    };
+    if header.compression()? == CompressionType::None {
+        return records(header, payload).try_for_each(|record| record.map(&mut visit));
+    }
+    let mut stream = RecordStream::of_payload(header, payload, decompressed_bytes_max)?;
+    while let Some(record) = stream.next_record() {
+        visit(record?);
+    }
+    Ok(())
+}
+
+/// The names that serializers give to the records of a schema: the full name in Avro, the `title` in JSON Schema, and
+/// the full name of each message in Protobuf. `answer` is the registry's for the schema, with `withReferenced=true`.
+pub fn record_names(answer: &Value) -> Vec<String> {
+    let document = || serde_json::from_str::<Value>(answer["schema"].as_str()?).ok();
+    match answer["schemaType"].as_str() {
+        Some("PROTOBUF") => match Parsed::of_answer(answer) {
+            Ok(Parsed::Protobuf(schema)) => schema.message_names().map(str::to_owned).collect(),
+            _ => Vec::new(),
+        },
+        Some("JSON") => document().and_then(|schema| Some(schema["title"].as_str()?.to_owned())).into_iter().collect(),
+        _ => document().as_ref().and_then(avro_name).into_iter().collect(),
+    }
+}
+
+fn avro_name(schema: &Value) -> Option<String> {
+    let name = schema.as_str().or(schema["name"].as_str())?;
+    Some(match schema["namespace"].as_str() {
+        Some(namespace) if !namespace.is_empty() && !name.contains('.') => format!("{namespace}.{name}"),
+        _ => name.to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn records_have_the_names_that_serializers_give_them() {
+        let names = |kind: &str, schema: &str| record_names(&json!({ "schemaType": kind, "schema": schema }));
+        assert_eq!(names("AVRO", r#"{"type":"record","name":"A","namespace":"n","fields":[]}"#), ["n.A"]);
+        assert_eq!(names("AVRO", r#"{"type":"record","name":"m.A","namespace":"n","fields":[]}"#), ["m.A"]);
+        assert!(names("AVRO", r#"["null","string"]"#).is_empty());
+        assert_eq!(names("JSON", r#"{"title":"An order"}"#), ["An order"]);
+        assert!(names("JSON", "true").is_empty());
+        let file = r#"syntax = "proto3"; package p; import "google/protobuf/empty.proto";
+            message A { message B {} map<string, google.protobuf.Empty> m = 1; } message C {}"#;
+        let mut messages = names("PROTOBUF", file);
+        messages.sort();
+        assert_eq!(messages, ["p.A", "p.A.B", "p.C"]);
+    }
+}
