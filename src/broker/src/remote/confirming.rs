@@ -92,8 +92,14 @@ impl RemoteLogManager {
             let segments = self.metadata.segments(key);
             [segments.last_finished().cloned(), segments.finished_from(0).next().cloned()]
         };
+        // The copies that readers of this partition are sent to come first: others may be missing and replaced.
+        let log = Arc::clone(&replica.view().log);
+        let ends = [log.local_start_offset - 1, log.log_start_offset].into_iter().filter(|it| log.is_remote(*it));
+        let needed = self.with_tiered(replica, &log, |tiered| Vec::from_iter(ends.filter_map(|it| tiered.part_at(it))));
+        let is_needed = !needed.is_empty();
         let mut witnesses = Vec::<Arc<RemoteSegment>>::new();
-        for segment in keys.into_iter().flat_map(of_partition).flatten() {
+        let others = keys.into_iter().flat_map(of_partition).flatten();
+        for segment in needed.into_iter().map(|part| part.segment).chain(others) {
             if witnesses.iter().all(|it| it.key.id != segment.key.id) {
                 witnesses.push(segment);
             }
@@ -108,9 +114,6 @@ impl RemoteLogManager {
                 presence => is_forbidden |= presence == Presence::Forbidden,
             }
         }
-        let log = Arc::clone(&replica.view().log);
-        let start = log.log_start_offset;
-        let is_needed = log.is_remote(start) && self.with_tiered(replica, &log, |it| it.part_at(start).is_some());
         if !witnesses.is_empty() && self.store.is_empty_directory().await? {
             let why = "it lacks segments that were uploaded, and is empty: its volume may not be mounted. If they are \
                        lost for good, create any file in it";

@@ -5,8 +5,8 @@
 //! window's slot to the next. `T` is the caller's handle of such a download, and dropping it cancels the download.
 //!
 //! Invariants
-//! - The slots hold [`CACHE_BYTES_MAX`] at most, counting whole chunks and running loads. Only a batch that is larger
-//!   than its span, or a chunk above a quarter of the limit, goes beyond that.
+//! - A load begins only if all slots then hold [`CACHE_BYTES_MAX`] at most, counting whole chunks and running loads.
+//!   What it cannot foresee counts once it is loaded: a batch larger than its span, and the table of its batches.
 //! - Reading ahead fills half of the cache at most, and displaces only idle windows.
 //! - A window that is being read does not give way. If more partitions are read than fit, they take turns in the order
 //!   of their asking, so that each chunk is loaded once.
@@ -78,6 +78,8 @@ struct Slot<T> {
     claim: Claim,
     /// When the slot got its content, or was last asked for.
     used_ms: u64,
+    /// When a reader began to wait for room. A load that turns out to need more room keeps this turn.
+    turn_ms: Option<u64>,
     ahead: Ahead<T>,
 }
 
@@ -95,8 +97,6 @@ struct Waiting {
     after: Option<Continuation>,
     /// The room that its load needs, as far as that is known.
     needed_bytes: usize,
-    /// When a reader began to wait.
-    since_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -174,19 +174,20 @@ impl<T> WindowCache<T> {
             return None;
         }
         self.pass(place, now_ms);
-        let mut waiting = match self.slots.remove(&place) {
-            Some(Slot { content: Content::Waiting(waiting), .. }) => waiting,
-            _ => Waiting::default(),
+        let (mut waiting, turn_ms) = match self.slots.remove(&place) {
+            Some(Slot { content: Content::Waiting(waiting), turn_ms, .. }) => (waiting, turn_ms.unwrap_or(now_ms)),
+            _ => (Waiting::default(), now_ms),
         };
         self.expire(now_ms);
-        let since_ms = *waiting.since_ms.get_or_insert(now_ms);
         waiting.needed_bytes = booking(waiting.needed_bytes.max(estimate(size, waiting.after.as_ref())));
         let bytes = waiting.needed_bytes;
-        if !self.make_room(bytes + self.reserved_bytes((since_ms, place), now_ms), Claim::Awaited, now_ms) {
-            self.wait(place, waiting, now_ms);
+        let reserved_bytes = self.reserved_bytes(|turn| turn < (turn_ms, place), now_ms);
+        if !self.make_room(bytes + reserved_bytes, Claim::Awaited, now_ms) {
+            self.wait(place, waiting, Some(turn_ms), now_ms);
             return None;
         }
-        self.slots.insert(place, Slot::new(Content::Loading, bytes, Claim::Awaited, now_ms));
+        let slot = Slot::new(Content::Loading, bytes, Claim::Awaited, now_ms);
+        self.slots.insert(place, Slot { turn_ms: Some(turn_ms), ..slot });
         Some(Load { place, size, after: waiting.after, prefetch: None })
     }
 
@@ -235,7 +236,7 @@ impl<T> WindowCache<T> {
             ahead.last = span;
         }
         self.slots.insert(place, Slot { ahead, ..Slot::new(Content::Loading, bytes, Claim::Ahead, now_ms) });
-        Some(Load { place, size: SPAN_BYTES, after: Some(window.next.clone()), prefetch })
+        Some(Load { place, size: SPAN_BYTES, after: Some(window.next.detached()), prefetch })
     }
 
     /// Fills the queue behind the window at `place`. `start` begins a download, unless a quota forbids it.
@@ -278,7 +279,7 @@ impl<T> WindowCache<T> {
                 Slot { content: Content::Ready(Arc::new(window)), bytes, used_ms: now_ms, ..slot }
             }
             Loaded::NoRoom(needed_bytes, after) => {
-                if self.wait(place, Waiting { after, needed_bytes, since_ms: None }, now_ms) {
+                if self.wait(place, Waiting { after, needed_bytes }, slot.turn_ms, now_ms) {
                     return;
                 }
                 failed
@@ -330,13 +331,13 @@ impl<T> WindowCache<T> {
         if let Some(window) = slot.window().filter(|window| window.is_drained())
             && !self.slots.contains_key(&(place.0, window.offsets.end))
         {
-            let waiting = Waiting { after: Some(window.next.clone()), ..Waiting::default() };
-            self.wait((place.0, window.offsets.end), waiting, now_ms);
+            let waiting = Waiting { after: Some(window.next.detached()), ..Waiting::default() };
+            self.wait((place.0, window.offsets.end), waiting, None, now_ms);
         }
     }
 
     /// Remembers a place without a window. Returns false if too many are remembered.
-    fn wait(&mut self, place: Place, mut waiting: Waiting, now_ms: u64) -> bool {
+    fn wait(&mut self, place: Place, mut waiting: Waiting, turn_ms: Option<u64>, now_ms: u64) -> bool {
         let others = || self.slots.values().filter(|slot| matches!(slot.content, Content::Waiting(_)));
         if others().count() >= WAITING_MAX {
             return false;
@@ -346,17 +347,18 @@ impl<T> WindowCache<T> {
             after.rest = bytes::Bytes::new();
         }
         let bytes = waiting.after.as_ref().map_or(0, |after| after.rest.len());
-        self.slots.insert(place, Slot::new(Content::Waiting(waiting), bytes, Claim::Awaited, now_ms));
+        self.slots
+            .insert(place, Slot { turn_ms, ..Slot::new(Content::Waiting(waiting), bytes, Claim::Awaited, now_ms) });
         true
     }
 
-    /// Returns the room that is kept for the reader who has waited longest, if its turn is before `own`.
-    fn reserved_bytes(&self, own: (u64, Place), now_ms: u64) -> usize {
-        let waiters = self.slots.iter().filter_map(|(place, slot)| match &slot.content {
-            Content::Waiting(it) if slot.idle_ms(now_ms) < TURN_MS => Some(((it.since_ms?, *place), it.needed_bytes)),
-            _ => None,
-        });
-        waiters.min().filter(|(turn, _)| *turn < own).map_or(0, |(_, bytes)| bytes)
+    /// Returns the room that is kept for the waiting readers whose turn `is_earlier`.
+    fn reserved_bytes(&self, is_earlier: impl Fn((u64, Place)) -> bool, now_ms: u64) -> usize {
+        let needed_bytes = |(place, slot): (&Place, &Slot<T>)| {
+            let Content::Waiting(waiting) = &slot.content else { return None };
+            (slot.idle_ms(now_ms) < TURN_MS && is_earlier((slot.turn_ms?, *place))).then_some(waiting.needed_bytes)
+        };
+        self.slots.iter().filter_map(needed_bytes).sum()
     }
 
     /// Returns how many spans each reader may prefetch, beside the window that it reads and the next one.
@@ -367,7 +369,10 @@ impl<T> WindowCache<T> {
 
     /// Returns whether `bytes` more fit for a load with this claim. Windows give way only if that is enough.
     fn make_room(&mut self, bytes: usize, claim: Claim, now_ms: u64) -> bool {
-        let limit = if claim == Claim::Ahead { AHEAD_BYTES_MAX } else { CACHE_BYTES_MAX };
+        let limit = match claim {
+            Claim::Ahead => AHEAD_BYTES_MAX.saturating_sub(self.reserved_bytes(|_| true, now_ms)),
+            Claim::Awaited | Claim::Read => CACHE_BYTES_MAX,
+        };
         let excess = (self.bytes() + bytes).saturating_sub(limit);
         if excess == 0 {
             return true;
@@ -390,7 +395,7 @@ impl<T> WindowCache<T> {
 
 impl<T> Slot<T> {
     fn new(content: Content, bytes: usize, claim: Claim, now_ms: u64) -> Slot<T> {
-        Slot { content, bytes, claim, used_ms: now_ms, ahead: Ahead::default() }
+        Slot { content, bytes, claim, used_ms: now_ms, turn_ms: None, ahead: Ahead::default() }
     }
 
     fn window(&self) -> Option<&Window> {

@@ -148,5 +148,5 @@ fn more_compressed_partitions_than_fit_take_turns_and_load_each_chunk_once() {
         (0..10).for_each(|_| broker.step());
     }
     // The last readers find room to read ahead.
-    assert!((256..280).contains(&broker.requests.len()), "{} chunks are loaded", broker.requests.len());
+    assert!((256..320).contains(&broker.requests.len()), "{} chunks are loaded", broker.requests.len());
 }

@@ -23,6 +23,13 @@ pub struct Continuation {
     pub chunk_bytes: u64,
 }
 
+impl Continuation {
+    /// Returns a copy that can outlive the window without holding its bytes.
+    pub fn detached(&self) -> Continuation {
+        Continuation { rest: Bytes::copy_from_slice(&self.rest), ..*self }
+    }
+}
+
 /// A range of the segment of `part`.
 #[derive(Clone, Debug)]
 pub struct Span {

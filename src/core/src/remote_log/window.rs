@@ -139,12 +139,12 @@ impl Window {
                 return Ok(Cut::Needs(from..segment.size.min(behind + needed as u64)));
             }
         };
-        // The rest is copied, so that it can outlive the window without holding its bytes.
-        let rest = if is_cut_short { Bytes::copy_from_slice(&bytes[from + len..]) } else { Bytes::new() };
+        ends.shrink_to_fit();
+        let rest = if is_cut_short { bytes.slice(from + len..) } else { Bytes::new() };
         Ok(Cut::Window(Window {
             offsets: offsets.start..end,
             leader_epoch: None,
-            held_bytes: bytes.len() + rest.len() + ends.capacity() * size_of::<(i64, usize)>(),
+            held_bytes: bytes.len() + ends.len() * size_of::<(i64, usize)>(),
             next: Continuation {
                 segment: segment.key.id,
                 position: position + (from + len) as u64,
