@@ -13,7 +13,8 @@ fn store(keys: &[(&str, &str)], variables: &[(&str, &str)]) -> Store {
 
 async fn probe(store: &Store, server: &Server) -> Seen {
     assert_eq!(store.probe().await, Ok(()));
-    server.seen("ottla-probe").pop().unwrap()
+    // The client of GCS escapes the hyphen in the name.
+    server.seen("probe").pop().unwrap()
 }
 
 #[tokio::test]
