@@ -76,7 +76,7 @@ def main():
     schemas.add_argument("--only", default="", help="a regular expression that names of cases, or `figures`, match; default: all")
     serializers = suites.add_parser("schema-clients", help="six clients of the schema registry read what each of them wrote")
     serializers.add_argument("--client", action="append", help="default: all",
-                             choices=["confluent-python", "confluent-go", "confluent-node", "kafkajs", "franz-go"])
+                             choices=["confluent-python", "confluent-go", "confluent-node", "kafkajs", "franz-go", "console"])
     shown = suites.add_parser("examples", help="the programs of docs/examples, run as their READMEs say ($OTTLA_TEST_SIZE=full: those with a JVM too)")
     shown.add_argument("--only", action="append", help="a folder of docs/examples")
     watching = suites.add_parser("metrics", help="/metrics beside Apache Kafka's JMX exporter, and under Prometheus")

@@ -16,7 +16,7 @@ def test_avro_with_keys_headers_and_tombstones(stage: Stage) -> None:
     file.write_text(NOTE, encoding="utf-16")
     schemas: Properties = {"key.schema": '"long"', "value.schema.file": file}
     parts: Properties = {"parse.key": "true", "key.separator": "|", "parse.headers": "true", "null.marker": "-"}
-    lines = '\ufeffh:x\t7|{"text":{"string":"é"},"id":1}\r\n-\t8|-\n'
+    lines = '\ufeffh:x\t7|{"text":{"string":"é"},"id":1}\r\n-\t8|-\n\n'
     printed(produce(node, "AVRO", "t", lines, schemas | parts))
     same(node.registry.get("/subjects"), ["t-key", "t-value"])
     shown: Properties = {f"print.{column}": "true" for column in ("key", "offset", "headers", "schema.ids")}

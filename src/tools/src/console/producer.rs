@@ -129,6 +129,10 @@ async fn send_lines(
         let Some(line) = line.map(String::from_utf8_lossy) else { return Ok(()) };
         // Editors on Windows put a byte-order mark in front of a file, and JSON cannot begin with one.
         let line = line.strip_prefix('\u{feff}').filter(|_| serializers.is_some()).unwrap_or(&line);
+        // A blank line is no JSON, and many files end with one.
+        if serializers.is_some() && line.trim().is_empty() && reader.unless_null(line).is_some() {
+            continue;
+        }
         let Fields { headers, mut key, mut value } = reader.read(line)?;
         let serialized;
         if let Some(serializers) = &mut serializers {

@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn unless_null<'l>(&self, field: &'l str) -> Option<&'l str> {
+    pub fn unless_null<'l>(&self, field: &'l str) -> Option<&'l str> {
         (Some(field) != self.null_marker).then_some(field)
     }
 }
