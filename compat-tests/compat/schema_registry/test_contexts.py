@@ -111,6 +111,20 @@ def test_a_reference_stays_in_its_context_unless_it_names_another(stage: Stage) 
     registry.refuses(42208, "POST /subjects/:.team:other/versions", outward, "default context")
 
 
+def test_a_guid_leads_to_the_references_of_its_own_context(stage: Stage) -> None:
+    registry = stage.registry()
+    registry.register("part", avro("Payment", age="int"))
+    registry.register(":.team:part", PAYMENT)
+    near, far = (avro(references=[reference("Payment", it)], part="Payment") for it in ("part", ":.team:part"))
+    path = "/schemas/guids/" + registry.call("POST /subjects/:.team:orders/versions", near)["guid"]
+    has(registry.get(path), **far)
+    registry.register(":.other:part", avro("Payment", euros="int"))
+    registry.register(":.other:orders", near)
+    registry.refuses(40490, f"GET {path}", None, ":.team:orders", ":.other:orders")
+    has(registry.get(f"/contexts/.team{path}"), **near)
+    same(len(registry.get(f"{path}/ids")), 2)
+
+
 def test_an_empty_context_is_deleted_and_keeps_its_highest_id(stage: Stage) -> None:
     node = stage.controlled()
     registry = node.registry

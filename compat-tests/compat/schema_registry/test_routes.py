@@ -229,6 +229,9 @@ def test_what_is_not_honoured_is_refused(stage: Stage) -> None:
         registry.refuses(400, "POST /subjects/copy/versions", FIRST | {name: value}, name)
     # Clients send what they know switched off, send their parameters on every route, and send answers back.
     same(len(registry.get("/schemas?aliases=false&ruleType=&normalize=true")), 4)
-    has(registry.get("/subjects/copy/versions/1?name=Order"), id=1)
     same(registry.register("copy", FIRST | {"schemaTagsToAdd": [], "propagateSchemaTags": False}), 1)
     same(registry.register("copy", registry.get("/subjects/copy/versions/1")), 1)
+    # What Confluent's server does not know is passed over. The first is from kafkajs, the second from Karapace.
+    for query in ("name=Order", "includeSubjects=True", "format=unknown"):
+        has(registry.get(f"/schemas/ids/1?{query}"), **FIRST)
+    same(registry.register("copy", FIRST | {"compatibility": "FULL"}), 1)

@@ -97,7 +97,7 @@ pub fn mode(state: &State, subject: &Option<String>, defaults_to_global: bool) -
 }
 
 pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
-    let asked = request.body_with(&["mode"])?.get("mode").cloned().unwrap_or_default();
+    let asked = request.body()?.get("mode").cloned().unwrap_or_default();
     let mode = MODES.into_iter().find(|mode| asked.as_str().is_some_and(|name| name.eq_ignore_ascii_case(mode)));
     let mode =
         mode.ok_or_else(|| Code::InvalidMode.says(format!("mode is {asked}: allowed are {}", MODES.join(", "))))?;

@@ -1,11 +1,16 @@
 //! The query parameters of a request.
 //!
-//! Invariant: a parameter either has a field here or is refused, and the compiler reports a field that nothing reads.
+//! Invariant: a parameter that Confluent's server honours has a field here or is refused, and the compiler reports a
+//! field that nothing reads. Others are passed over, as there: kafkajs sends `name`, and Karapace `includeSubjects`.
 //! A route passes over the fields that mean nothing to it, because franz-go sends a client's parameters on every call.
 
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
 use percent_encoding::percent_decode_str;
+
+/// Confluent's server honours these on routes that exist here.
+const UNSUPPORTED: [&str; 7] =
+    ["aliases", "associationType", "deletedAsNegative", "findTags", "lifecycle", "resourceType", "ruleType"];
 
 #[derive(Clone, Debug, Default)]
 pub struct Parameters {
@@ -62,11 +67,8 @@ impl Parameters {
             Err(_) if value.is_empty() => Ok(0),
             Err(_) => Err(refused("allowed is a whole number")),
         };
-        let choice = |allowed: &[&'static str]| match allowed.iter().find(|it| it.eq_ignore_ascii_case(&value)) {
-            Some(chosen) => Ok(Some(*chosen)),
-            None if value.is_empty() || value.eq_ignore_ascii_case("default") => Ok(None),
-            None => Err(refused(&format!("allowed are default, {}", allowed.join(", ")))),
-        };
+        // A format that Confluent's server does not know gives the stored form, as there.
+        let choice = |known: &[&'static str]| known.iter().copied().find(|it| it.eq_ignore_ascii_case(&value));
         // Confluent's client for Python sends the spellings with an underscore.
         match name {
             "contextPrefix" => self.context_prefix = value,
@@ -75,24 +77,25 @@ impl Parameters {
             "deletedOnly" | "deleted_only" => self.deleted_only |= is_true,
             "fetchMaxId" => self.fetch_max_id = is_true,
             "force" => self.force = is_true,
-            "format" => self.format = choice(&["resolved", "serialized"])?,
+            "format" if choice(&["ignore_extensions"]).is_some() => {
+                return Err(refused("allowed are default, resolved and serialized"));
+            }
+            "format" => self.format = choice(&["resolved", "serialized"]),
             "latestOnly" => self.latest_only = is_true,
             "limit" => self.limit = Some(count()?).filter(|limit| *limit > 0),
             "normalize" => self.normalize = is_true,
             "offset" => self.offset = count()?,
             "permanent" => self.permanent = is_true,
             "recursive" => self.recursive = is_true,
-            "referenceFormat" | "reference_format" => self.qualifies_references = choice(&["qualified"])?.is_some(),
+            "referenceFormat" | "reference_format" => self.qualifies_references = choice(&["qualified"]).is_some(),
             "subject" => self.subject = value,
             "subjectPrefix" => self.subject_prefix = Some(value),
             "verbose" => self.verbose = is_true,
             "withReferenced" => self.with_referenced = is_true,
-            // These mean nothing to any registry. Scripts in browsers add the first to get past caches, and kafkajs's
-            // client adds the second when it fetches a reference.
-            "_" | "name" => {}
             // Clients send the parameters that they know, switched off.
             _ if value.is_empty() || value.eq_ignore_ascii_case("false") => {}
-            _ => return Err(refused("that parameter is not supported")),
+            _ if UNSUPPORTED.contains(&name) => return Err(refused("that parameter is not supported")),
+            _ => {}
         }
         Ok(())
     }

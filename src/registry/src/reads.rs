@@ -143,9 +143,13 @@ fn whole_schema(state: &State, request: &Request, key: &SchemaKey, found: &Found
     let Stored { id, content, .. } = found.stored;
     let mut value = json!({ "guid": content.guid().to_string() });
     content.write(&text(state, request, content)?, &mut value);
-    // The client of a GUID does not say which context it reads in, and resolves the references there.
     let is_by_id = matches!(key, SchemaKey::Id(_));
-    if request.parameters.qualifies_references || is_by_id && content.context != request.context() {
+    let is_elsewhere = content.context != request.context();
+    if is_elsewhere && !is_by_id && !request.parameters.subject.starts_with(ANY) {
+        // This refuses a GUID whose references lead to different schemas in the contexts that have it.
+        search::by_key(state, key, ANY)?;
+    }
+    if request.parameters.qualifies_references || is_elsewhere {
         qualify_references(content, &mut value);
     }
     if is_by_id && content.context != DEFAULT {

@@ -17,12 +17,8 @@ use ottla_schema::{TEXT_BYTES_MAX, Work};
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
-/// The first line is honoured. The second is what an answer says about a version, which clients send back.
-#[rustfmt::skip]
-const FIELDS: [&str; 11] = [
-    "schema", "schemaType", "references", "metadata", "ruleSet", "id", "version",
-    "subject", "guid", "ts", "deleted",
-];
+/// Confluent's server honours these fields. It passes over those that it does not know, so clients send such fields.
+const UNSUPPORTED: [&str; 3] = ["schemaTagsToAdd", "schemaTagsToRemove", "propagateSchemaTags"];
 /// A search goes through all contexts.
 const CONTEXTS_MAX: usize = 1000;
 /// A look-up gives up after so many contexts in which the schema cannot be parsed.
@@ -43,8 +39,9 @@ pub struct Brought {
 impl Brought {
     /// `with_deleted`: it may refer to versions that are soft-deleted.
     pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<Brought> {
-        let (body, invalid) =
-            (request.body_with(&FIELDS)?, |why: &str| Code::InvalidSchema.says(format!("Invalid schema: {why}")));
+        let (body, invalid) = (request.body_without(&UNSUPPORTED)?, |why: &str| {
+            Code::InvalidSchema.says(format!("Invalid schema: {why}"))
+        });
         let types = "schema and schemaType are strings, references a list of {name, subject, version}, metadata and ruleSet objects";
         let mut content = Content::of(&body).ok_or_else(|| invalid(types))?;
         content.context = names::context_of(subject).to_owned();

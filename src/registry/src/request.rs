@@ -172,17 +172,16 @@ impl Request {
         }
     }
 
-    /// Returns the body, and refuses a field that asks for something and is not among the `honoured` ones.
-    pub(crate) fn body_with(&self, honoured: &[&str]) -> Result<Map<String, Value>> {
+    /// Returns the body, and refuses an `unsupported` field that asks for something.
+    pub(crate) fn body_without(&self, unsupported: &[&str]) -> Result<Map<String, Value>> {
         let body = self.body()?;
         // Clients send the fields that they know, switched off or empty.
         let is_off = |value: &Value| *value == false || *value == "" || value.as_array().is_some_and(Vec::is_empty);
-        match body.iter().find(|(name, value)| !honoured.contains(&name.as_str()) && !is_off(value)) {
+        match body.iter().find(|(name, value)| unsupported.contains(&name.as_str()) && !is_off(value)) {
             None => Ok(body),
-            Some((name, value)) => Err(Code::BadRequest.says(format!(
-                "The field {name} is {value}: that field is not supported; allowed are {}",
-                honoured.join(", ")
-            ))),
+            Some((name, value)) => {
+                Err(Code::BadRequest.says(format!("The field {name} is {value}: that field is not supported")))
+            }
         }
     }
 
