@@ -147,3 +147,20 @@ fn only_the_crate_os_names_the_operating_system() {
     assert!(files > 300 && in_os > 20, "only {files} files were read, and {in_os} uses found in src/os");
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
+
+#[test]
+fn http_is_served_only_behind_the_guard_and_nodes_are_reached_only_by_the_dialer() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/broker/src");
+    let files_with = |code: &str| {
+        let has_it = |path: &PathBuf| std::fs::read_to_string(path).unwrap().contains(code);
+        let found = sources(&root).into_iter().filter(has_it);
+        let mut names = Vec::from_iter(found.map(|path| path.strip_prefix(&root).unwrap().display().to_string()));
+        names.sort();
+        names
+    };
+    assert_eq!(files_with("service_fn"), ["server/http/guard.rs"]);
+    assert_eq!(files_with("serve_connection"), files_with("hosts.service("));
+    // The diagnosis calls only controllers, and `ottla schema-registry` is a client like any other.
+    let openers = ["client/diagnosis.rs", "client/dialer.rs", "server/schema_registry/front.rs"];
+    assert_eq!(files_with("Connection::open("), openers);
+}

@@ -176,3 +176,34 @@ fn a_step_that_has_waited_for_a_frozen_node_is_not_taken() {
         assert_eq!(node.call("GET", "/control/clock", json!({}))["ahead_ms"], ahead_ms);
     }
 }
+
+#[test]
+fn a_browser_under_a_foreign_name_gets_nothing_from_any_port_and_programs_do() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("registry");
+    let node = Controlled::of(&[], |options| {
+        options.schema_registry = Some("0".into());
+        options.schema_registry_file = Some(file.clone());
+        options.environment.push(("OTTLA_HTTP_HOSTS".into(), "listed.test".into()));
+    });
+    let registry = std::fs::read_to_string(file).unwrap().trim().strip_prefix("http://").unwrap().parse().unwrap();
+    let get = |address, path: &str, headers: &str| {
+        send(address, &format!("GET {path} HTTP/1.1\r\nConnection: close\r\n{headers}\r\n\r\n"))
+    };
+    let rebound = "Host: other.test:1\r\nAccept-Language: en";
+    for (address, path) in [(node.admin, "/metrics"), (registry, "/schemas/types")] {
+        for (headers, status) in [
+            (rebound, "403"),
+            ("Host: localhost:1\r\nOrigin: http://other.test", "403"),
+            ("Host: other.test:1\r\nUser-Agent: Prometheus/3.5.0", "200"),
+            ("Host: localhost:1\r\nAccept-Language: en", "200"),
+            ("Host: listed.test:1\r\nAccept-Language: en", "200"),
+        ] {
+            let answer = get(address, path, headers);
+            assert_eq!(&answer[9..12], status, "{path} with {headers}: {answer}");
+        }
+    }
+    assert_eq!(&get(node.admin, "/no-such-route", rebound)[9..12], "403");
+    let probed = get(node.admin, "/in-sync", rebound);
+    assert!(probed.starts_with("HTTP/1.1 200") && probed.ends_with("\r\n\r\n"), "{probed}");
+}

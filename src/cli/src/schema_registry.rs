@@ -75,7 +75,8 @@ async fn serve(arguments: &FrontArguments) -> io::Result<()> {
     }
     given.insert("bootstrap.servers".to_owned(), arguments.bootstrap_server.clone());
     let config = ottla_client::Config::admin(&given).map_err(|error| io::Error::other(error.to_string()))?;
-    let bound = http::bind(&arguments.listen, "the schema registry", "--listen").map_err(io::Error::other)?;
+    let mut bound = http::bind(&arguments.listen, "the schema registry", "--listen").map_err(io::Error::other)?;
+    bound.hosts.allow(&std::env::var(http::guard::HOSTS_VARIABLE).unwrap_or_default());
     let url = bound.url.clone();
     front::open(bound, config).await?;
     // Harnesses of Confluent's image wait for these words.

@@ -137,9 +137,12 @@ fn start_with(
     let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
     let is_needed = options.test_controls || options.ui || options.admin_file.is_some();
     let admin = admin.or(is_needed.then_some(if options.port == Some(0) { "0" } else { admin::DEFAULT_PORT }));
-    let admin = admin.map(admin::bind).transpose().map_err(failed)?;
+    let mut admin = admin.map(admin::bind).transpose().map_err(failed)?;
     let mut url_files = Vec::from_iter(options.admin_file.clone().zip(admin.as_ref().map(|bound| bound.url.clone())));
-    let (registry, default_level) = bind_registry(&options, &config)?;
+    let (mut registry, default_level) = bind_registry(&options, &config)?;
+    for bound in admin.iter_mut().chain(&mut registry) {
+        allow_own_hosts(bound, &options, &config);
+    }
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
     reserve::release(&dirs.metadata_dir);
     let socket_options =
@@ -225,6 +228,14 @@ fn start_with(
         ephemeral,
         _locks: dirs.locks,
     })
+}
+
+/// Lets browsers open a port under the names that the operator has listed, or that the node advertises.
+fn allow_own_hosts(bound: &mut http::Bound, options: &Options, config: &NodeConfig) {
+    bound.hosts.allow(options.variable(http::guard::HOSTS_VARIABLE).unwrap_or_default());
+    for host in config.advertised_listeners.iter().flat_map(|endpoint| &endpoint.host) {
+        bound.hosts.allow(host);
+    }
 }
 
 /// The port of the schema registry, if it has one, and the level that holds while none is stored.

@@ -19,13 +19,13 @@ mod probes;
 mod ui;
 
 use crate::node::Node;
+use crate::server::http::guard::{Hosts, Refused};
 use crate::server::http::login::{self, Door};
 use crate::server::http::{self, Answer, Bound, Refusal, Response};
 use crate::time;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -59,7 +59,7 @@ pub fn bind(address: &str) -> Result<Bound, String> {
 
 /// Begins to answer, on the runtime that is entered. `peers` are the admin listeners of a development cluster.
 pub fn open(
-    Bound { listener, host, url }: Bound,
+    Bound { listener, hosts, url }: Bound,
     node: &Arc<Node>,
     data: Handle,
     commit: &'static str,
@@ -79,7 +79,7 @@ pub fn open(
     }
     let metrics = Arc::new(metrics::Sources::new(node, data.clone(), commit));
     let (logins, questions) = (login::Logins::default(), Arc::new(Semaphore::new(QUESTIONS_MAX)));
-    let admin = Admin { node: Arc::clone(node), host, data, metrics, control, ui, logins, questions };
+    let admin = Admin { node: Arc::clone(node), hosts, data, metrics, control, ui, logins, questions };
     tokio::spawn(accept(TcpListener::from_std(listener)?, Arc::new(admin)));
     Ok(())
 }
@@ -87,7 +87,7 @@ pub fn open(
 #[derive(Debug)]
 struct Admin {
     node: Arc<Node>,
-    host: String,
+    hosts: Hosts,
     data: Handle,
     metrics: Arc<metrics::Sources>,
     control: Option<Arc<control::Control>>,
@@ -124,41 +124,42 @@ async fn accept(listener: TcpListener, admin: Arc<Admin>) {
 }
 
 async fn serve(stream: TcpStream, connection: Arc<Connection>, admin: Arc<Admin>) {
-    let respond = |request| async { Ok::<_, Infallible>(admin.respond(request, &connection).await) };
+    let is_for_programs = |path: &str| path == "/metrics" || probes::PATHS.contains(&path);
+    let service = admin.hosts.service(connection.local, is_for_programs, |request| admin.respond(request, &connection));
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
     builder.max_buf_size(HEAD_BYTES_MAX);
-    let mut served = pin!(builder.serve_connection(TokioIo::new(stream), hyper::service::service_fn(respond)));
+    let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
     while time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err()
         && connection.is_working.load(Ordering::Relaxed)
     {}
 }
 
 impl Admin {
-    async fn respond(&self, request: Request<Incoming>, connection: &Connection) -> Response {
+    async fn respond(&self, request: Result<Request<Incoming>, Refused>, connection: &Connection) -> Response {
+        let request = match request {
+            Ok(request) => request,
+            // A node is restarted if a probe fails, so everybody gets the status. The reason would name topics.
+            Err(Refused { path, .. }) if probes::PATHS.contains(&path.as_str()) => {
+                return http::text(probes::answer(&self.node, &path).0, "");
+            }
+            Err(refused) => return refused.refusal.response(),
+        };
         let (path, node) = (request.uri().path(), &self.node);
         let file = self.ui.as_ref().and_then(|_| ui::file(path));
         let is_call = self.control.is_some() && (path == "/control" || path.starts_with("/control/"))
             || self.ui.is_some() && path.starts_with("/api/");
-        if (is_call || file.is_some())
-            && let Err(refusal) = http::check_origin(&request, connection.local, &self.host)
-        {
-            return refusal.response();
-        }
         if is_call {
             return self.call(request, connection).await.unwrap_or_else(Refusal::response);
         }
-        let probe = |why_not: Option<String>, yes: &'static str| match why_not {
-            None => http::text(StatusCode::OK, yes),
-            Some(why) => http::text(StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
-        };
         match path {
             _ if !matches!(*request.method(), Method::GET | Method::HEAD) && !path.starts_with("/control/") => {
                 http::text(StatusCode::METHOD_NOT_ALLOWED, "allowed are GET and HEAD\n")
             }
-            "/health" => probe(None, "ok\n"),
-            "/ready" => probe(probes::why_not_ready(node), "ready\n"),
-            "/in-sync" => probe(probes::why_not_ready(node).or_else(|| probes::why_not_in_sync(node)), "in sync\n"),
+            _ if probes::PATHS.contains(&path) => {
+                let (status, text) = probes::answer(node, path);
+                http::text(status, text)
+            }
             "/metrics" => match Arc::clone(&self.metrics).scrape().await {
                 Some(page) => http::text(StatusCode::OK, page),
                 None => http::text(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),

@@ -2,9 +2,25 @@
 
 use super::damage::damaged_replicas;
 use crate::node::Node;
+use hyper::StatusCode;
 use ottla_core::broker_lifecycle::Phase;
 use ottla_core::progress::Pace;
 use std::sync::atomic::Ordering;
+
+pub const PATHS: [&str; 3] = ["/health", "/ready", "/in-sync"];
+
+/// The status and the text for one of [`PATHS`].
+pub fn answer(node: &Node, path: &str) -> (StatusCode, String) {
+    let (why_not, yes) = match path {
+        "/ready" => (why_not_ready(node), "ready"),
+        "/in-sync" => (why_not_ready(node).or_else(|| why_not_in_sync(node)), "in sync"),
+        _ => (None, "ok"),
+    };
+    match why_not {
+        None => (StatusCode::OK, format!("{yes}\n")),
+        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
+    }
+}
 
 pub fn why_not_ready(node: &Node) -> Option<String> {
     let with_cause = |state: &str| match node.controller.why_out_of_reach() {

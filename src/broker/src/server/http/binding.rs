@@ -1,5 +1,6 @@
 //! The socket of a port for HTTP.
 
+use super::guard::Hosts;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -7,8 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 #[derive(Debug)]
 pub struct Bound {
     pub listener: std::net::TcpListener,
-    /// As it was named.
-    pub host: String,
+    /// The names under which a browser may open it.
+    pub hosts: Hosts,
     /// By which this machine reaches it.
     pub url: String,
 }
@@ -25,7 +26,7 @@ pub fn bind(address: &str, what: &str, set_by: &str) -> Result<Bound, String> {
         let listener = std::net::TcpListener::bind((host.trim_matches(['[', ']']), port))?;
         listener.set_nonblocking(true)?;
         let url = format!("http://{}", reachable(listener.local_addr()?));
-        io::Result::Ok(Bound { listener, host: host.to_owned(), url })
+        io::Result::Ok(Bound { listener, hosts: Hosts::new(host), url })
     };
     bound().map_err(|error| format!("{what} cannot bind to {host}:{port}: {error}"))
 }

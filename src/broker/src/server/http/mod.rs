@@ -1,20 +1,19 @@
-//! What the admin listener and the schema registry share of HTTP: responses and refusals, bodies of requests, the guard
-//! against other web sites, [`binding`] and [`login`].
+//! What the admin listener and the schema registry share of HTTP: responses and refusals, bodies of requests,
+//! [`binding`], the [`guard`] against other web sites, and [`login`].
 
 mod binding;
+pub mod guard;
 pub mod login;
 
 pub use binding::{Bound, bind};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
+use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
 use hyper::header::{self, HeaderName, HeaderValue};
-use hyper::http::uri::Authority;
-use hyper::{Request, StatusCode};
 use ottla_base::json::values_in;
 use serde_json::{Value, json};
-use std::net::{IpAddr, SocketAddr};
 use tokio::sync::OwnedSemaphorePermit;
 
 const BODY_BYTES_MAX: usize = 4 << 20;
@@ -127,53 +126,4 @@ pub async fn read_json(mut body: Incoming) -> Answer {
     }
     let parsed = if text.is_empty() { Ok(json!({})) } else { serde_json::from_slice(text) };
     parsed.map_err(|error| Refusal::bad(format!("the body is not JSON in UTF-8: {error}")))
-}
-
-/// Refuses what a browser sends for another site: with that site's `Origin`, or with its name as `Host`, after the name
-/// was made to point at loopback (DNS rebinding). `named` is the host that the listener was given.
-pub fn check_origin<B>(request: &Request<B>, local: SocketAddr, named: &str) -> Answer<()> {
-    let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-    let hosts: Vec<_> = request.headers().get_all(header::HOST).iter().map(text).collect();
-    if local.ip().to_canonical().is_loopback()
-        && let Some(host) = hosts.iter().find(|host| !is_of_loopback(host, named))
-    {
-        return Err(Refusal::forbidden(format!(
-            "the Host {host:?} is foreign; allowed are localhost and loopback addresses"
-        )));
-    }
-    let is_own = |origin: &str| {
-        let site = origin.strip_prefix("http://").or(origin.strip_prefix("https://"));
-        site.zip(hosts.first()).is_some_and(|(site, host)| site.eq_ignore_ascii_case(host))
-    };
-    match request.headers().get_all(header::ORIGIN).iter().map(text).find(|origin| !is_own(origin)) {
-        Some(origin) => {
-            Err(Refusal::forbidden(format!("the Origin {origin:?} is foreign; allowed is none, or this listener's")))
-        }
-        None => Ok(()),
-    }
-}
-
-fn is_of_loopback(host: &str, named: &str) -> bool {
-    let Ok(authority) = host.parse::<Authority>() else { return false };
-    let name = authority.host().trim_end_matches('.').to_ascii_lowercase();
-    let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
-    name == "localhost"
-        || name.ends_with(".localhost")
-        || name.eq_ignore_ascii_case(named)
-        || address.is_ok_and(|ip| ip.to_canonical().is_loopback())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_names_of_this_machine_count_on_loopback() {
-        for host in ["localhost", "LOCALHOST.:80", "a.localhost:1", "127.0.0.2:9404", "[::1]:9404", "kafka:9404"] {
-            assert!(is_of_loopback(host, "kafka"), "{host}");
-        }
-        for host in ["", "example.org", "localhost.example.org", "127.0.0.1.example.org", "notlocalhost", "10.0.0.1"] {
-            assert!(!is_of_loopback(host, "kafka"), "{host}");
-        }
-    }
 }

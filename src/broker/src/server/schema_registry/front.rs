@@ -39,9 +39,9 @@ enum Failure {
 }
 
 /// Begins to answer, and returns when a broker does. The error is a sentence.
-pub async fn open(Bound { listener, host, .. }: Bound, config: Config) -> io::Result<()> {
+pub async fn open(Bound { listener, hosts, .. }: Bound, config: Config) -> io::Result<()> {
     let front = Arc::new(Front { config, turns: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() });
-    tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, host, Arc::clone(&front)));
+    tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, Arc::clone(&front)));
     let (mut next_line, mut hang_ups) = (Instant::now(), 0);
     loop {
         match front.pass_on(&Call::get("/".to_owned())).await {

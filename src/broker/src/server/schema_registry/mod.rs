@@ -33,7 +33,7 @@ pub fn bind(address: &str) -> Result<Bound, String> {
 }
 
 /// Begins to answer, on the runtime that is entered. Returns the URL.
-pub fn open(Bound { listener, host, url }: Bound, node: &Arc<Node>) -> io::Result<String> {
+pub fn open(Bound { listener, hosts, url }: Bound, node: &Arc<Node>) -> io::Result<String> {
     let (name, guard) = guard_of(node).unzip();
     // A certificate for this machine has its name, and seldom its address.
     let secured = || url.replace("http://", "https://").replace("//127.0.0.1:", "//localhost:");
@@ -41,7 +41,7 @@ pub fn open(Bound { listener, host, url }: Bound, node: &Arc<Node>) -> io::Resul
     let (address, name) = (listener.local_addr()?, name.unwrap_or_default());
     tracing::info!("Schema registry on {address}, at {url}, with the TLS and logins of the listener {name}");
     let service = OfNode { node: Arc::clone(node), logins: Logins::default() };
-    tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, host, service));
+    tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, service));
     Ok(url)
 }
 

@@ -2,21 +2,19 @@
 //!
 //! Invariant: connections, their bytes and their time are bounded. No body is read before its sender is known.
 
+use crate::server::http::guard::{Hosts, Refused};
 use crate::server::http::{self, Refusal, Response};
 use crate::time;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Incoming};
-use hyper::header::{
-    CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, ORIGIN, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
-};
+use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use ottla_net::transport::Transport;
 use ottla_registry::call::{BODY_BYTES_MAX, Call, Reply};
 use ottla_registry::errors::{Code, Error};
 use ottla_security::tls;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -63,16 +61,16 @@ pub trait Service: Send + Sync + 'static {
 
 struct Port<S> {
     service: S,
-    host: String,
+    hosts: Hosts,
     request_slots: Semaphore,
     /// Of their own, so that uploads that stall keep nobody from reading.
     response_slots: Arc<Semaphore>,
 }
 
-/// Serves until dropped. `host` is the one that the port was given.
-pub async fn accept<S: Service>(listener: TcpListener, host: String, service: S) {
+/// Serves until dropped.
+pub async fn accept<S: Service>(listener: TcpListener, hosts: Hosts, service: S) {
     let (request_slots, response_slots) = (Semaphore::new(SLOTS), Arc::new(Semaphore::new(SLOTS)));
-    let port = Arc::new(Port { service, host, request_slots, response_slots });
+    let port = Arc::new(Port { service, hosts, request_slots, response_slots });
     // With whether a call is under way on it.
     let mut open: Vec<(Arc<AtomicBool>, JoinHandle<_>)> = Vec::new();
     loop {
@@ -106,13 +104,14 @@ impl<S: Service> Port<S> {
         };
         let peer = Peer { address, certified };
         let respond = |request| async {
-            let reply = self.reply(request, local, &peer, &is_busy).await.unwrap_or_else(Reply::from);
+            let reply = self.reply(request, &peer, &is_busy).await.unwrap_or_else(Reply::from);
             is_busy.store(false, Ordering::Relaxed);
-            Ok::<_, Infallible>(response(reply))
+            response(reply)
         };
+        let service = self.hosts.service(local, |_| true, respond);
         let mut builder = hyper::server::conn::http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_BYTES_MAX).half_close(true);
-        let mut served = pin!(builder.serve_connection(TokioIo::new(transport), hyper::service::service_fn(respond)));
+        let mut served = pin!(builder.serve_connection(TokioIo::new(transport), service));
         if time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err() {
             served.as_mut().graceful_shutdown();
             let _ = time::timeout(2 * PATIENCE, served).await;
@@ -122,16 +121,11 @@ impl<S: Service> Port<S> {
 
     async fn reply(
         &self,
-        request: Request<Incoming>,
-        local: SocketAddr,
+        request: Result<Request<Incoming>, Refused>,
         peer: &Peer,
         is_busy: &AtomicBool,
     ) -> Result<Reply, Error> {
-        // Only for browsers: applications reach a registry on loopback by any name.
-        if request.headers().contains_key(ORIGIN) || request.headers().contains_key("sec-fetch-site") {
-            http::check_origin(&request, local, &self.host).map_err(refused)?;
-        }
-        let (head, mut body) = request.into_parts();
+        let (head, mut body) = request.map_err(|foreign| refused(foreign.refusal))?.into_parts();
         let user = self.service.log_in(&head.headers, peer).await?;
         let busy = || Code::Unavailable.says("Too many large requests and responses are under way: try again");
         let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES as u64);

@@ -1,0 +1,206 @@
+//! The guard of every HTTP port against other web sites. A route gets its requests from [`Hosts::service`], so it
+//! cannot forget the guard.
+//!
+//! A page of another site reaches a port in two ways. It sends its own `Origin`, which is refused. Or it points its own
+//! name at this machine (DNS rebinding), and then only `Host` gives it away. Scrapers and registry clients use any
+//! name, so `Host` counts for browsers only, and a browser is known by headers that a page's script cannot remove.
+//!
+//! Deliberately absent: `User-Agent`, which a script may replace.
+
+use super::{Refusal, Response};
+use hyper::body::Incoming;
+use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderValue, ORIGIN};
+use hyper::http::uri::Authority;
+use hyper::service::{Service, service_fn};
+use hyper::{HeaderMap, Request};
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
+
+/// Lists more names under which a browser may open a port, with commas between them. `*` stands for any.
+pub const HOSTS_VARIABLE: &str = "OTTLA_HTTP_HOSTS";
+
+/// Nobody can register a name below these in the public DNS.
+const PRIVATE_SUFFIXES: [&str; 4] = [".local", ".internal", ".home.arpa", ".svc"];
+/// Browsers send these two only to `https` and to `localhost`, and no script can set them.
+const FETCH_SITE: &str = "sec-fetch-site";
+const FETCH_MODE: &str = "sec-fetch-mode";
+
+/// The names that are known to be a port's own.
+#[derive(Debug)]
+pub struct Hosts(Vec<String>);
+
+/// What a route learns of a request that the guard has refused.
+#[derive(Debug)]
+pub struct Refused {
+    pub path: String,
+    pub refusal: Refusal,
+}
+
+impl Hosts {
+    /// The host that a port was bound to, and this machine's name.
+    pub(super) fn new(bound: &str) -> Hosts {
+        Hosts(vec![normalized(bound), normalized(&ottla_os::host::own_name())])
+    }
+
+    /// Adds the names of a list with commas. A port behind a name does not count.
+    pub fn allow(&mut self, list: &str) {
+        self.0.extend(list.split(',').filter_map(|host| name_in(host.trim())));
+    }
+
+    /// Puts the guard before `respond`, for one connection that has come to `local`.
+    ///
+    /// `is_for_programs` names the paths that a program may call on loopback under a foreign name.
+    pub fn service<F: Future<Output = Response>>(
+        &self,
+        local: SocketAddr,
+        is_for_programs: fn(&str) -> bool,
+        respond: impl Fn(Result<Request<Incoming>, Refused>) -> F,
+    ) -> impl Service<
+        Request<Incoming>,
+        Response = Response,
+        Error = Infallible,
+        Future = impl Future<Output = Result<Response, Infallible>>,
+    > {
+        service_fn(move |request: Request<Incoming>| {
+            let path = request.uri().path();
+            let admitted = match self.check(request.headers(), local.ip(), is_for_programs(path)) {
+                Ok(()) => Ok(request),
+                Err(refusal) => Err(Refused { path: path.to_owned(), refusal }),
+            };
+            let response = respond(admitted);
+            async move { Ok(response.await) }
+        })
+    }
+
+    fn check(&self, headers: &HeaderMap, local: IpAddr, is_for_programs: bool) -> Result<(), Refusal> {
+        let is_loopback = local.to_canonical().is_loopback();
+        let must_be_own = match is_loopback {
+            true => is_of_browser(headers) || !is_for_programs,
+            // Over `https`, also through a proxy, the browser has checked the name against a certificate.
+            false => is_of_browser(headers) && !headers.contains_key(FETCH_SITE),
+        };
+        let is_allowed = |name: String| self.is_own(&name) || !is_loopback && is_private(&name);
+        let mut hosts = headers.get_all(HOST).iter().map(text);
+        if must_be_own && let Some(host) = hosts.find(|host| !name_in(host).is_some_and(is_allowed)) {
+            return Err(Refusal::forbidden(format!(
+                "the Host {host:?} is foreign; allowed are localhost, addresses, and the names in {HOSTS_VARIABLE}"
+            )));
+        }
+        check_origin(headers)
+    }
+
+    fn is_own(&self, name: &str) -> bool {
+        name == "localhost"
+            || name.ends_with(".localhost")
+            || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+            || self.0.iter().any(|own| own == name || own == "*")
+    }
+}
+
+/// A browser adds `Accept-Language` to every request. A script can change its value, but not remove it.
+fn is_of_browser(headers: &HeaderMap) -> bool {
+    // Node's `fetch` sends a language too. It also sends a mode without a site, which no page can arrange.
+    let has_language = headers.contains_key(ACCEPT_LANGUAGE) && !headers.contains_key(FETCH_MODE);
+    has_language || headers.contains_key(ORIGIN) || headers.contains_key(FETCH_SITE)
+}
+
+/// Whether only the local network can resolve `name`, as it does the services of compose and Kubernetes.
+fn is_private(name: &str) -> bool {
+    !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+}
+
+fn check_origin(headers: &HeaderMap) -> Result<(), Refusal> {
+    let is_own = |origin: &str| {
+        let site = origin.strip_prefix("http://").or(origin.strip_prefix("https://"));
+        site.zip(headers.get(HOST)).is_some_and(|(site, host)| site.as_bytes().eq_ignore_ascii_case(host.as_bytes()))
+    };
+    match headers.get_all(ORIGIN).iter().map(text).find(|origin| !is_own(origin)) {
+        Some(origin) => {
+            Err(Refusal::forbidden(format!("the Origin {origin:?} is foreign; allowed is none, or this listener's")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// The name in `NAME` or `NAME:PORT`.
+fn name_in(host: &str) -> Option<String> {
+    host.parse::<Authority>().ok().map(|authority| normalized(authority.host()))
+}
+
+fn normalized(name: &str) -> String {
+    name.trim_end_matches('.').to_ascii_lowercase()
+}
+
+fn text(value: &HeaderValue) -> String {
+    String::from_utf8_lossy(value.as_bytes()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Headers = &'static [(&'static str, &'static str)];
+
+    const LOOPBACK: [u8; 4] = [127, 0, 0, 1];
+    const NETWORK: [u8; 4] = [192, 0, 2, 1];
+    const BROWSER: Headers = &[("accept-language", "en")];
+
+    fn admits(listed: &str, local: [u8; 4], host: &'static str, others: Headers) -> bool {
+        let mut hosts = Hosts(vec!["bound.test".to_owned()]);
+        hosts.allow(listed);
+        let mut headers = HeaderMap::new();
+        for (name, value) in others.iter().chain(&[("host", host)]) {
+            headers.append(*name, HeaderValue::from_static(value));
+        }
+        hosts.check(&headers, local.into(), true).is_ok()
+    }
+
+    #[test]
+    fn a_browser_needs_an_own_name_whatever_its_script_sets() {
+        let scripted: [Headers; 4] = [
+            BROWSER,
+            &[("accept-language", "")],
+            &[("accept-language", "*"), ("user-agent", "node")],
+            &[("origin", "http://other.test")],
+        ];
+        for local in [LOOPBACK, NETWORK] {
+            for host in ["localhost", "LOCALHOST.:80", "a.localhost:1", "10.0.0.1:9404", "[::1]:9404", "bound.test:1"] {
+                assert!(admits("", local, host, BROWSER), "{host}");
+            }
+            for host in ["", "other.test", "localhost.other.test", "127.0.0.1.other.test", "a.local.test", "a.notlocal"]
+            {
+                assert!(scripted.iter().all(|headers| !admits("", local, host, headers)), "{host}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_program_may_use_any_name() {
+        let programs: [Headers; 3] = [
+            &[],
+            &[("user-agent", "Mozilla/5.0 PowerShell/7.5")],
+            &[("accept-language", "*"), ("sec-fetch-mode", "cors")],
+        ];
+        for local in [LOOPBACK, NETWORK] {
+            assert!(programs.iter().all(|headers| admits("", local, "kafka.other.test:8081", headers)));
+        }
+    }
+
+    #[test]
+    fn names_of_the_local_network_and_of_https_count_except_on_loopback() {
+        let proxied: Headers = &[("sec-fetch-site", "same-origin"), ("origin", "https://other.test")];
+        for (host, headers) in
+            [("kafka:1", BROWSER), ("kafka.shop.svc.cluster.local", BROWSER), ("other.test", proxied)]
+        {
+            assert!(admits("", NETWORK, host, headers) && !admits("", LOOPBACK, host, headers), "{host}");
+        }
+    }
+
+    #[test]
+    fn listed_names_count_and_no_list_admits_a_foreign_origin() {
+        for listed in ["a.test, Other.Test:9404", "*"] {
+            assert!(admits(listed, LOOPBACK, "other.test:1", BROWSER), "{listed}");
+            assert!(!admits(listed, NETWORK, "other.test", &[("origin", "http://a.test")]), "{listed}");
+        }
+    }
+}
