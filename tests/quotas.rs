@@ -79,7 +79,7 @@ fn quotas_are_stored_changed_and_found() {
     set(&mut client, &[("client-id", None)], &[("producer_byte_rate", Some(1.0))]);
     set(&mut client, &[("ip", Some("10.0.0.1"))], &[("connection_creation_rate", Some(7.0))]);
     set(&mut client, &[("ip", None)], &[("connection_creation_rate", Some(9.0))]);
-    let ann = "user=ann: producer_byte_rate=1024 request_percentage=12.5".to_owned();
+    let ann = "user=ann: request_percentage=12.5 producer_byte_rate=1024".to_owned();
     let ann_app = "client-id=app,user=ann: consumer_byte_rate=2048".to_owned();
     let any_user = "user=-: controller_mutation_rate=0.5".to_owned();
     let check = |client: &mut Client| {
@@ -109,6 +109,19 @@ fn quotas_are_stored_changed_and_found() {
     check(&mut client);
     set(&mut client, &[("user", None)], &[("controller_mutation_rate", None)]);
     assert_eq!(describe(&mut client, &[("user", 1, None)], false).unwrap(), [""; 0]);
+}
+
+#[test]
+fn the_values_of_an_entity_are_in_the_order_of_javas_map() {
+    let broker = Broker::with(&[]);
+    let mut client = broker.connect();
+    let three = ["consumer_byte_rate", "request_percentage", "producer_byte_rate"];
+    let four = ["producer_byte_rate", "consumer_byte_rate", "controller_mutation_rate", "request_percentage"];
+    for (user, keys) in [("ann", &three[..]), ("bob", &four[..])] {
+        set(&mut client, &[("user", Some(user))], &Vec::from_iter(keys.iter().rev().map(|key| (*key, Some(9e5)))));
+        let expected = format!("user={user}: {}=900000", keys.join("=900000 "));
+        assert_eq!(describe(&mut client, &[("user", 0, Some(user))], true).unwrap(), [expected]);
+    }
 }
 
 #[test]

@@ -212,6 +212,20 @@ fn metadata_creates_topics_if_client_and_broker_allow() {
 }
 
 #[test]
+fn a_deleted_topic_is_missing_once_and_then_created_again() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = unique("deleted");
+    create(&mut client, &topic, 3, &[]);
+    for _ in 0..2 {
+        delete(&mut client, &topic);
+        wait_for("the deletion", || metadata(&mut client, &[&topic], false)[0].error_code == 3);
+        assert_eq!(metadata(&mut client, &[&topic], true)[0].error_code, 3);
+        wait_for("the new topic", || metadata(&mut client, &[&topic], false)[0].partitions.len() == 1);
+    }
+}
+
+#[test]
 fn without_auto_creation_nothing_comes_into_being() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     let mut client = broker.connect();

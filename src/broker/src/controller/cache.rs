@@ -1,5 +1,6 @@
 //! The published metadata image.
 
+use super::deleted_topics::DeletedTopics;
 use crate::time;
 use arc_swap::{ArcSwap, Guard};
 use ottla_core::metadata::image::MetadataImage;
@@ -15,6 +16,7 @@ pub struct MetadataCache {
     latest: ArcSwap<MetadataImage>,
     applied: watch::Sender<i64>,
     kraft_version: AtomicI16,
+    pub deleted_topics: DeletedTopics,
 }
 
 impl MetadataCache {
@@ -25,6 +27,7 @@ impl MetadataCache {
             latest: ArcSwap::from_pointee(MetadataImage::empty()),
             applied: watch::Sender::new(-1),
             kraft_version: AtomicI16::new(0),
+            deleted_topics: DeletedTopics::default(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! The controller, and this node's view of the cluster's metadata.
 //!
-//! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`].
+//! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`],
+//!   [`deleted_topics`].
 //! - Below `handle`: `errand` (how each kind of controller is asked), `translation` and [`envelope`] (Kafka's messages),
 //!   [`channel`] (connections).
 //! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
@@ -17,6 +18,7 @@
 pub mod cache;
 pub mod channel;
 mod config;
+pub mod deleted_topics;
 pub mod disk_retry;
 pub mod envelope;
 mod errand;

@@ -3,12 +3,14 @@
 //! Behaviour
 //! - Entities that satisfy every component of the filter: an exact name (0), the default (1), any (2); with `strict` those that
 //!   have no other type. From the image, so that what was altered on this node is seen.
+//! - An entity's values are in the order that Kafka has after one request has set them all. Clients' tests compare it.
 //! - A filter that Kafka refuses: its code and text, and no entries.
 //! Versions
 //! - 1: flexible.
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
+use ottla_base::java::{hash_order, hash_order_sized, string_hash};
 use ottla_core::controller::client_quotas::{FilterComponent, describe};
 use ottla_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use ottla_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
@@ -49,7 +51,12 @@ fn entry<'a>(entity: &[(String, Option<String>)], quotas: impl Iterator<Item = (
             out
         })
         .collect();
+    // Kafka collects them in a `HashMap` of the default size, and copies them into one that begins empty.
+    let mut quotas = Vec::from_iter(quotas);
+    hash_order(&mut quotas, |(key, _)| string_hash(key));
+    hash_order_sized(&mut quotas, 0, |(key, _)| string_hash(key));
     out.values = quotas
+        .into_iter()
         .map(|(key, value)| {
             let mut out = ValueData::default();
             out.key = text(key.clone());

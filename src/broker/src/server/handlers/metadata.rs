@@ -5,7 +5,8 @@
 //! - Brokers are those unfenced ones that have the listener that the request came in on. If all are fenced, as when the
 //!   last one stops, this broker names itself (Kafka names none).
 //! - A missing topic is created when the client and `auto.create.topics.enable` allow it, and the answer waits until
-//!   it is there (Kafka answers 3 and lets the client retry, which takes longer).
+//!   it is there (Kafka answers 3 and lets the client retry, which takes longer). A topic that was deleted is created
+//!   too, but answered with 3 as in Kafka: programs wait for that error after a deletion.
 //! Versions
 //! - 0: no topics means all; from 1 on null means all. 4: allow_auto_topic_creation. 6: LISTENER_NOT_FOUND instead of
 //!   LEADER_NOT_AVAILABLE. 8–10: cluster operations. 10: topic ids in responses. 12: look-up by id. 13: top-level error.
@@ -84,7 +85,10 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
                 names.remove(&name);
                 response.topics.push(error_topic(KafkaError::UnknownTopicOrPartition, Some(&name), ZERO_UUID));
             }
+            let deleted: BTreeSet<&String> =
+                missing.iter().filter(|name| node.metadata.deleted_topics.contains(name)).collect();
             for (name, error) in node.auto_create_topics(context.sender().as_ref(), &missing).await {
+                let error = if deleted.contains(&name) { KafkaError::UnknownTopicOrPartition } else { error };
                 if error != KafkaError::None {
                     names.remove(&name);
                     response.topics.push(error_topic(error, Some(&name), ZERO_UUID));

@@ -157,6 +157,7 @@ impl Control {
             Step::Forget => {
                 faults::remove_here(controls, None);
                 node.skipped.forget();
+                node.metadata.deleted_topics.clear();
                 node.replicas.remove_deleted_now();
                 controls.has_forgotten_clients.store(true, Ordering::Relaxed);
             }
