@@ -153,9 +153,10 @@ def start_control_plane() -> None:
     until("the API server", lambda: succeeds("get", "--raw", "/readyz"))
     alone = [f"--kubeconfig={KUBECONFIG}", "--leader-elect=false", "--secure-port=0"]
     plugins = f"--flex-volume-plugin-dir={STATE}/plugins"
-    spawn(
-        "kube-controller-manager", *alone, plugins, "--node-monitor-grace-period=1h", "--pvclaimbinder-sync-period=2s"
-    )
+    # Pods get this file, and trust the API server by it.
+    authority = f"--root-ca-file={STATE}/apiserver/apiserver.crt"
+    periods = ["--node-monitor-grace-period=1h", "--pvclaimbinder-sync-period=2s"]
+    spawn("kube-controller-manager", *alone, plugins, authority, *periods)
     spawn("kube-scheduler", *alone)
     spawn("coredns", "-conf", write("Corefile", COREFILE))
 

@@ -63,6 +63,19 @@ def one_node_grows(release: Release) -> None:
     assert len(traffic.read(client, "first", 100)) == 100
 
 
+def racks_come_from_zones(release: Release) -> None:
+    """This Kubernetes enforces neither roles nor network policies, and only checks their form."""
+    release.upgrade(replicas=1)
+    client = {"bootstrap.servers": release.bootstrap}
+    traffic.round_trip(client, "first")
+    kubernetes.kubectl("label", f"node/{kubernetes.NODE}", "topology.kubernetes.io/zone=north-1")
+    release.upgrade(rack={"enabled": True}, networkPolicy={"enabled": True})
+    settings = release.tool("kafka-configs", "--describe", "--all", "--broker", "0")
+    assert " broker.rack=north-1 " in settings, settings
+    assert release.pod(0)["spec"]["serviceAccountName"] == NAME
+    assert len(traffic.read(client, "first", 100)) == 100
+
+
 def three_nodes_roll_and_scale(release: Release) -> None:
     client = {"bootstrap.servers": release.bootstrap}
     release.upgrade(config={"num.partitions": 6})
@@ -191,6 +204,7 @@ def lose_volume(release: Release, number: int) -> None:
 CASES = [
     manifests_are_valid,
     one_node_grows,
+    racks_come_from_zones,
     three_nodes_roll_and_scale,
     pods_are_lost,
     a_pod_that_lags_holds_the_others,

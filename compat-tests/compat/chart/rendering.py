@@ -23,6 +23,9 @@ EVERYTHING = {
         "annotations": {"common": "true"},
         "sourceRanges": ["192.0.2.0/24"],
     },
+    "serviceAccount": {"annotations": {"role": "tiered"}},
+    "rack": {"enabled": True},
+    "networkPolicy": {"enabled": True, "clients": [{"podSelector": {"matchLabels": {"app": "shop"}}}]},
     "antiAffinity": "required",
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "dedicated", "operator": "Exists"}],
@@ -41,6 +44,11 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"replicaCount": 3}, "replicaCount"),
     # YAML reads an unquoted 1.0 as the number 1, which would name another image.
     ({"image": {"tag": 1.0}}, "tag"),
+    ({"image": {"tag": 1.5}}, "tag"),
+    ({"serviceAccount": {"create": False, "annotations": {"a": "b"}}}, "serviceAccount.create=true"),
+    ({"serviceAccount": {"create": False}, "rack": {"enabled": True}}, "rack.enabled is true, which needs an account"),
+    ({"rack": {"enabled": True}, "config": {"broker.rack": "a"}}, "config has broker.rack"),
+    ({"networkPolicy": {"clients": [{"podSelector": {}}]}}, "networkPolicy.enabled"),
     ({"controllers": 2}, "controllers"),
     ({"controllers": 5}, "controllers is 5, and must be at most replicas, which is 3"),
     ({"clusterId": "production"}, "clusterId"),
@@ -65,6 +73,25 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"config": {"log.retention.ms": 2**63 - 1}}, "in quotes"),
     ({"config": {"a\nb": 1}}, "config has the key"),
 ]
+
+SECRET_KEYS = [
+    "sasl.oauthbearer.assertion.private.key.passphrase",
+    "listener.name.client.ssl.keystore.key",
+    "rlmm.config.remote.log.metadata.common.client.sasl.jaas.config",
+    "rsm.config.storage.aws.secret.access.key",
+    "rsm.config.storage.azure.connection.string",
+    "rsm.config.storage.gcs.credentials.json",
+    "rsm.config.storage.a.key.of.tomorrow",
+    "a.plugin.password",
+]
+NO_SECRETS = {
+    "rsm.config.chunk.size": "4194304",
+    "rsm.config.storage.url": "s3://bucket/kafka",
+    "rsm.config.storage.aws.access.key.id": "an-id",
+    "rsm.config.storage.ssl.truststore.location": "/etc/ottla/more/ca.crt",
+    "rsm.config.storage.azure.connection.string": "AccountName=shop;AccountKey=${env:KEY}",
+    "ssl.truststore.certificates": "-----BEGIN CERTIFICATE-----",
+}
 
 
 def attempt(values: dict[str, Any], *words: str) -> subprocess.CompletedProcess[str]:
@@ -117,10 +144,69 @@ def one_value_adds_the_schema_registry_to_the_pods_and_the_service() -> None:
     # `helm upgrade --reuse-values` of an older release has no such key.
     assert "8081" not in render({}) + render({"schemaRegistry": None}), "the registry is on by default"
     _, *manifests = render({**EVERYTHING, **WITH_REGISTRY}).split("# Source: ")
-    service, pods = (manifest for manifest in manifests if "8081" in manifest)
+    service, pods = (it for it in manifests if "8081" in it and "kind: NetworkPolicy" not in it)
     assert "\n  name: kafka-ottla\n" in service and "port: 8081, targetPort: schema-registry}" in service, service
     assert "{name: schema-registry, containerPort: 8081}" in pods, pods
     assert re.search(r'name: OTTLA_SCHEMA_REGISTRY\s+value: "8081"', pods), pods
+
+
+def a_tag_may_be_a_number() -> None:
+    for tag in ("0", "7", "1234", "0123", "1.10", "20260101120000"):
+        done = attempt({}, "template", "--set", f"image.tag={tag}")
+        assert f'image: "ottla:{tag}"' in done.stdout, f"{tag}: {done.stderr}"
+    assert 'image: "ottla:20260101120000"' in render({"image": {"tag": 20260101120000}}), "a number in a file"
+
+
+def secrets_stay_out_of_the_config_map() -> None:
+    leaks = [{key: "hunter2"} for key in SECRET_KEYS] + [
+        {"rsm.config.storage.azure.connection.string": "AccountName=shop;AccountKey=hunter2"},
+        {"ssl.keystore.certificate.chain": "-----BEGIN PRIVATE KEY----- hunter2"},
+        {"own.storage.azure.sas.token": "hunter2", "remote.log.storage.manager.impl.prefix": "own."},
+    ]
+    for config in leaks:
+        done = attempt({"config": config}, "template")
+        assert f"config has {next(iter(config))}," in done.stderr, f"{config}: {done.stderr}"
+        assert "hunter2" not in done.stdout + done.stderr, config
+    for config in (dict.fromkeys(SECRET_KEYS, "${env:SECRET}"), NO_SECRETS):
+        manifests = render({"config": config})
+        assert all(f" {key}={value}\n" in manifests for key, value in config.items()), manifests
+
+
+def kinds(manifests: str) -> set[str]:
+    return set(re.findall(r"(?m)^kind: (\w+)", manifests))
+
+
+def an_installed_release_keeps_its_account_and_its_network() -> None:
+    # `helm upgrade --reuse-values` of an older release has none of these keys.
+    manifests = render({"serviceAccount": None, "rack": None, "networkPolicy": None})
+    assert manifests == render({}), "the defaults differ from absent keys"
+    assert kinds(manifests) == {"ConfigMap", "PodDisruptionBudget", "Service", "StatefulSet"}, kinds(manifests)
+    assert "serviceAccountName" not in manifests and "initContainers" not in manifests, manifests
+
+
+def the_pods_run_with_the_account_that_is_asked_for() -> None:
+    cases: list[tuple[dict[str, Any], str, bool]] = [
+        ({"serviceAccount": {"create": True}}, "kafka-ottla", True),
+        ({"serviceAccount": {"name": "own", "annotations": {"role": "tiered"}}}, "own", True),
+        ({"serviceAccount": {"name": "there"}, "rack": {"enabled": True}}, "there", False),
+        ({"rack": {"enabled": True}}, "kafka-ottla", True),
+    ]
+    for values, name, is_made in cases:
+        manifests = render(values)
+        assert f'serviceAccountName: "{name}"' in manifests, values
+        assert ("ServiceAccount" in kinds(manifests)) == is_made, values
+        assert ("role: tiered" in manifests) == ("tiered" in str(values)), values
+        assert (f'- kind: ServiceAccount\n    name: "{name}"' in manifests) == ("rack" in values), values
+
+
+def the_network_policy_opens_only_the_ports_that_others_need() -> None:
+    def policy(values: dict[str, Any]) -> str:
+        return attempt(values, "template", "--show-only=templates/network-policy.yaml").stdout
+
+    plain, full = policy({"networkPolicy": {"enabled": True}}), policy({**EVERYTHING, **WITH_REGISTRY})
+    assert re.findall(r"port: (\d+)", plain) == ["9092", "9404"], plain
+    assert re.findall(r"port: (\d+)", full) == ["9092", "8081", "9404", "9094"], full
+    assert re.search(r'8081}]\s+from: .*"app":"shop"', full), full
 
 
 def bad_values_are_refused_by_name() -> None:
@@ -136,5 +222,10 @@ CASES = [
     an_image_without_a_registry_is_not_pulled,
     the_documented_command_takes_any_tag,
     one_value_adds_the_schema_registry_to_the_pods_and_the_service,
+    a_tag_may_be_a_number,
+    secrets_stay_out_of_the_config_map,
+    an_installed_release_keeps_its_account_and_its_network,
+    the_pods_run_with_the_account_that_is_asked_for,
+    the_network_policy_opens_only_the_ports_that_others_need,
     bad_values_are_refused_by_name,
 ]

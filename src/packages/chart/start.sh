@@ -76,6 +76,7 @@ own_properties() {
         external_address
         listeners+=,EXTERNAL://:9094 advertised+=,EXTERNAL://$REPLY
     fi
+    if [[ -f $RUN/rack ]]; then echo "broker.rack=$(<"$RUN/rack")"; fi
     echo "node.id=$NODE_ID"
     echo "process.roles=$roles"
     echo "controller.quorum.voters=${voters#,}"

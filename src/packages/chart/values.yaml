@@ -17,15 +17,15 @@ clusterDomain: cluster.local
 image:
   # Build the image, push it to your registry, and name it here.
   repository: ottla
-  # If empty, the chart's appVersion. A tag that looks like a number needs quotes, or --set-string.
+  # If empty, the chart's appVersion. In a file, put a number in quotes: YAML reads 1.0 as 1, and 0777 as 511.
   tag: ""
   # If empty: IfNotPresent, but Never for a name without a slash, which a public registry could resolve to anything.
   pullPolicy: ""
   # Names of Secrets.
   pullSecrets: []
 
-# Kafka's broker keys, such as `log.retention.hours: 24`. They go into a ConfigMap, so passwords are refused here: put
-# those into `extraEnv`, and write ${env:NAME}.
+# Kafka's broker keys, such as `log.retention.hours: 24`. They go into a ConfigMap, so passwords and the
+# credentials of object stores are refused here: put those into `extraEnv`, and write ${env:NAME}.
 # With three replicas or more, topics have 3 replicas and min.insync.replicas is 2. The latter is stored at the first
 # start: later, change it with kafka-configs.
 config: {}
@@ -62,6 +62,28 @@ schemaRegistry:
   # Every pod serves a schema registry with Confluent's API, on port 8081 of the Service for clients. It has the TLS
   # and the authentication of the Kafka listeners. The Services of `external` do not have this port.
   enabled: false
+
+# The pods' account, for example for a cloud role that opens the store of tiered storage.
+serviceAccount:
+  # Whether the chart makes one. If null, it does so when `annotations` or `rack` need one.
+  create: null
+  # If empty: the name of the StatefulSet for an account that the chart makes, and otherwise the namespace's default.
+  name: ""
+  annotations: {}
+
+rack:
+  # Sets broker.rack to a label of each pod's Kubernetes node, so that the replicas of new partitions are in different
+  # zones. The chart then makes a ClusterRole with which the pods' account may read nodes.
+  enabled: false
+  nodeLabel: topology.kubernetes.io/zone
+
+networkPolicy:
+  # Only the release's own pods reach the ports between the nodes. Connections that the pods open are not restricted.
+  enabled: false
+  # Who reaches the port for clients and the schema registry, as `from` of a NetworkPolicy. If empty, everybody.
+  clients: []
+  # Who reaches /metrics, in the same form.
+  metrics: []
 
 # Access from outside of Kubernetes, by a Service for each pod.
 external:

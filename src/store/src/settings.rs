@@ -76,8 +76,10 @@ impl Settings {
         self.get(key).map(|text| text.parse().ok().filter(|n| allowed.contains(n)).ok_or_else(refusal)).transpose()
     }
 
-    /// Names the value, so it is not for keys with secrets.
+    /// Names the value, unless the key holds a secret.
     pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
-        ConfigError(format!("{}{key} is {}: {why}", self.prefix, self.get(key).unwrap_or("not set")))
+        let is_secret = key.strip_prefix("storage.").is_some_and(ottla_base::config::secrets::is_secret_of_store);
+        let shown = self.get(key).map_or("not set", |value| if is_secret { "[hidden]" } else { value });
+        ConfigError(format!("{}{key} is {shown}: {why}", self.prefix))
     }
 }

@@ -6,6 +6,7 @@
 
 use super::def::{self, ConfigDef, Scope, Type};
 use super::properties::{self, Property};
+use super::secrets::is_secret;
 use super::table;
 use super::value::ConfigError;
 use std::collections::BTreeMap;
@@ -371,9 +372,4 @@ pub(super) fn locate<'a>(
     }
     let ConfigError(text) = error;
     ConfigError(format!("{} ({})", text.trim_end_matches('.'), places.join("; ")))
-}
-
-fn is_secret(key: &str) -> bool {
-    let def = table::find(Scope::Broker, key).or_else(|| listener_base_key(key));
-    def.is_some_and(ConfigDef::sensitive)
 }

@@ -3,6 +3,7 @@
 //! Each file uses only those before it in this list.
 //! - The table: [`def`] (its types), [`generated`] (its rows), [`table`] (look-ups), [`effect`] (what a key does here),
 //!   [`documentation`] (Kafka's texts). [`schema_validation`] has the five topic keys that are Confluent's.
+//!   [`secrets`] says whose values are hidden.
 //! - Values: [`value`] (parsing and validation with Kafka's texts), [`values`] (every key's parsed value), [`keys`]
 //!   (keys as constants), [`listeners`], [`topic`], [`group`].
 //! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
@@ -36,6 +37,7 @@ pub mod properties;
 pub mod providers;
 mod reconfiguration;
 pub mod schema_validation;
+pub mod secrets;
 pub mod table;
 #[cfg(test)]
 mod tests;

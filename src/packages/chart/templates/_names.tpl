@@ -43,3 +43,33 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- range .Values.extraVolumes }}{{ $names = append $names (dig "secret" "secretName" "" .) }}{{ end -}}
 {{- $names | compact | uniq | join "," -}}
 {{- end -}}
+
+{{/* Not empty if the chart makes an account. Unasked, it does not: an installed release may rely on `default`. */}}
+{{- define "ottla.createsServiceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{- $isNeeded := or $account.annotations (and (.Values.rack).enabled (not $account.name)) -}}
+{{- if ternary $account.create $isNeeded (kindIs "bool" $account.create) }}true{{ end -}}
+{{- end -}}
+
+{{/* Empty for the namespace's default account. */}}
+{{- define "ottla.serviceAccount" -}}
+{{- $own := ternary (include "ottla.name" .) "" (eq (include "ottla.createsServiceAccount" .) "true") -}}
+{{- (.Values.serviceAccount).name | default $own -}}
+{{- end -}}
+
+{{/* The fields `image` and `imagePullPolicy` of a container. */}}
+{{- define "ottla.image" -}}
+{{- $tag := .Values.image.tag -}}
+{{- if kindIs "float64" $tag -}}
+  {{/* A number of a file: YAML has made 1 of 1.0, and rounds long ones. `--set` keeps all digits. */}}
+  {{- if or (lt $tag 100.0) (ge $tag 9007199254740992.0) -}}
+    {{- fail (printf "image.tag is the number %v, which may not be what was written. Put it in quotes." $tag) -}}
+  {{- end -}}
+  {{- $tag = int64 $tag -}}
+{{- end -}}
+{{- $tag = ternary "" (toString $tag) (kindIs "invalid" $tag) | default .Chart.AppVersion -}}
+{{- with .Values.image -}}
+image: {{ printf "%s:%s" .repository $tag | quote }}
+imagePullPolicy: {{ .pullPolicy | default (ternary "IfNotPresent" "Never" (contains "/" .repository)) }}
+{{- end -}}
+{{- end -}}

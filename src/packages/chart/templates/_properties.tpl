@@ -62,16 +62,14 @@
 
 {{- $given := dict -}}
 {{- include "ottla.flatten" (list $given "" .Values.config) -}}
+{{- include "ottla.refuseSecrets" (list . $given) -}}
+{{- if and (.Values.rack).enabled (hasKey $given "broker.rack") -}}
+  {{- fail "config has broker.rack, and rack.enabled is true, which sets it too. Remove one of them." -}}
+{{- end -}}
 {{- range $key, $value := $given -}}
   {{- $isOwn := regexMatch "^((node|broker)\\.id|process\\.roles|ssl\\.client\\.auth|(advertised\\.)?listeners|(metadata\\.)?log\\.dirs?|controller\\.quorum\\.(voters|bootstrap\\.servers|auto\\.join\\.enable))$" $key -}}
   {{- if or $isOwn (hasKey $own $key) -}}
     {{- fail (printf "config has %s, which the chart sets itself. Remove it: values.yaml has the chart's own settings." $key) -}}
-  {{- end -}}
-  {{- $isSecret := regexMatch "(password|secret|secret\\.key|keystore\\.key|jaas\\.config)$" $key -}}
-  {{- $text := toString $value -}}
-  {{- $hasNone := or (regexMatch "^\\$\\{(env|directory):[^}]+\\}$" $text) (regexMatch "^[\\w.]+ required *;$" $text) -}}
-  {{- if and $isSecret (not $hasNone) -}}
-    {{- fail (printf "config has %s, whose value would be readable in a ConfigMap. Put it into a Secret, name that in extraEnv, and write ${env:NAME}." $key) -}}
   {{- end -}}
   {{- if and (regexMatch "(replication\\.factor|min\\.isr|min\\.insync\\.replicas)$" $key) (gt (int $value) (int $.Values.replicas)) -}}
     {{- fail (printf "config has %s=%d, which must be at most replicas, which is %d." $key (int $value) (int $.Values.replicas)) -}}

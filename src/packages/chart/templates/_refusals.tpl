@@ -21,6 +21,18 @@
   {{- fail (printf "tls.clientAuth is %s, which needs tls.secretName." .Values.tls.clientAuth) -}}
 {{- end -}}
 
+{{- if and (.Values.serviceAccount).annotations (not (include "ottla.createsServiceAccount" .)) -}}
+  {{- fail "serviceAccount.annotations is set, which needs an account that the chart makes: set serviceAccount.create=true." -}}
+{{- end -}}
+{{- if and (.Values.rack).enabled (not (include "ottla.serviceAccount" .)) -}}
+  {{- fail "rack.enabled is true, which needs an account that may read nodes: set serviceAccount.create=true, or serviceAccount.name." -}}
+{{- end -}}
+{{- with .Values.networkPolicy -}}
+  {{- if and (or .clients .metrics) (not .enabled) -}}
+    {{- fail "networkPolicy has clients or metrics, but everybody may connect unless networkPolicy.enabled is true." -}}
+  {{- end -}}
+{{- end -}}
+
 {{- if $external.type -}}
   {{- if not (or .Values.sasl.secretName (eq .Values.tls.clientAuth "required") $external.allowAnonymous) -}}
     {{- fail (printf "external.type is %s, and anybody could connect. Set sasl.secretName, tls.clientAuth=required or external.allowAnonymous=true." $external.type) -}}

@@ -8,3 +8,6 @@ data:
   server.properties: | {{- include "ottla.serverProperties" . | nindent 4 }}
   client.properties: | {{- include "ottla.clientProperties" . | nindent 4 }}
   start.sh: | {{- .Files.Get "start.sh" | nindent 4 }}
+  {{- if (.Values.rack).enabled }}
+  rack.sh: | {{- .Files.Get "rack.sh" | nindent 4 }}
+  {{- end }}

@@ -36,6 +36,9 @@ spec:
         {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
+      {{- with include "ottla.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       # A Service whose name begins with "kafka" would make variables that look like Kafka's keys.
       enableServiceLinks: false
@@ -82,12 +85,28 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {{ $others }}
         {{- end }}
+      {{- if (.Values.rack).enabled }}
+      initContainers:
+        - name: rack
+          {{- include "ottla.image" . | nindent 10 }}
+          command: [/bin/bash, /etc/ottla/chart/rack.sh]
+          env:
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: RACK_LABEL
+              value: {{ .Values.rack.nodeLabel | default "topology.kubernetes.io/zone" | quote }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: chart, mountPath: /etc/ottla/chart, readOnly: true}
+            - {name: run, mountPath: /run/ottla}
+            - {name: tmp, mountPath: /tmp}
+            - {name: rack-account, mountPath: /etc/ottla/account, readOnly: true}
+      {{- end }}
       containers:
         - name: ottla
-          {{- with .Values.image }}
-          image: {{ printf "%s:%s" .repository (.tag | default $.Chart.AppVersion) | quote }}
-          imagePullPolicy: {{ .pullPolicy | default (ternary "IfNotPresent" "Never" (contains "/" .repository)) }}
-          {{- end }}
+          {{- include "ottla.image" . | nindent 10 }}
           command: [/bin/bash, /etc/ottla/chart/start.sh]
           env:
             - name: POD_NAME
@@ -174,6 +193,13 @@ spec:
           emptyDir: {medium: Memory}
         - name: tmp
           emptyDir: {}
+        {{- if (.Values.rack).enabled }}
+        - name: rack-account
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 600}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
         {{- with .Values.tls.secretName }}
         - name: tls
           secret:
