@@ -277,3 +277,25 @@ fn bytes_behind_a_body_are_ignored() {
     client.send_body(3, 12, &request);
     client.receive::<MetadataRequest>(12);
 }
+
+#[test]
+fn a_string_that_is_not_utf8_is_stored_with_replacement_characters() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let (topic, group_id) = (unique("bytes"), unique("bytes"));
+    create(&mut client, &topic, 1, &[]);
+    find_coordinator(&mut client, &group_id);
+    // With and without tagged fields.
+    for version in [7, 9] {
+        let request = crate::groups::commit_request(&group_id, &topic, "", -1, &[(0, version.into())]);
+        let mut bytes = body(&request, version);
+        let at = bytes.windows(4).rposition(|window| window == b"note").unwrap();
+        bytes[at..at + 4].copy_from_slice(&[10, 200, 30, 255]);
+        client.send_body(8, version, &bytes);
+        assert_eq!(client.receive::<OffsetCommitRequest>(version).topics[0].partitions[0].error_code, 0);
+        let fetched = client.call(&OffsetFetchRequest::default().with_group_id(group(&group_id)).with_topics(None), 7);
+        let stored = &fetched.topics[0].partitions[0];
+        assert_eq!(stored.committed_offset, i64::from(version));
+        assert_eq!(stored.metadata.as_deref(), Some("\n\u{fffd}\x1e\u{fffd}"));
+    }
+}

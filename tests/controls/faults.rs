@@ -262,3 +262,25 @@ fn batches_behind_a_refused_first_one_do_not_overtake_it() {
         [0, 1, 2, 0, 1, 2].map(|sequence| produce(&mut client, "t", sequenced(id, epoch, sequence, 1)).error_code);
     assert_eq!(codes, [19, 45, 45, 0, 0, 0]);
 }
+
+#[test]
+fn a_broker_is_known_by_its_connection_and_not_by_its_name() {
+    let node = Controlled::with(&[]);
+    let request = request_of("Metadata", "topic");
+    create(&mut node.broker.connect(), "t", 1, &[]);
+    node.control("faults", json!({ "api": "Metadata", "error": INJECTED.0 }));
+    for (client_id, is_announced) in [("broker-1-fetcher-0", false), ("a-new-task", true)] {
+        let mut frame = BytesMut::from(&[0, 3, 0, 12, 0, 0, 0, 0, 0, client_id.len() as u8][..]);
+        frame.extend_from_slice(client_id.as_bytes());
+        match is_announced {
+            true => ottla_protocol::own_tag::put_in_header(&mut frame),
+            false => frame.extend_from_slice(&[0]),
+        }
+        frame.extend_from_slice(&request.2);
+        let mut client = node.broker.connect();
+        client.send_frame(&frame);
+        let code = client.receive::<MetadataRequest>(12).topics[0].error_code;
+        assert_eq!(code, if is_announced { 0 } else { INJECTED.1 }, "{client_id}");
+        assert_eq!(is_failed(&mut client, &request), !is_announced, "a later request after {client_id}");
+    }
+}

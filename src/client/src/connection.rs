@@ -98,6 +98,8 @@ pub struct Connection {
     client_id: Bytes,
     /// When to log in again, and how.
     login: Option<(Instant, sasl::Client)>,
+    /// The next header with tagged fields is to say that this connection is a node's.
+    must_announce_node: bool,
 }
 
 impl Connection {
@@ -129,11 +131,24 @@ impl Connection {
             None => Transport::Plain(stream),
         };
         let client_id = Bytes::copy_from_slice(client_id.as_bytes());
-        let mut connection = Connection { stream, first_byte: None, correlation_id: 0, client_id, login: None };
+        let mut connection = Connection {
+            stream,
+            first_byte: None,
+            correlation_id: 0,
+            client_id,
+            login: None,
+            must_announce_node: false,
+        };
         if let Some(sasl) = &credentials.sasl {
             connection.log_in(sasl.clone()).await?;
         }
         Ok(connection)
+    }
+
+    /// Has the other side told that a node of the cluster calls, and no client. That takes no request of its own: it is in
+    /// the first header that has tagged fields.
+    pub fn announced_as_node(self) -> Connection {
+        Connection { must_announce_node: true, ..self }
     }
 
     async fn log_in(&mut self, sasl: sasl::Client) -> Result<(), Error> {
@@ -202,7 +217,10 @@ impl Connection {
         frame.put_i16(i16::try_from(self.client_id.len()).map_err(io::Error::other)?);
         frame.put_slice(&self.client_id);
         if Api::of(api_key).is_some_and(|api| api.request_header_version(version) >= 2) {
-            frame.put_u8(0);
+            match std::mem::take(&mut self.must_announce_node) {
+                true => ottla_protocol::own_tag::put_in_header(&mut frame),
+                false => frame.put_u8(0),
+            }
         }
         frame.put_slice(body);
         let frame = finish_frame(frame).ok_or(io::ErrorKind::InvalidData)?;

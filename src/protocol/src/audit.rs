@@ -10,12 +10,14 @@
 //! may not know the tag and go by the size), a length below -1 is not null, and a struct that may be null is announced by
 //! 1, not by any positive byte.
 //!
-//! The same walk finds the error codes of a response, for the metrics.
+//! The same walk finds the error codes of a response, for the metrics, and the strings of a request, for
+//! [`crate::repair`].
 //!
-//! Not done: UTF-8 is the decoder's to check, and records are opaque bytes.
+//! Not done: UTF-8 is not checked here, and records are opaque bytes.
 
 use crate::api::Api;
 use crate::generated::table::SHAPES;
+use std::ops::Range;
 use thiserror::Error;
 
 /// Why a body is refused. Offsets are from the start of the body.
@@ -87,6 +89,22 @@ pub struct LengthField {
     pub width: usize,
 }
 
+/// What a walk meets, in the order of the bytes.
+pub(crate) enum Found {
+    Length(LengthField),
+    ErrorCode(i16),
+    /// A string, whose length is at `offset`.
+    Text {
+        offset: usize,
+        value: Range<usize>,
+    },
+    /// A tagged field that the schema knows, whose size is at `offset`. What is in it follows.
+    Tag {
+        offset: usize,
+        value: Range<usize>,
+    },
+}
+
 /// Proves that `body`, all that follows the request's header, can be decoded. Returns an upper bound of the heap that
 /// the decoded request takes beside the frame (strings and bytes are slices of it), in bytes.
 pub fn audit_request(api_key: i16, version: i16, body: &[u8]) -> Result<usize, AuditError> {
@@ -94,29 +112,48 @@ pub fn audit_request(api_key: i16, version: i16, body: &[u8]) -> Result<usize, A
         // Its decoder takes no more than there is.
         return Ok(body.len());
     }
-    walk(api_key, |api| api.root, version, body, |_| (), |_| ()).map(|(heap, _)| heap)
+    walk_request(api_key, version, body, |_| ())
+}
+
+/// The walk of [`audit_request`], which tells `on` what it meets.
+pub(crate) fn walk_request(
+    api_key: i16,
+    version: i16,
+    body: &[u8],
+    on: impl FnMut(Found),
+) -> Result<usize, AuditError> {
+    walk(api_key, |api| api.root, version, body, on).map(|(heap, _)| heap)
 }
 
 /// As [`audit_request`], for all that follows the header of a response.
 pub fn audit_response(api_key: i16, version: i16, body: &[u8]) -> Result<usize, AuditError> {
-    walk(api_key, |api| api.response_root, version, body, |_| (), |_| ()).map(|(heap, _)| heap)
+    walk(api_key, |api| api.response_root, version, body, |_| ()).map(|(heap, _)| heap)
 }
 
 /// Calls `found` with each error code in the body of a response, those of its topics, partitions and groups too.
-pub fn error_codes(api_key: i16, version: i16, body: &[u8], found: impl FnMut(i16)) -> Result<(), AuditError> {
-    walk(api_key, |api| api.response_root, version, body, |_| (), found).map(drop)
+pub fn error_codes(api_key: i16, version: i16, body: &[u8], mut found: impl FnMut(i16)) -> Result<(), AuditError> {
+    let on = |met| {
+        if let Found::ErrorCode(code) = met {
+            found(code);
+        }
+    };
+    walk(api_key, |api| api.response_root, version, body, on).map(drop)
 }
 
 /// Every length in a valid body, in order. Tests make hostile bodies from it.
 pub fn length_fields(api_key: i16, version: i16, body: &[u8]) -> Result<Vec<LengthField>, AuditError> {
     let mut fields = Vec::new();
-    walk(api_key, |api| api.root, version, body, |field| fields.push(field), |_| ())?;
+    walk_request(api_key, version, body, |found| {
+        if let Found::Length(field) = found {
+            fields.push(field);
+        }
+    })?;
     Ok(fields)
 }
 
 /// Bytes of a valid body that its schema accounts for; any more are trailing.
 pub fn body_length(api_key: i16, version: i16, body: &[u8]) -> Result<usize, AuditError> {
-    walk(api_key, |api| api.root, version, body, |_| (), |_| ()).map(|(_, end)| end)
+    walk(api_key, |api| api.root, version, body, |_| ()).map(|(_, end)| end)
 }
 
 /// Which of an API's two messages.
@@ -129,7 +166,7 @@ pub enum Side {
 /// Where the tagged fields of the body's top level begin. `None` if what is before them is not valid, or the version has none.
 pub(crate) fn tags_position(api_key: i16, version: i16, side: Side, body: &[u8]) -> Option<usize> {
     let api = Api::of(api_key).filter(|api| api.has_version(version) && api.is_flexible(version))?;
-    let mut audit = Audit { body, at: 0, version, flexible: true, heap: 0, on_length: |_| (), on_error_code: |_| () };
+    let mut audit = Audit { body, at: 0, version, flexible: true, heap: 0, on: |_| () };
     audit.fields(&SHAPES[if side == Side::Request { api.root } else { api.response_root }]).ok()?;
     Some(audit.at)
 }
@@ -144,23 +181,14 @@ fn walk(
     root: impl Fn(&Api) -> usize,
     version: i16,
     body: &[u8],
-    on_length: impl FnMut(LengthField),
-    on_error_code: impl FnMut(i16),
+    on: impl FnMut(Found),
 ) -> Result<(usize, usize), AuditError> {
     let api = Api::of(api_key).ok_or(AuditError::UnknownApi(api_key))?;
     if !api.has_version(version) {
         return Err(AuditError::UnsupportedVersion { api_key, version });
     }
     let shape = &SHAPES[root(api)];
-    let mut audit = Audit {
-        body,
-        at: 0,
-        version,
-        flexible: api.is_flexible(version),
-        heap: u64::from(shape.size),
-        on_length,
-        on_error_code,
-    };
+    let mut audit = Audit { body, at: 0, version, flexible: api.is_flexible(version), heap: u64::from(shape.size), on };
     audit.shape(shape)?;
     // Of the 64 bits at most 43 are in use: 2^31 bytes, each charged with at most a struct.
     Ok((audit.heap as usize, audit.at))
@@ -244,22 +272,21 @@ impl Field {
 /// Strings and bytes in memory: kafka-protocol's are `Bytes`.
 const SLICE_SIZE: u64 = 32;
 /// Longest string (Kafka's generated code: 0x7fff).
-const STRING_MAX: i64 = i16::MAX as i64;
+pub(crate) const STRING_MAX: i64 = i16::MAX as i64;
 /// The first unknown tag of a struct makes a map node; later ones share nodes that are at least half full.
 const UNKNOWN_TAG_FIRST: u64 = 512;
 const UNKNOWN_TAG_NEXT: u64 = 128;
 
-struct Audit<'a, F, E> {
+struct Audit<'a, F> {
     body: &'a [u8],
     at: usize,
     version: i16,
     flexible: bool,
     heap: u64,
-    on_length: F,
-    on_error_code: E,
+    on: F,
 }
 
-impl<F: FnMut(LengthField), E: FnMut(i16)> Audit<'_, F, E> {
+impl<F: FnMut(Found)> Audit<'_, F> {
     fn shape(&mut self, shape: &Shape) -> Result<(), AuditError> {
         self.fields(shape)?;
         if self.flexible { self.tags(shape) } else { Ok(()) }
@@ -276,7 +303,7 @@ impl<F: FnMut(LengthField), E: FnMut(i16)> Audit<'_, F, E> {
 
     fn value(&mut self, field: &Field) -> Result<(), AuditError> {
         if field.is_error_code {
-            return self.array().map(|code| (self.on_error_code)(i16::from_be_bytes(code)));
+            return self.array().map(|code| (self.on)(Found::ErrorCode(i16::from_be_bytes(code))));
         }
         let nullable = contains(field.nullable, self.version);
         if field.array {
@@ -317,10 +344,13 @@ impl<F: FnMut(LengthField), E: FnMut(i16)> Audit<'_, F, E> {
             Kind::Text => (LengthKind::ClassicI16, STRING_MAX),
             Kind::Blob => (LengthKind::ClassicI32, i64::MAX),
         };
-        match self.length(kind, nullable, max)? {
-            Some(length) => self.pass(length as u64),
-            None => Ok(()),
+        let offset = self.at;
+        let Some(length) = self.length(kind, nullable, max)? else { return Ok(()) };
+        self.pass(length as u64)?;
+        if kind == LengthKind::ClassicI16 {
+            (self.on)(Found::Text { offset, value: self.at - length..self.at });
         }
+        Ok(())
     }
 
     /// Reads a length, in compact form where the version is flexible, else as `classic`.
@@ -360,12 +390,16 @@ impl<F: FnMut(LengthField), E: FnMut(i16)> Audit<'_, F, E> {
         for _ in 0..count {
             let offset = self.at;
             let tag = self.varint()?;
+            let size_offset = self.at;
             let size = self.uvarint(LengthKind::TagSize)?;
             self.need(size.into())?;
             let start = self.at;
             let known = shape.fields.iter().find(|field| field.tag.is_some_and(|known| u32::from(known) == tag));
             match known {
-                Some(field) if contains(field.versions, self.version) => self.value(field)?,
+                Some(field) if contains(field.versions, self.version) => {
+                    (self.on)(Found::Tag { offset: size_offset, value: start..start + size as usize });
+                    self.value(field)?;
+                }
                 Some(_) => return Err(AuditError::TagNotInVersion { offset, tag }),
                 None => {
                     self.pass(size.into())?;
@@ -383,7 +417,7 @@ impl<F: FnMut(LengthField), E: FnMut(i16)> Audit<'_, F, E> {
     fn uvarint(&mut self, kind: LengthKind) -> Result<u32, AuditError> {
         let offset = self.at;
         let value = self.varint()?;
-        (self.on_length)(LengthField { offset, kind, width: self.at - offset });
+        (self.on)(Found::Length(LengthField { offset, kind, width: self.at - offset }));
         Ok(value)
     }
 
@@ -406,7 +440,7 @@ impl<F: FnMut(LengthField), E: FnMut(i16)> Audit<'_, F, E> {
     fn classic<const N: usize>(&mut self, kind: LengthKind) -> Result<[u8; N], AuditError> {
         let offset = self.at;
         let bytes = self.array()?;
-        (self.on_length)(LengthField { offset, kind, width: N });
+        (self.on)(Found::Length(LengthField { offset, kind, width: N }));
         Ok(bytes)
     }
 

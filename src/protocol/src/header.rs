@@ -61,7 +61,7 @@ pub fn parse_header(frame: &Bytes) -> Result<(RequestHeader, usize), HeaderError
 /// Kafka decodes text that is not UTF-8 with U+FFFD in place of what is wrong.
 fn text(bytes: Bytes) -> StrBytes {
     StrBytes::from_utf8(bytes.clone())
-        .unwrap_or_else(|_| StrBytes::from_string(String::from_utf8_lossy(&bytes).into_owned()))
+        .unwrap_or_else(|_| StrBytes::from_string(crate::repair::pieces(&bytes).collect()))
 }
 
 /// Appends the header of the response to a request. The request's API must be known, as [`parse_header`] makes sure.

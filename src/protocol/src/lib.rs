@@ -1,7 +1,8 @@
 //! Kafka's protocol as bytes: frames, headers, the audit of what arrives, and the messages.
 //!
 //! Modules in reading order: [`frame`] (sizes of frames), [`header`], [`api`] (facts about each API), [`audit`], [`messages`]
-//! (every request and response: kafka-protocol's, or ours where that lacks a version), [`generated`], [`own_tag`].
+//! (every request and response: kafka-protocol's, or ours where that lacks a version), [`generated`], [`own_tag`],
+//! [`repair`] (strings that are not UTF-8).
 //! Pure functions; runs on whatever thread calls it.
 //!
 //! Invariant: no byte from the network panics here, and nothing is allocated by a length that was not proven to fit.
@@ -15,5 +16,6 @@ pub mod frame;
 pub mod generated;
 pub mod header;
 pub mod own_tag;
+pub mod repair;
 
 pub use generated::messages;

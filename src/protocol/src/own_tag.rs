@@ -1,7 +1,8 @@
-//! The one tagged field that Ottla's nodes add to Kafka's messages, at their top level. Kafka skips it.
+//! The one tagged field that Ottla's nodes add to Kafka's messages, at their top level or in a header. Kafka skips it.
 //!
 //! Pure functions on encoded bodies, so no codec needs to know of it. What it holds is the broker's matter.
 
+use crate::api::Api;
 use crate::audit::{Side, tags_position};
 use bytes::{BufMut, BytesMut};
 use ottla_base::wire::{Reader, Sink, Source};
@@ -34,6 +35,26 @@ pub fn find(api_key: i16, version: i16, side: Side, body: &[u8]) -> Option<&[u8]
         }
     }
     None
+}
+
+/// Writes the tagged fields of a request's header that tell the other side: this connection is a node's.
+pub fn put_in_header(frame: &mut BytesMut) {
+    frame.put_uvarint(1);
+    frame.put_uvarint(TAG);
+    frame.put_uvarint(0);
+}
+
+/// Whether the header of a request's frame has the tag of [`put_in_header`].
+pub fn is_in_header(frame: &[u8]) -> bool {
+    let has_tag = |header: &mut Reader<'_>| {
+        let api = Api::of(header.get_i16().ok()?)?;
+        let has_tags = api.request_header_version(header.get_i16().ok()?) >= 2;
+        let _correlation_id = header.get_i32().ok()?;
+        let client_id_bytes = usize::try_from(header.get_i16().ok()?).unwrap_or(0);
+        header.take(client_id_bytes).ok()?;
+        Some(has_tags && header.get_uvarint().ok()? == 1 && header.get_uvarint().ok()? == TAG)
+    };
+    has_tag(&mut Reader::new(frame)).unwrap_or(false)
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ impl Dialer {
         self.is_closed.store(false, Ordering::Release);
     }
 
-    /// As [`Connection::open`].
+    /// As [`Connection::open`]. The other side learns that a node calls, whatever `client_id` says.
     pub async fn open(&self, host: &str, port: u16, client_id: &str, timeout: Duration) -> io::Result<Connection> {
         let opened = match self.is_closed.load(Ordering::Acquire) {
             true => Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be honoured")),
@@ -68,7 +68,7 @@ impl Dialer {
         };
         let Err(error) = &opened else {
             self.outages.lock().retain(|(other, at), it| it.stage == Stage::Asking || (&**other, *at) != (host, port));
-            return opened;
+            return opened.map(Connection::announced_as_node);
         };
         let failure = error.get_ref().and_then(|error| error.downcast_ref::<ottla_client::Error>());
         let (stage, cause) = match failure.filter(|failure| failure.is_of_authentication()) {

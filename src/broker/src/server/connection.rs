@@ -30,12 +30,12 @@ use crate::server::registry::{self, Api, HandlerFuture, Reply};
 use crate::server::request_time::{Counted, Timed};
 use crate::server::tap;
 use crate::time::{self, Instant, Sleep};
-use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 use ottla_net::transport::Transport;
 use ottla_protocol::api::PEER;
-use ottla_protocol::audit::audit_request;
 use ottla_protocol::header::{RequestHeader, parse_header};
+use ottla_protocol::own_tag;
+use ottla_protocol::repair::{self, Audited};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -162,7 +162,7 @@ pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed
 struct Next {
     api: &'static Api,
     header: RequestHeader,
-    body: Bytes,
+    body: Audited,
     /// What it takes: the frame.
     frame_bytes: usize,
     /// What it takes beside the frame when decoded, at most.
@@ -363,7 +363,9 @@ impl Connection<'_> {
         if self.must_ask_elsewhere(header.api_key) {
             return Err(Closed::StaleMetadata);
         }
-        let body = frame.slice(body_at..);
+        if (self.is_tapped() || self.info.node.as_version.is_some()) && own_tag::is_in_header(&frame) {
+            self.info.announced_node.store(true, Ordering::Relaxed);
+        }
         let api = match registry::find(&header, &self.info) {
             registry::Found::Api(api) => api,
             registry::Found::ApiVersionsFallback => {
@@ -374,9 +376,11 @@ impl Connection<'_> {
         };
         let refused =
             |e: &dyn std::fmt::Display| Closed::BadRequest(format!("{} v{}: {e}", api.name, header.api_version));
+        let body =
+            repair::audit(header.api_key, header.api_version, frame.slice(body_at..)).map_err(|e| refused(&e))?;
         let decoded_bytes = match header.api_key {
-            PEER if self.info.is_controller => FromPeer::decoded_bytes(&body),
-            key => audit_request(key, header.api_version, &body).map_err(|e| refused(&e))?,
+            PEER if self.info.is_controller => FromPeer::decoded_bytes(&frame.slice(body_at..)),
+            _ => body.decoded_bytes,
         };
         if memory_to_handle(&self.info, decoded_bytes).is_none()
             || self.info.unknown().is_some() && decoded_bytes > FREE_BYTES
@@ -385,6 +389,10 @@ impl Connection<'_> {
         }
         self.next = Some(Next { api, header, body, frame_bytes, decoded_bytes });
         Ok(())
+    }
+
+    fn is_tapped(&self) -> bool {
+        self.info.node.controls.is_some() || self.info.node.request_log.is_some()
     }
 
     /// For a frame that no handler gets.
@@ -438,8 +446,8 @@ impl Connection<'_> {
         let counted = Counted::of(&context, api);
         let was_empty = self.queue.is_empty();
         let (answer, polled) = Timed::measure(&mut timed, || {
-            let is_tapped = self.info.node.controls.is_some() || self.info.node.request_log.is_some();
-            let started = if is_tapped { tap::start(api, context, body) } else { api.start(context, body) };
+            let body = body.repaired();
+            let started = if self.is_tapped() { tap::start(api, context, body) } else { api.start(context, body) };
             let mut answer = Handling::Awaited(started);
             let polled = answer.poll(cx);
             (answer, polled)

@@ -30,7 +30,7 @@ use super::output::FrameBuilder;
 use super::own_fields::Exchange;
 use super::registry::{self, ENVELOPE_KEY, Reply};
 use super::request_time::Spent;
-use super::tap::{self, Met, Tap};
+use super::tap::{Met, Tap};
 
 /// What all requests of one connection share.
 #[derive(Debug)]
@@ -62,6 +62,8 @@ pub struct ConnectionInfo {
     pub activity: Arc<Activity>,
     /// The broker that fetches here as a follower; −1 while nobody does.
     pub follower: AtomicI32,
+    /// A header has said that a node calls. Only a node with a tap or `--as-version` looks for that.
+    pub announced_node: AtomicBool,
     /// It has asked for a share session.
     pub shares: AtomicBool,
     /// Software name and version from ApiVersions v3+.
@@ -95,14 +97,31 @@ impl ConnectionInfo {
             cork: Cork::default(),
             activity,
             follower: AtomicI32::new(-1),
+            announced_node: false.into(),
             shares: false.into(),
             software: OnceLock::new(),
         }
     }
 
-    /// The older release that this request's client is to find. Nodes keep all versions among themselves.
-    pub fn as_version(&self, header: &RequestHeader) -> Option<&'static Release> {
-        self.node.as_version.filter(|_| !self.is_controller && !tap::is_of_broker(header.client_id()))
+    /// The older release that its client is to find. Nodes keep all versions among themselves.
+    pub fn as_version(&self) -> Option<&'static Release> {
+        self.node.as_version.filter(|_| !self.is_of_node())
+    }
+
+    /// Whether a node of the cluster is at the other end, and no client.
+    ///
+    /// Every connection of a `Dialer` announces itself. The brokers of Kafka and of earlier releases do not, and are
+    /// known once they have fetched as followers. With an authorizer, both ways need CLUSTER_ACTION.
+    pub fn is_of_node(&self) -> bool {
+        let may_act_as_node = || {
+            let Some(authorization) = &self.node.security.authorization else { return true };
+            self.caller().is_some_and(|caller| {
+                authorization.authorize(caller, PEER, Operation::ClusterAction, Resource::Cluster, Audit::Quiet).is_ok()
+            })
+        };
+        self.is_controller
+            || self.follower.load(Ordering::Relaxed) >= 0
+            || self.announced_node.load(Ordering::Relaxed) && may_act_as_node()
     }
 
     pub fn caller(&self) -> Option<&Caller> {
@@ -266,7 +285,7 @@ impl RequestContext {
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
     pub fn predates(&self, feature: &str) -> bool {
-        self.connection.as_version(&self.header).is_some_and(|release| as_version::finalized(release, feature) == 0)
+        self.connection.as_version().is_some_and(|release| as_version::finalized(release, feature) == 0)
     }
 
     /// The error of a member's heartbeat. Clients give up for good when their group is not found; where a test control has

@@ -15,13 +15,13 @@ use bytes::{BufMut, Bytes};
 use kafka_protocol::protocol::{Message, Request, StrBytes};
 use ottla_core::acl::Principal;
 use ottla_core::errors::KafkaError;
-use ottla_protocol::audit::audit_request;
 use ottla_protocol::header::parse_header;
 use ottla_protocol::messages::find_coordinator_response::Coordinator;
 use ottla_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse,
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
+use ottla_protocol::repair;
 use ottla_security::sasl::{self, Exchange, Identity, Refusal, Step};
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,11 +100,11 @@ fn out_of_turn(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<Reply> {
 /// The request of a frame, if it is one of this kind.
 fn request<R: Request>(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<(RequestContext, R)> {
     let (header, body_at) = parse_header(frame).ok()?;
-    let (version, mut body) = (header.api_version, frame.slice(body_at..));
+    let version = header.api_version;
     let is_known =
         header.api_key == R::KEY && (<R as Message>::VERSIONS.min..=<R as Message>::VERSIONS.max).contains(&version);
-    let decoded_bytes = is_known.then(|| audit_request(header.api_key, version, &body))?;
-    decoded_bytes.ok().filter(|bytes| *bytes <= frame.len() + DECODED_BYTES_MAX)?;
+    let audited = is_known.then(|| repair::audit(header.api_key, version, frame.slice(body_at..)))?;
+    let mut body = audited.ok().filter(|body| body.decoded_bytes <= frame.len() + DECODED_BYTES_MAX)?.repaired();
     Some((RequestContext::new(info, header, frame.len()), R::decode(&mut body, version).ok()?))
 }
 

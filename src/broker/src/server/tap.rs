@@ -7,12 +7,12 @@
 //!
 //! Invariants
 //! - One fault at most hits a request, and then in all of the request that it selects.
-//! - What brokers ask each other does not wait, is not hit, and is not logged.
+//! - What brokers ask each other does not wait, is not hit, and is not logged. A broker is known by its connection
+//!   (`ConnectionInfo::is_of_node`), never by its client id.
 
 use super::context::RequestContext;
 use super::registry::{API_VERSIONS_KEY, Api, HandlerFuture, PRODUCE_KEY, Reply};
 use super::request_time::errors_in;
-use crate::coordinator::VERIFIER_CLIENT_ID;
 use crate::node::controls::{Effect, Fault, Subject};
 use crate::security::authorization::OneLine;
 use crate::telemetry::request_log::{Logged, shortened};
@@ -48,19 +48,9 @@ pub enum Met<'a> {
     Batch(&'a str, i32, &'a [u8]),
 }
 
-/// Whether this is one of the client ids with which brokers call each other.
-pub fn is_of_broker(client_id: &str) -> bool {
-    let is_number = |text: &str| text.parse::<i32>().is_ok();
-    let task = client_id.strip_prefix("broker-").and_then(|rest| rest.split_once('-'));
-    let tasks = ["fetcher-0", "txn-marker-sender", "versions", "end-offsets", "admin-listener"];
-    task.is_some_and(|(id, task)| is_number(id) && tasks.contains(&task))
-        || ["dlq-client-", "Persister-client-"].iter().any(|start| client_id.strip_prefix(start).is_some_and(is_number))
-        || client_id == VERIFIER_CLIENT_ID
-}
-
 /// In place of [`Api::start`].
 pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> HandlerFuture {
-    if context.connection.is_controller || is_of_broker(context.client_id()) {
+    if context.connection.is_of_node() {
         return api.start(context, body);
     }
     let tap = Arc::new(Tap::default());
@@ -171,20 +161,5 @@ impl Tap {
             errors: if matches!(reply, Reply::Close(_)) { SmallVec::new() } else { errors },
             fault: hit.map(|fault| fault.id),
         });
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_of_broker;
-
-    #[test]
-    fn an_application_is_no_broker_for_a_similar_name() {
-        for id in ["broker-1-fetcher-0", "broker-12-admin-listener", "dlq-client-3", "Persister-client-1"] {
-            assert!(is_of_broker(id), "{id}");
-        }
-        for id in ["", "broker-", "broker-1-orders", "broker-test-fetcher-0", "dlq-client-orders", "rdkafka"] {
-            assert!(!is_of_broker(id), "{id}");
-        }
     }
 }

@@ -75,10 +75,9 @@ async fn answer(context: &RequestContext, caller: Caller, frame: Bytes) -> Resul
         Found::Api(api) if FORWARDABLE_KEYS.contains(&api.key) => api,
         _ => return Err(KafkaError::InvalidRequest),
     };
-    let body = frame.slice(body_at..);
-    let decoded_bytes = ottla_protocol::audit::audit_request(header.api_key, header.api_version, &body)
+    let body = ottla_protocol::repair::audit(header.api_key, header.api_version, frame.slice(body_at..))
         .map_err(|_| KafkaError::InvalidRequest)?;
-    let wanted = memory_to_handle(&context.connection, decoded_bytes).ok_or(KafkaError::InvalidRequest)?;
+    let wanted = memory_to_handle(&context.connection, body.decoded_bytes).ok_or(KafkaError::InvalidRequest)?;
     // Of the clients' budget: the Envelope itself holds a part of that of peers, and would wait for itself.
     let mut reservation = Reservation::new(&context.node().budget);
     // Not for ever: what is missing may be held by other requests.
@@ -90,7 +89,7 @@ async fn answer(context: &RequestContext, caller: Caller, frame: Bytes) -> Resul
         own: None,
         ..context.clone()
     };
-    let reply = api.start_here(inner, body).await;
+    let reply = api.start_here(inner, body.repaired()).await;
     context.connection.throttle_ms.store(0, Ordering::Relaxed);
     // The size in front of a frame is the connection's.
     match reply {
