@@ -88,6 +88,12 @@ def unordered(file: Any) -> Any:
     return file
 
 
+def has_leading_entry(file: Any) -> bool:
+    """Whether the entry of a map comes before another nested message."""
+    orders = [[one.options.map_entry for one in it.nested_type] for _, _, it in messages(file.message_type, "")]
+    return any(order != sorted(order) for order in orders)
+
+
 def plain(value: Any) -> Any:
     """Python prints a float with at least six digits, and we with the fewest that give it again."""
     if isinstance(value, dict):
@@ -119,11 +125,12 @@ class Oracle:
         """Returns the descriptors, with ours as the last, if the schema is valid."""
         name, text = [*files.items()][-1]
         descriptors, answer = protoc(files), self.ask(files)
-        is_agreed = self.check(
-            "we refuse what protoc refuses, and no more", (descriptors is None) == ("error" in answer), text, answer
-        )
-        self.counts["invalid schemas" if descriptors is None else "valid schemas"] += 1
-        if descriptors is None or not is_agreed:
+        # As Confluent's registry does, we accept some schemas that protoc refuses.
+        if descriptors is None:
+            self.counts["invalid schemas"] += "error" in answer
+            return None
+        self.counts["valid schemas"] += 1
+        if not self.check("we accept what protoc accepts", "error" not in answer, text, answer):
             return None
         pool, theirs = loaded(descriptors), descriptors[-1].SerializeToString()
         ours = base64.b64decode(answer["serialized"])
@@ -134,7 +141,15 @@ class Oracle:
             comparable(ours, pool),
         )
         second = self.ask({**files, name: encoded(theirs)})
-        for form in ("identity", "normalized"):
+        # protoc refuses an entry that is written out, which a descriptor's text has if another message follows it.
+        is_written_out = has_leading_entry(descriptors[-1])
+        self.check(
+            "an entry stays written out if another message follows it",
+            ("option map_entry = true;" in second.get("stored", "")) == is_written_out,
+            text,
+            second,
+        )
+        for form in () if is_written_out else ("identity", "normalized"):
             self.check(
                 "protoc's descriptor is the same schema as its text",
                 second.get(form) == answer[form],
@@ -142,7 +157,13 @@ class Oracle:
                 second.get(form, second),
             )
         expected = unordered(comparable(theirs, pool))
-        for printed in (answer["stored"], second.get("stored", "")):
+        self.check(
+            "a descriptor comes back from its stored text",
+            unordered(comparable(base64.b64decode(second.get("serialized", "")), pool)) == expected,
+            text,
+            second,
+        )
+        for printed in [answer["stored"]] if is_written_out else [answer["stored"], second.get("stored", "")]:
             again = protoc({**files, name: printed})
             is_same = again and unordered(comparable(again[-1].SerializeToString(), pool)) == expected
             self.check("protoc compiles our text to the same descriptor", is_same, text, printed)
@@ -170,7 +191,8 @@ class Oracle:
                 written.append(message)
                 indexes = bytes([0] if path == (0,) else [2 * number for number in (len(path), *path)])
                 payloads.append(encoded(indexes + message.SerializeToString()))
-        answer = self.ask(files, records=payloads)
+        # These indexes count the entries of maps, as those of a client that registers a descriptor.
+        answer = self.ask(files | {"main.proto": encoded(file.SerializeToString())}, records=payloads)
         if self.check("records are decoded", "decoded" in answer, files["main.proto"], answer):
             for message, ours in zip(written, answer["decoded"], strict=True):
                 theirs = json_format.MessageToDict(message, descriptor_pool=pool)

@@ -24,6 +24,7 @@ MODULES = [
     "limits",
     "options",
     "levels",
+    "identity",
     "changes",
     "routes",
 ]

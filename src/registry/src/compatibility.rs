@@ -3,7 +3,7 @@
 use crate::errors::{Code, Result};
 use crate::parsed::Parsed;
 use crate::records::Stored;
-use crate::register::Brought;
+use crate::register::{Brought, Sent};
 use crate::request::{Request, Version};
 use crate::settings::Level;
 use crate::state::State;
@@ -86,7 +86,8 @@ pub fn check(
         Some(Version::Latest) => state.versions(subject, false).next_back(),
         Some(version) => Some(state.find(subject, version, false)?),
     };
-    let mut brought = Brought::of(state, request, subject, false)?;
+    let mut brought = Sent::of(state, request, subject, false)?.parse(state)?;
+    brought.check_text(state, subject)?;
     brought.inherit(state, subject);
     let messages = objections(state, subject, &brought, state.level(subject, default_level), only)?;
     let mut answer = json!({ "is_compatible": messages.is_empty() });

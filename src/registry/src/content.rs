@@ -1,5 +1,10 @@
 //! A schema as it is stored: what has one id, in whichever subjects it stands.
 
+use crate::contract::{self, Fingerprints, METADATA, RULE_SET};
+use crate::errors::Result;
+use crate::parsed::Identity;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use md5::{Digest, Md5};
 use ottla_base::ids::Uuid;
 use serde_json::{Map, Value, json};
@@ -37,14 +42,19 @@ pub struct Content {
     /// As compact JSON. The registry only keeps it, as it does the rules: clients act on both.
     pub metadata: Option<String>,
     pub rules: Option<String>,
-    /// A hash of `Language::identity`, once that was needed. `None` in it for a text that cannot be read.
-    pub identity: OnceLock<Option<[u8; 16]>>,
+    /// The GUID that Confluent's registry has stored with a schema whose sensitive metadata it has encrypted.
+    pub stored_guid: Option<Uuid>,
+    /// Computed by the first look-up that needs it. It holds `None` for a text that cannot be parsed.
+    pub identity: OnceLock<Option<Identity>>,
+    /// Computed in the same way, and only for a stored version, whose metadata and rules no longer change.
+    pub fingerprints: OnceLock<Fingerprints>,
 }
 
 impl PartialEq for Content {
     fn eq(&self, other: &Content) -> bool {
         (&self.kind, &self.text, &self.references) == (&other.kind, &other.text, &other.references)
-            && (&self.metadata, &self.rules) == (&other.metadata, &other.rules)
+            && METADATA.is_same(self.metadata.as_deref(), other.metadata.as_deref())
+            && RULE_SET.is_same(self.rules.as_deref(), other.rules.as_deref())
     }
 }
 
@@ -64,9 +74,42 @@ impl Content {
             references: references.iter().map(Reference::of).collect::<Option<_>>()?,
             metadata: object("metadata")?,
             rules: object("ruleSet")?,
+            stored_guid: None,
             context: String::new(),
             identity: OnceLock::new(),
+            fingerprints: OnceLock::new(),
         })
+    }
+
+    /// As [`Content::of`], for the value of a record in `_schemas`.
+    pub fn of_record(fields: &Map<String, Value>) -> Option<Content> {
+        let bytes = fields.get("md5").and_then(Value::as_str).and_then(|digits| STANDARD.decode(digits).ok());
+        let stored_guid = bytes.and_then(|bytes| Uuid::from_slice(&bytes).ok());
+        Some(Content { stored_guid, ..Content::of(fields)? })
+    }
+
+    /// Adds the fields that [`Content::of_record`] reads.
+    pub fn write_record(&self, to: &mut Value) {
+        if let Some(guid) = self.stored_guid {
+            to["md5"] = STANDARD.encode(guid.as_bytes()).into();
+        }
+        self.write(&self.text, to);
+    }
+
+    /// Refuses rules that a client has sent for a new version, if they cannot be run.
+    pub fn check_rules(&self) -> Result<()> {
+        self.rules.iter().try_for_each(|json| contract::check_rules(&RULE_SET.canonical("ruleSet", json)?))
+    }
+
+    /// Gives the metadata and rules of a new version their one spelling, or refuses them if clients cannot read them.
+    pub fn canonicalize_contract(&mut self) -> Result<()> {
+        for (name, shape, json) in [("metadata", METADATA, &mut self.metadata), ("ruleSet", RULE_SET, &mut self.rules)]
+        {
+            if let Some(json) = json {
+                *json = shape.canonical(name, json)?.to_string();
+            }
+        }
+        Ok(())
     }
 
     /// Adds those fields, with `text` for the schema. What is empty is left out.
@@ -84,15 +127,28 @@ impl Content {
         to["schema"] = text.into();
     }
 
-    /// Confluent's, where the text is stored as it does and there is neither metadata nor a rule.
+    /// The GUID that Confluent's registry gives to the same stored text.
     pub fn guid(&self) -> Uuid {
+        self.stored_guid.unwrap_or_else(|| self.digest(contract::Shape::hash))
+    }
+
+    /// All GUIDs that records may name it by. Earlier releases hashed metadata and rules as JSON text.
+    pub fn guids(&self) -> impl Iterator<Item = Uuid> + use<> {
+        let has_contract = self.metadata.is_some() || self.rules.is_some();
+        let former = has_contract.then(|| self.digest(|_, json, hash| hash.update(json)));
+        std::iter::once(self.guid()).chain(former)
+    }
+
+    fn digest(&self, add_contract: fn(contract::Shape, &str, &mut Md5)) -> Uuid {
         let mut hash = Md5::new_with_prefix(&self.text);
         for Reference { name, subject, version } in &self.references {
             [name.as_bytes(), subject.as_bytes(), &version.to_be_bytes()].iter().for_each(|part| hash.update(part));
         }
-        for json in [&self.metadata, &self.rules].into_iter().flatten() {
-            hash.update([1]);
-            hash.update(json);
+        for (shape, json) in [(METADATA, &self.metadata), (RULE_SET, &self.rules)] {
+            if let Some(json) = json {
+                hash.update([1]);
+                add_contract(shape, json, &mut hash);
+            }
         }
         Uuid::from_bytes(hash.finalize().into())
     }

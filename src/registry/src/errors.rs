@@ -35,6 +35,7 @@ pub enum Code {
     IdDoesNotMatch = 42207,
     InvalidSubject = 42208,
     TooLarge = 42209,
+    InvalidRuleSet = 42210,
     ContextNotEmpty = 42211,
     Store = 50001,
     TimedOut = 50002,

@@ -2,9 +2,9 @@
 //! machine, which the broker runs at the leader of that topic's one partition.
 //!
 //! In reading order: [`call`] (what comes and goes), [`names`] (subjects and contexts), [`request`] (the routes),
-//! [`parameters`], [`errors`], [`content`] (a schema as it is stored), [`records`], [`state`] (what they add up to),
-//! [`settings`], [`parsed`] (the three languages), then what decides: [`search`], [`reads`], [`register`],
-//! [`version_property`], [`compatibility`], [`deletion`], [`configuration`]; and [`machine`].
+//! [`parameters`], [`errors`], [`content`] (a schema as it is stored), [`contract`], [`records`], [`state`] (what they
+//! add up to), [`settings`], [`parsed`] (the three languages), then what decides: [`search`], [`reads`], [`lookup`],
+//! [`register`], [`version_property`], [`compatibility`], [`deletion`], [`configuration`]; and [`machine`].
 //! [`validation`] is for a broker that checks the schema ids of records.
 //!
 //! Invariants
@@ -16,8 +16,10 @@ pub mod call;
 mod compatibility;
 mod configuration;
 mod content;
+mod contract;
 mod deletion;
 pub mod errors;
+mod lookup;
 pub mod machine;
 pub mod names;
 mod parameters;

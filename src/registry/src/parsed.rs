@@ -1,6 +1,6 @@
 //! A schema in whichever of the three languages, read with all that it refers to.
 
-use crate::content::{AVRO, Content, Reference};
+use crate::content::{AVRO, Content, Reference, hash};
 use crate::errors::{Code, Error, Result};
 use crate::names;
 use crate::state::State;
@@ -19,6 +19,15 @@ pub enum Parsed {
     Avro(avro::Schema),
     Protobuf(Box<protobuf::Schema>),
     Json(json::Schema),
+}
+
+/// What a look-up compares when the texts differ.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Identity {
+    /// The hash of [`Language::identity`].
+    pub hash: [u8; 16],
+    /// Clients disagree on the message indexes of this Protobuf text.
+    pub is_ambiguous: bool,
 }
 
 macro_rules! each {
@@ -46,7 +55,26 @@ impl Parsed {
         let bytes = content.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
         work.spend(bytes / BYTES_PER_STEP).map_err(too_much)?;
         let parsed = Parsed::new(&content.kind, &content.text, &references);
-        parsed.map_err(|why| Code::InvalidSchema.says(format!("Invalid schema: {why}")))
+        parsed.map_err(invalid)
+    }
+
+    /// Returns the schema that a client means which has asked for normalization itself. See
+    /// [`protobuf::Schema::normalized_for_java`].
+    pub(crate) fn for_normalizing_client(self, content: &Content, state: &State, work: &mut Work) -> Result<Parsed> {
+        match &self {
+            Parsed::Protobuf(schema) if let Some(text) = schema.normalized_for_java() => {
+                Parsed::of(&Content { text: text.to_owned(), ..content.clone() }, state, work)
+            }
+            _ => Ok(self),
+        }
+    }
+
+    /// Refuses what a new version may not have, although older ones may.
+    pub(crate) fn check_new(&self) -> Result<()> {
+        match self {
+            Parsed::Avro(schema) => schema.check_defaults().map_err(invalid),
+            Parsed::Protobuf(_) | Parsed::Json(_) => Ok(()),
+        }
     }
 
     /// From the answer for a schema with `withReferenced=true`.
@@ -64,8 +92,13 @@ impl Parsed {
         each!(self, schema => schema.stored(normalizes))
     }
 
-    pub(crate) fn identity(&self) -> String {
-        each!(self, schema => schema.identity())
+    pub(crate) fn identity(&self) -> Identity {
+        let is_ambiguous = matches!(self, Parsed::Protobuf(schema) if schema.is_ambiguous());
+        Identity { hash: hash(&each!(self, schema => schema.identity())), is_ambiguous }
+    }
+
+    pub(crate) fn may_find_ambiguous(&self) -> bool {
+        matches!(self, Parsed::Protobuf(schema) if schema.may_find_ambiguous())
     }
 
     pub(crate) fn formatted(&self, format: &str) -> Option<String> {
@@ -90,6 +123,10 @@ impl Parsed {
         };
         found.map_err(too_much)
     }
+}
+
+fn invalid(why: Invalid) -> Error {
+    Code::InvalidSchema.says(format!("Invalid schema: {why}"))
 }
 
 fn too_much(why: Invalid) -> Error {

@@ -80,7 +80,7 @@ impl Record {
             ("SCHEMA", value) => {
                 let read = |value: Map<String, Value>| {
                     let (id, is_deleted) = (whole(value.get("id")?)?, value.get("deleted") == Some(&Value::Bool(true)));
-                    let content = Content { context: context.to_owned(), ..Content::of(&value)? };
+                    let content = Content { context: context.to_owned(), ..Content::of_record(&value)? };
                     Some(Stored { id, content: Arc::new(content), is_deleted })
                 };
                 let stored = value.map_or(Some(None), |value| read(value).map(Some))?;
@@ -120,7 +120,7 @@ impl Record {
             Record::Schema { subject, version, stored } => {
                 let value = stored.as_ref().map(|Stored { id, content, is_deleted }| {
                     let mut value = json!({ "subject": subject, "version": version, "id": id });
-                    content.write(&content.text, &mut value);
+                    content.write_record(&mut value);
                     if let Some(fields) = value.as_object_mut().filter(|_| content.kind == AVRO) {
                         fields.shift_remove("schemaType");
                     }

@@ -1,11 +1,12 @@
 //! A schema that a client brings: finding it in a subject, and registering it.
 
 use crate::compatibility;
-use crate::content::{AVRO, Content, Reference, hash, whole};
+use crate::content::{Content, whole};
 use crate::errors::{Code, Result, no_subject};
+use crate::lookup;
 use crate::machine::Decision;
 use crate::names::{self, DEFAULT};
-use crate::parsed::{Parsed, referenced};
+use crate::parsed::Parsed;
 use crate::reads::described;
 use crate::records::{Record, Stored};
 use crate::request::{Request, Version};
@@ -24,6 +25,28 @@ const CONTEXTS_MAX: usize = 1000;
 /// A look-up gives up after so many contexts in which the schema cannot be parsed.
 const FAILED_LOOK_UPS_MAX: u64 = 20;
 
+/// A schema of a request, with its text as it was sent.
+#[derive(Debug)]
+pub struct Sent {
+    content: Content,
+    normalization: Normalization,
+    id: Option<i32>,
+    version: Option<Version>,
+}
+
+/// Who has asked for normalization. A client that has may count Protobuf's messages in another way.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Normalization {
+    None,
+    BySetting,
+    ByClient,
+}
+
+enum Sought<'a> {
+    Found(i32, &'a Stored),
+    Missing(Box<Brought>),
+}
+
 /// A schema of a request, in its stored form.
 #[derive(Debug)]
 pub struct Brought {
@@ -36,9 +59,9 @@ pub struct Brought {
     version: Option<Version>,
 }
 
-impl Brought {
+impl Sent {
     /// `with_deleted`: it may refer to versions that are soft-deleted.
-    pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<Brought> {
+    pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<Sent> {
         let (body, invalid) = (request.body_without(&UNSUPPORTED)?, |why: &str| {
             Code::InvalidSchema.says(format!("Invalid schema: {why}"))
         });
@@ -66,21 +89,63 @@ impl Brought {
             };
             reference.version = found.map_err(missing)?.0;
         }
-        let normalizes =
-            request.parameters.normalize || state.setting(subject, "normalize") == Some(&Value::Bool(true));
-        if normalizes {
+        let normalization = match state.setting(subject, "normalize") {
+            _ if request.parameters.normalize => Normalization::ByClient,
+            Some(Value::Bool(true)) => Normalization::BySetting,
+            _ => Normalization::None,
+        };
+        if normalization != Normalization::None {
             content.references.sort();
             content.references.dedup();
         }
-        let mut work = Work::default();
-        let parsed = Parsed::of(&content, state, &mut work)?;
-        content.text = parsed.stored(normalizes);
-        check_size(&content)?;
         let version = match body.get("version").and_then(whole) {
             Some(-1) => Some(Version::Latest),
             _ => positive(&body, "version")?.map(Version::Number),
         };
-        Ok(Brought { content, parsed, work, id: positive(&body, "id")?, version })
+        Ok(Sent { content, normalization, id: positive(&body, "id")?, version })
+    }
+
+    pub fn parse(self, state: &State) -> Result<Brought> {
+        let Sent { mut content, normalization, id, version } = self;
+        let mut work = Work::default();
+        let mut parsed = Parsed::of(&content, state, &mut work)?;
+        if normalization == Normalization::ByClient {
+            parsed = parsed.for_normalizing_client(&content, state, &mut work)?;
+        }
+        content.text = parsed.stored(normalization != Normalization::None);
+        check_size(&content)?;
+        Ok(Brought { content, parsed, work, id, version })
+    }
+
+    /// Looks for the newest version that has the schema.
+    fn seek<'a>(self, state: &'a State, subject: &str, with_deleted: bool) -> Result<Sought<'a>> {
+        let id = self.id;
+        let asked = self.version.map(|asked| state.find(subject, asked, false).ok().map(|(version, _)| version));
+        let is_asked = |(version, stored): &(i32, &Stored)| {
+            id.is_none_or(|id| id == stored.id) && asked.is_none_or(|it| it == Some(*version))
+        };
+        let versions = || state.versions(subject, with_deleted).rev().filter(is_asked);
+        let as_sent = lookup::by_text(&self.content, versions()).map(|(version, it)| Sought::Found(version, it));
+        let mut brought = match as_sent {
+            Some(found) if self.normalization == Normalization::None => return Ok(found),
+            _ => match self.parse(state) {
+                Ok(brought) => brought,
+                Err(error) => return as_sent.ok_or(error),
+            },
+        };
+        let found = match lookup::by_text(&brought.content, versions()) {
+            None => lookup::by_meaning(state, &brought.content, &brought.parsed, versions(), &mut brought.work)?,
+            found => found,
+        };
+        Ok(found.map_or_else(|| Sought::Missing(Box::new(brought)), |(version, it)| Sought::Found(version, it)))
+    }
+}
+
+impl Brought {
+    /// Refuses what only a new text may not have. A text that the subject has already is not judged again.
+    pub fn check_text(&self, state: &State, subject: &str) -> Result<()> {
+        let is_stored = state.versions(subject, false).any(|(_, it)| it.content.text == self.content.text);
+        if is_stored { Ok(()) } else { self.parsed.check_new() }
     }
 
     /// A new version has the metadata and the rules of the latest one, unless it brings its own.
@@ -91,56 +156,6 @@ impl Brought {
             *rules = rules.take().or_else(|| latest.content.rules.clone());
         }
     }
-
-    /// The newest version that has it. Metadata and rules count only if they were brought.
-    fn find<'a>(&mut self, state: &'a State, subject: &str, with_deleted: bool) -> Result<Option<(i32, &'a Stored)>> {
-        let own = &self.content;
-        let is_alike = |it: &Content| {
-            it.kind == own.kind
-                && (own.metadata.is_none() || own.metadata == it.metadata || version_property::is_all_that_differs(own, it))
-                && (own.rules.is_none() || own.rules == it.rules)
-                // Avro with its references written out.
-                && (has_same_references(it, own) || own.kind == AVRO && own.references.is_empty())
-        };
-        let asked = self.version.map(|asked| state.find(subject, asked, false).ok().map(|(version, _)| version));
-        let is_asked = |version: i32, stored: &Stored| {
-            self.id.is_none_or(|id| id == stored.id) && asked.is_none_or(|it| it == Some(version))
-        };
-        let alike = || {
-            state
-                .versions(subject, with_deleted)
-                .rev()
-                .filter(|(version, it)| is_asked(*version, it) && is_alike(&it.content))
-        };
-        if let Some(same) = alike().find(|(_, it)| it.content.text == own.text && has_same_references(&it.content, own))
-        {
-            return Ok(Some(same));
-        }
-        // Another registry may have stored it in another layout.
-        let identity = hash(&self.parsed.identity());
-        for (version, stored) in alike() {
-            if stored.content.identity.get().is_none() {
-                let parsed = match Parsed::of(&stored.content, state, &mut self.work) {
-                    // What is hashed by now stays so, and the next attempt gets further.
-                    Err(error) if error.code == Code::TooLarge && referenced(&stored.content, state).is_ok() => {
-                        return Err(Code::Unavailable.says("The subject's old versions are being read: try again"));
-                    }
-                    parsed => parsed.ok(),
-                };
-                stored.content.identity.get_or_init(|| parsed.map(|it| hash(&it.identity())));
-            }
-            if stored.content.identity.get() == Some(&Some(identity)) {
-                return Ok(Some((version, stored)));
-            }
-        }
-        Ok(None)
-    }
-}
-
-/// A reference within a context may be written with that context or without it.
-fn has_same_references(a: &Content, b: &Content) -> bool {
-    let target = |it: &Reference| (it.name.clone(), names::within(&a.context, &it.subject), it.version);
-    a.references.iter().map(target).eq(b.references.iter().map(target))
 }
 
 fn check_size(content: &Content) -> Result<()> {
@@ -171,15 +186,14 @@ pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value>
         if steps > Work::STEPS_MAX {
             return Err(Code::TooLarge.says("Too many contexts have a subject of this name: name the context"));
         }
-        let error = match Brought::of(state, request, &subject, true) {
-            Ok(brought) => {
-                let mut brought = Brought { id: None, version: None, ..brought };
-                if let Some((version, stored)) = brought.find(state, &subject, with_deleted)? {
-                    return described(state, request, &subject, version, stored);
-                }
+        let sent = Sent::of(state, request, &subject, true).map(|sent| Sent { id: None, version: None, ..sent });
+        let error = match sent.and_then(|sent| sent.seek(state, &subject, with_deleted)) {
+            Ok(Sought::Found(version, stored)) => return described(state, request, &subject, version, stored),
+            Ok(Sought::Missing(brought)) => {
                 steps += brought.work.spent();
                 Code::SchemaNotFound.says("Schema not found")
             }
+            Err(error) if error.code == Code::Unavailable => return Err(error),
             // The schema's references may exist in another context only.
             Err(error) => {
                 steps += Work::STEPS_MAX / FAILED_LOOK_UPS_MAX;
@@ -193,12 +207,15 @@ pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value>
 
 pub fn register(state: &State, request: &Request, subject: &str, default_level: Level) -> Result<Decision> {
     let is_import = state.mode(Some(subject)) == IMPORT;
-    let mut brought = Brought::of(state, request, subject, is_import)?;
     // Before the mode is asked: serializers register at every start, also in a registry that is read-only.
-    if let Some((version, stored)) = brought.find(state, subject, false)? {
-        return described(state, request, subject, version, stored).map(Decision::answer);
-    }
+    let mut brought = match Sent::of(state, request, subject, is_import)?.seek(state, subject, false)? {
+        Sought::Found(version, stored) => {
+            return described(state, request, subject, version, stored).map(Decision::answer);
+        }
+        Sought::Missing(brought) => *brought,
+    };
     state.check_writable(Some(subject))?;
+    brought.content.canonicalize_contract()?;
     let refused = |why: String| Err(Code::NotPermitted.says(why));
     match (is_import, brought.id) {
         (true, None) => return refused(format!("Subject {subject} is in import mode, where a schema needs its id")),
@@ -207,7 +224,13 @@ pub fn register(state: &State, request: &Request, subject: &str, default_level: 
         }
         (true, Some(_)) => {}
         (false, None) => {
+            brought.check_text(state, subject)?;
+            brought.content.check_rules()?;
             brought.inherit(state, subject);
+            brought.content.canonicalize_contract().map_err(|why| {
+                let advice = "The new version would inherit that from the latest version: send its own";
+                why.code.says(format!("{}. {advice}", why.message))
+            })?;
             compatibility::require(state, subject, &brought, default_level)?;
         }
     }
@@ -215,6 +238,7 @@ pub fn register(state: &State, request: &Request, subject: &str, default_level: 
     if !is_import {
         version_property::update(state, subject, version, &mut brought.content);
     }
+    check_size(&brought.content)?;
     let id = id_of(state, &brought)?;
     let context = new_context(state, &brought.content.context)?;
     let stored = Stored { id, content: Arc::new(brought.content), is_deleted: false };

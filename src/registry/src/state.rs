@@ -108,7 +108,7 @@ impl State {
         };
         if let Some(Stored { id, content, .. }) = versions.remove(&version) {
             self.context_mut(context).by_id.remove(&(id, place.clone()));
-            self.by_guid.remove(&(content.guid(), place.clone()));
+            content.guids().for_each(|guid| _ = self.by_guid.remove(&(guid, place.clone())));
             referenced(&content).iter().for_each(|pair| _ = self.referrers.remove(pair));
             self.bytes -= ENTRY_BYTES + subject.len() + content.bytes();
         }
@@ -122,7 +122,7 @@ impl State {
             let own = self.context_mut(context);
             own.by_id.insert((stored.id, place.clone()));
             own.highest_id = own.highest_id.max(stored.id);
-            self.by_guid.insert((stored.content.guid(), place.clone()));
+            self.by_guid.extend(stored.content.guids().map(|guid| (guid, place.clone())));
             self.referrers.extend(referenced(&stored.content));
             self.bytes += ENTRY_BYTES + subject.len() + stored.content.bytes();
             versions.insert(version, stored);

@@ -16,10 +16,11 @@ pub fn update(state: &State, subject: &str, version: i32, content: &mut Content)
     }
 }
 
-/// Whether `stored` has the metadata that was `brought` without the property, and the property besides.
-pub fn is_all_that_differs(brought: &Content, stored: &Content) -> bool {
-    let version = stored.property(NAME).filter(|_| brought.property(NAME).is_none());
-    version.is_some_and(|version| metadata_with(brought, version) == stored.metadata)
+/// Returns stored metadata without the property, as the client that registered it has sent it.
+pub fn removed(json: &str) -> Option<String> {
+    let mut metadata: Value = serde_json::from_str(json).ok()?;
+    metadata.get_mut("properties")?.as_object_mut()?.shift_remove(NAME)?;
+    Some(metadata.to_string())
 }
 
 fn metadata_with(content: &Content, version: Value) -> Option<String> {

@@ -79,7 +79,7 @@ pub trait Language: Sized {
     fn stored(&self, normalizes: bool) -> String;
 
     /// Equal for two texts that a subject takes as one schema although they are stored differently: Avro with its
-    /// references written out, Protobuf as text and as a descriptor.
+    /// references written out or its attributes in another order, Protobuf as text and as a descriptor.
     fn identity(&self) -> String {
         self.stored(false)
     }

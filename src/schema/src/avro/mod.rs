@@ -1,11 +1,11 @@
 //! Avro schemas, as Avro's Java library 1.12 reads, prints and compares them. `scripts/compat avro-oracle` checks that.
 //!
-//! Two things are not checked, because topics that Confluent's registry wrote have such schemas: whether a field's
-//! default fits its type (there `avro.validate.defaults` is off unless it is set), and the characters of a namespace
-//! (Avro checks them only since 1.12).
+//! Parsing does not check whether a field's default fits its type, because older registries have stored such schemas.
+//! [`Schema::check_defaults`] does that for new ones. The characters of a namespace are never checked.
 
 mod compare;
 mod decode;
+mod defaults;
 mod encode;
 mod json;
 mod logical;
@@ -27,6 +27,8 @@ use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 pub struct Schema {
     types: Types,
     root: Id,
+    /// The types before this one belong to the references.
+    first_own: Id,
     stored: String,
     /// Only where it differs from `stored`.
     normalized: Option<String>,
@@ -43,11 +45,12 @@ impl Language for Schema {
         }
         // Java's printer loses a little, such as the empty namespace of an alias. A schema must mean the same before
         // and after it is stored, so it is what its stored form says.
-        let (mut types, mut root, mut by_name) = read(text, references)?;
+        let (mut types, mut root, mut first_own, mut by_name) = read(text, references)?;
         let mut stored = print::text(&types, root, by_name.clone(), Form::AsWritten)?;
         if stored != text {
             let again = read(&stored, references);
-            (types, root, by_name) = again.map_err(|why| Invalid(format!("in the form that is stored, {why}")))?;
+            (types, root, first_own, by_name) =
+                again.map_err(|why| Invalid(format!("in the form that is stored, {why}")))?;
             stored = print::text(&types, root, by_name.clone(), Form::AsWritten)?;
         }
         let if_other = |text: String| (text != stored).then_some(text);
@@ -57,7 +60,7 @@ impl Language for Schema {
         };
         let normalized = print::text(&types, root, by_name, Form::Normalized)?;
         check_size(&normalized).map_err(|why| Invalid(format!("in the normalized form, {why}")))?;
-        Ok(Schema { normalized: if_other(normalized), resolved, types, root, stored })
+        Ok(Schema { normalized: if_other(normalized), resolved, types, root, first_own, stored })
     }
 
     fn stored(&self, normalizes: bool) -> String {
@@ -65,11 +68,13 @@ impl Language for Schema {
     }
 
     fn identity(&self) -> String {
-        self.resolved.as_ref().unwrap_or(&self.stored).clone()
+        // The normalized form has one order for attributes, whose order Java does not compare.
+        let sorted = print::text(&self.types, self.root, HashSet::new(), Form::Normalized);
+        sorted.unwrap_or_else(|_| self.resolved().to_owned())
     }
 
     fn formatted(&self, format: &str) -> Option<String> {
-        format.eq_ignore_ascii_case("resolved").then(|| self.identity())
+        format.eq_ignore_ascii_case("resolved").then(|| self.resolved().to_owned())
     }
 
     fn differences(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
@@ -82,6 +87,15 @@ impl Language for Schema {
 }
 
 impl Schema {
+    /// Refuses a field whose default is no value of its type. The references are not checked.
+    pub fn check_defaults(&self) -> Result<(), Invalid> {
+        defaults::check(&self.types, self.first_own, &mut Work::default())
+    }
+
+    fn resolved(&self) -> &str {
+        self.resolved.as_ref().unwrap_or(&self.stored)
+    }
+
     /// The bytes behind the schema's id, from Avro's JSON encoding. `None` for a null: that record has no bytes at all.
     pub fn encode(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         encode::record(&self.types, self.root, json)
@@ -99,8 +113,8 @@ impl Schema {
     }
 }
 
-/// All types, the outermost one of `text`, and the full names of the outermost types of the references.
-fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, HashSet<String>), Invalid> {
+/// All types, the outermost and the first one of `text`, and the full names of the outermost types of the references.
+fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, Id, HashSet<String>), Invalid> {
     check_size(text)?;
     let mut parser = Parser::default();
     let mut roots = Vec::new();
@@ -108,11 +122,12 @@ fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, HashSet
         let root = parser.add(reference.text);
         roots.push(root.map_err(|why| Invalid(format!("in the reference {}: {why}", json::shown(reference.name))))?);
     }
+    let first_own = parser.next_id();
     let root = parser.add(text)?;
     let types = parser.finish();
     let names = roots.iter().filter_map(|&root| types[root].named.as_ref()).map(|named| named.name.full().to_owned());
     let names = names.collect();
-    Ok((types, root, names))
+    Ok((types, root, first_own, names))
 }
 
 fn check_size(text: &str) -> Result<(), Invalid> {

@@ -46,6 +46,10 @@ impl Parser {
         Ok(self.types[root].named.as_ref().map_or(root, |named| self.defined[named.name.full()]))
     }
 
+    pub fn next_id(&self) -> Id {
+        self.types.len()
+    }
+
     pub fn finish(mut self) -> Types {
         self.types.shrink_to_fit();
         self.types

@@ -254,3 +254,34 @@ fn mutated_schemas_and_records_cause_no_panic_and_what_is_stored_stays() {
     }
     assert!(accepted > 300 && decoded > 50, "{accepted} accepted, {decoded} decoded");
 }
+
+#[test]
+fn the_order_of_attributes_does_not_make_another_schema() {
+    let with = |attributes: &str| parse(&format!("{{'type':'bytes','logicalType':'decimal',{attributes}}}"));
+    let first = with("'precision':9,'scale':2,'x':{'a':1,'b':2}");
+    assert_eq!(first.identity(), with("'x':{'b':2,'a':1},'scale':2,'precision':9").identity());
+    assert_ne!(first.identity(), with("'precision':9,'scale':3,'x':{'a':1,'b':2}").identity());
+}
+
+#[test]
+fn a_default_must_fit_its_type_in_a_new_schema() {
+    let inner = record("I", &[("a", "'int'"), ("b", "'int','default':1")]);
+    for (kind, good, bad) in [
+        ("'string'", "'a'", "null"),
+        ("'int'", "2147483647", "2147483648"),
+        ("'long'", "-1", "1.0"),
+        ("'double'", "'NaN'", "true"),
+        ("'boolean'", "false", "'false'"),
+        ("['null','string']", "'a'", "1"),
+        ("{'type':'array','items':'int'}", "[1]", "[1,'2']"),
+        ("{'type':'map','values':'null'}", "{'a':null}", "[]"),
+        (inner.as_str(), "{'a':1}", "{'b':1}"),
+    ] {
+        let check = |default| parse(&record("R", &[("f", &format!("{kind},'default':{default}"))])).check_defaults();
+        assert_eq!(check(good), Ok(()), "{kind}");
+        assert!(check(bad).unwrap_err().0.starts_with("in the field 'f' of 'R', the default "), "{kind}");
+    }
+    let old = r#"{"type":"record","name":"Old","fields":[{"name":"a","type":"int","default":null}]}"#;
+    let new = r#"{"type":"array","items":"Old"}"#;
+    assert_eq!(Schema::parse(new, &[Referenced { name: "Old", text: old }]).unwrap().check_defaults(), Ok(()));
+}

@@ -163,6 +163,7 @@ impl<'a> Compiler<'a> {
                 node.format = keywords.string("format")?.filter(is_known).map(str::to_owned);
                 node.default = members.get("default").map(|default| default.print(Keys::AsWritten));
             }
+            node.is_connect_bytes = matches!(members.get("connect.type"), Some(Json::String(kind)) if kind == "bytes");
             self.read_combinations(at, keywords, &mut node)?;
             self.read_object(at, keywords, &mut node)?;
             self.read_array(at, keywords, &mut node)?;

@@ -1,8 +1,9 @@
 //! JSON Schema, drafts 4 to 2020-12. A schema that names no draft is read as draft 7.
 //!
 //! A reader is compatible if it accepts all that the writer accepts. Where that cannot be decided, it is not.
-//! Two of Confluent's rules allow more, and are followed except under `not`:
+//! Three of Confluent's rules allow more, and are followed except under `not`:
 //! - A property that has a default may become required.
+//! - A string and a number stand for each other if both have `"connect.type":"bytes"`.
 //! - The reader's `oneOf` counts as an `anyOf`, although it refuses what two of its branches accept.
 //!
 //! Not done: `format` and `content…` are annotations to a comparison.
@@ -55,7 +56,7 @@ impl Language for Schema {
             )));
         }
         let mut values = 0;
-        let document = text::read(text, &mut values).map_err(|why| Invalid(format!("the schema {why}")))?;
+        let document = text::read_schema(text, &mut values).map_err(|why| Invalid(format!("the schema {why}")))?;
         // Some numbers get longer, and what is stored must be read again.
         if document.print(Keys::AsWritten).len() > TEXT_BYTES_MAX {
             return Err(Invalid(format!("in its stored form the schema has more than {TEXT_BYTES_MAX} bytes")));
@@ -63,7 +64,7 @@ impl Language for Schema {
         let mut others = Vec::new();
         for Referenced { name, text } in references {
             let refused = |why| Invalid(format!("the reference {} {why}", quoted(name)));
-            others.push((*name, text::read(text, &mut values).map_err(refused)?));
+            others.push((*name, text::read_schema(text, &mut values).map_err(refused)?));
         }
         let (graph, dynamic) = compile::compile(&document, &others)?;
         let dynamic = dynamic.map(|keyword| {

@@ -32,6 +32,8 @@ pub(super) struct Node {
     /// As JSON text. This and `format` are kept only up to draft 7, and only `validate` reads them.
     pub default: Option<String>,
     pub format: Option<String>,
+    /// The schema has `"connect.type":"bytes"`, as Connect's decimals do.
+    pub is_connect_bytes: bool,
     /// What applies to the same value: `$ref`, `allOf`, and a node for each of `anyOf` and `oneOf`.
     pub parts: Vec<Id>,
     /// A node that has this has nothing else.

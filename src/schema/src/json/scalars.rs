@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use super::compare::Pair;
+use super::compare::{Pair, Policy};
 use super::node::{Bound, Constant, Counts, Kinds, Limits, steps};
 use super::number::Decimal;
 use super::quoted;
@@ -26,7 +26,13 @@ const MAXIMUM: BoundNames = [
 impl<'a> Pair<'a, '_> {
     pub fn scalars(&mut self) -> Result<(), Invalid> {
         let (mine, theirs) = (self.reader.limits.kinds, self.goal.writer.kinds);
-        if theirs.without(mine) != Kinds::NONE {
+        // Connect's converter reads a decimal both from base64 and from a number, whatever `decimal.format` says.
+        let is_decimal = self.goal.policy != Policy::Exact
+            && self.reader.is_connect_bytes
+            && self.writer.iter().any(|node| node.is_connect_bytes)
+            && !mine.meets(theirs)
+            && mine.or(theirs).without(Kinds::STRING.or(Kinds::NUMBER)) == Kinds::NONE;
+        if theirs.without(mine) != Kinds::NONE && !is_decimal {
             let rule = if mine.meets(theirs) { "TYPE_NARROWED" } else { "TYPE_CHANGED" };
             self.refuse(rule, "", format!("the reader accepts {mine}, and the writer allows {theirs}"));
         }

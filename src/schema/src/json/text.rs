@@ -36,7 +36,13 @@ pub(crate) fn read(text: &str, values: &mut usize) -> Result<Json, String> {
     Reader { text, at: 0, kept: Some(values) }.whole()
 }
 
-/// As [`read`], without the memory.
+/// As [`read`], but ignores what follows an object, as Confluent's registry does with a schema.
+pub(super) fn read_schema(text: &str, values: &mut usize) -> Result<Json, String> {
+    let mut reader = Reader { text, at: 0, kept: Some(values) };
+    if reader.peek() == Some(b'{') { reader.value(0) } else { reader.whole() }
+}
+
+/// Checks that `text` is one JSON value, without keeping it.
 pub(super) fn check(text: &str) -> Result<(), String> {
     Reader { text, at: 0, kept: None }.whole().map(drop)
 }

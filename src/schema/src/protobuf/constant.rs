@@ -2,6 +2,7 @@
 
 use std::iter::Peekable;
 
+use indexmap::IndexMap;
 use prost_types::UninterpretedOption;
 
 use super::tokens::{is_dotted_name, is_identifier, is_number, quoted, tokens, unescaped};
@@ -31,6 +32,37 @@ impl Constant {
             .or(option.negative_int_value.map(|number| number.to_string()))
             .or(option.double_value.map(|number| options::float(&number)));
         word.map(Constant::Word)
+    }
+
+    /// The value after Java's client has read it and printed it anew. Java takes an escaped byte for a Latin-1
+    /// character, and gathers the values of a repeated name in a list.
+    pub fn reprinted(self) -> Constant {
+        match self {
+            Constant::Word(_) => self,
+            Constant::Text(bytes) => {
+                let mut text = String::new();
+                for chunk in bytes.utf8_chunks() {
+                    text += chunk.valid();
+                    text.extend(chunk.invalid().iter().copied().map(char::from));
+                }
+                Constant::Text(text.into_bytes())
+            }
+            Constant::List(items) => Constant::List(items.into_iter().map(Constant::reprinted).collect()),
+            Constant::Fields(fields) => {
+                let mut lists: IndexMap<String, Vec<Constant>> = IndexMap::new();
+                for (name, value) in fields {
+                    match value.reprinted() {
+                        Constant::List(items) => lists.entry(name).or_default().extend(items),
+                        single => lists.entry(name).or_default().push(single),
+                    }
+                }
+                let each = |(name, mut items): (String, Vec<_>)| match items.len() {
+                    1 => (name, items.remove(0)),
+                    _ => (name, Constant::List(items)),
+                };
+                Constant::Fields(lists.into_iter().map(each).collect())
+            }
+        }
     }
 
     /// `indent` is that of the line in which it begins.

@@ -9,6 +9,7 @@ use indexmap::IndexMap;
 use ottla_base::java::double_text;
 
 use super::encode::default_of;
+use super::indexes;
 use super::options::float;
 use super::pool::{Field, Label, Message, Pool, Type, camel_case};
 use super::values::{self, Scalar, Values};
@@ -26,26 +27,22 @@ pub enum Style {
 }
 
 pub fn record(pool: &Pool, mut payload: &[u8], style: Style) -> Result<String, Invalid> {
-    let message = indexed(pool, &mut payload)?;
+    let (message, other) = indexes::messages(pool, &mut payload)?;
+    let decoded = as_json(pool, message, payload, style);
+    match other {
+        Some(other) if as_json(pool, other, payload, style) != decoded => Err(Invalid(format!(
+            "the record is a `{}` if its writer has counted the entries of maps, and a `{}` if it has not, as in Java",
+            message.name, other.name
+        ))),
+        _ => decoded,
+    }
+}
+
+fn as_json(pool: &Pool, message: &Message, payload: &[u8], style: Style) -> Result<String, Invalid> {
     let mut decoder = Decoder { pool, style, out: String::new(), work: Work::default(), depth: 0 };
     decoder.message(message, &[Raw::Bytes(payload)])?;
     decoder.check_size(0)?;
     Ok(decoder.out)
-}
-
-/// A count and as many positions, as zigzag varints. A count of 0 is short for the first message.
-fn indexed<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<&'a Message, Invalid> {
-    let mut next = || match wire::varint(payload).map(wire::from_zigzag).map(usize::try_from) {
-        Ok(Ok(number)) => Ok(number),
-        _ => Err(Invalid("the record does not begin with the indexes of its message".into())),
-    };
-    let pick = |among: &[usize], index: usize| {
-        let lacking = || Invalid(format!("the record names message {index}, where the schema has {}", among.len()));
-        among.get(index).map(|&position| &pool.messages[position]).ok_or_else(lacking)
-    };
-    let count = next()?;
-    let outermost = pick(&pool.file.messages, if count == 0 { 0 } else { next()? })?;
-    (1..count).try_fold(outermost, |outer, _| pick(&outer.nested, next()?))
 }
 
 type Decoded = Result<(), Invalid>;

@@ -48,9 +48,11 @@ pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a M
     };
     let (mut indexes, mut among) = (Vec::new(), &pool.file.messages);
     loop {
-        let index = among.iter().position(leads_there).ok_or_else(lacking)?;
+        // Java's client does not count the entries of `map<…>` fields.
+        let mut blocks = among.iter().filter(|&&position| !pool.messages[position].is_implied_entry).enumerate();
+        let (index, &position) = blocks.find(|&(_, position)| leads_there(position)).ok_or_else(lacking)?;
         indexes.push(index);
-        let message = &pool.messages[among[index]];
+        let message = &pool.messages[position];
         if message.name == wanted.name {
             return Ok((indexes, message));
         }

@@ -1,4 +1,7 @@
 //! Finds the files that a schema imports, among its references and the well-known ones, and links each behind its own.
+//!
+//! As in Confluent's registry, an import that is not found does no harm until a type of it is used. Files such as
+//! `gogoproto/gogo.proto` only declare options.
 
 use std::collections::{HashMap, HashSet};
 
@@ -39,13 +42,32 @@ pub fn link(file: &mut FileDescriptorProto, references: &[Referenced<'_>]) -> Re
         }
         let imported = match texts.get(import.as_str()) {
             Some(text) => super::text::parse(text).map_err(|why| inside(&import, why))?,
-            None => well_known::file(&import)
-                .ok_or_else(|| Invalid(format!("the import \"{import:.300}\" needs a reference with that name")))?,
+            None if let Some(file) = well_known::file(&import) => file,
+            None => {
+                pool.missing_imports.insert(import);
+                continue;
+            }
         };
         exports.insert(import.clone(), None);
         waiting.push((import, imported, 0));
     }
     Ok(pool)
+}
+
+/// Leaves out the imports that are missing or repeated, with which no client could load the descriptor.
+pub fn retain_loadable(file: &mut FileDescriptorProto, pool: &Pool) {
+    let mut new_positions: HashMap<String, i32> = HashMap::new();
+    let paths = std::mem::take(&mut file.dependency);
+    for path in paths.iter().filter(|path| !pool.missing_imports.contains(*path)) {
+        if !new_positions.contains_key(path) {
+            new_positions.insert(path.clone(), file.dependency.len() as i32);
+            file.dependency.push(path.clone());
+        }
+    }
+    for positions in [&mut file.public_dependency, &mut file.weak_dependency] {
+        let moved = |&position: &i32| new_positions.get(paths.get(position as usize)?).copied();
+        *positions = positions.iter().filter_map(moved).collect();
+    }
 }
 
 fn link_one(
@@ -56,11 +78,7 @@ fn link_one(
 ) -> Result<Files, Invalid> {
     let (mut sees, mut exported) = (Files::of(index), Files::of(index));
     let public: HashSet<i32> = file.public_dependency.iter().copied().collect();
-    let mut imported = HashSet::new();
     for (import, position) in file.dependency.iter().zip(0..) {
-        if !imported.insert(import) {
-            return Err(Invalid(format!("\"{import:.300}\" is imported twice")));
-        }
         let files = exports.get(import).copied().flatten().unwrap_or_default();
         sees.add(&files);
         if public.contains(&position) {

@@ -1,13 +1,13 @@
 //! Adds one file to a pool: first its names, then its fields. The file gets full names, types and JSON names, as from
 //! protoc.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 
 use super::pool::{Enum, Field, File, Files, Kind, Label, Message, Pool, Symbol, Type, camel_case, joined};
-use super::tokens::{is_dotted_name, is_identifier};
-use super::{EDITIONS, NAME_BYTES_MAX, options, rules};
+use super::tokens::{is_identifier, is_package_part};
+use super::{EDITIONS, NAME_BYTES_MAX, indexes, options, rules};
 use crate::Invalid;
 
 pub fn file(pool: &mut Pool, file: &mut FileDescriptorProto, index: usize, sees: Files) -> Result<(), Invalid> {
@@ -53,7 +53,8 @@ impl Linker<'_> {
     /// Returns the full name.
     fn declare(&mut self, scope: &str, name: &str, kind: Kind) -> Result<String, Invalid> {
         let full = joined(scope, name);
-        if !is_identifier(name) || full.len() > NAME_BYTES_MAX {
+        let is_name = if kind == Kind::Package { is_package_part(name) } else { is_identifier(name) };
+        if !is_name || full.len() > NAME_BYTES_MAX {
             let rule = format!("a name has letters, digits and `_`, and with its scope at most {NAME_BYTES_MAX} bytes");
             return Err(Invalid(format!("`{full:.300}` is not allowed: {rule}")));
         }
@@ -83,8 +84,9 @@ impl Linker<'_> {
                 name: name.clone(),
                 file: self.pool.file.index,
                 oneofs: message.oneof_decl.iter().map(|oneof| oneof.name().into()).collect(),
-                extension_ranges: rules::message(&name, message, self.is_proto3)?,
+                extension_ranges: rules::message(&name, message)?,
                 is_map_entry: options::is_map_entry(message),
+                is_implied_entry: indexes::is_implied_entry(message),
                 ..Message::default()
             });
             let fields = message.field.iter().map(|field| field.name());
@@ -103,12 +105,12 @@ impl Linker<'_> {
         let first = declared.value.first().map_or(0, |constant| constant.number());
         let mut linked = Enum { name, first, is_proto3: self.is_proto3, ..Enum::default() };
         for constant in &declared.value {
-            // As in C++, a constant stands beside its enum.
-            self.declare(scope, constant.name(), Kind::Other)?;
+            // In Java's runtime a constant stands inside its enum, so two enums may have one of the same name.
+            self.declare(&linked.name, constant.name(), Kind::Other)?;
             linked.names.entry(constant.number()).or_insert_with(|| constant.name().into());
             linked.numbers.insert(constant.name().into(), constant.number());
         }
-        rules::enumeration(&linked, declared)?;
+        rules::enumeration(&linked.name, declared)?;
         self.pool.enums.push(linked);
         Ok(())
     }
@@ -119,6 +121,7 @@ impl Linker<'_> {
             let linked = self.link_field(&scope, field)?;
             self.add_field(index, field.number(), linked)?;
         }
+        separate_json_names(&mut self.pool.messages[index]);
         for (nested, index) in message.nested_type.iter_mut().zip(self.pool.messages[index].nested.clone()) {
             self.link_message(nested, index)?;
         }
@@ -130,7 +133,7 @@ impl Linker<'_> {
             let extended =
                 self.resolve_message(field.name.as_deref().unwrap_or_default(), scope, &mut field.extendee)?;
             let name = self.declare(scope, field.name(), Kind::Extension(extended, field.number()))?;
-            rules::extension(&name, field, &self.pool.messages[extended], self.is_proto3)?;
+            rules::extension(&name, field, &self.pool.messages[extended])?;
             let name = format!("[{name}]");
             let linked = self.link_field(scope, field)?;
             let linked = Field { json_name: name.clone(), name, oneof: None, has_presence: true, ..linked };
@@ -163,7 +166,7 @@ impl Linker<'_> {
                     let kind = if field.r#type() == Type::Group { Type::Group } else { Type::Message };
                     (kind, index, &self.pool.messages[index].name)
                 }
-                _ => return Err(unknown(&place, "type", field.type_name())),
+                _ => return Err(self.unknown(&place, "type", field.type_name())),
             };
             field.set_type(kind);
             field.type_name = Some(format!(".{name}"));
@@ -189,27 +192,42 @@ impl Linker<'_> {
             default: field.default_value.clone(),
         };
         let constants = (linked.kind == Type::Enum).then(|| &self.pool.enums[target]);
-        rules::field(&place, field, constants, self.is_proto3)?;
+        rules::field(&place, field, constants)?;
         Ok(linked)
     }
 
     fn resolve_message(&self, place: &str, scope: &str, name: &mut Option<String>) -> Result<usize, Invalid> {
         let written = name.as_deref().unwrap_or_default();
         let Some(Kind::Message(index)) = self.resolve(scope, written, |kind| matches!(kind, Kind::Message(_))) else {
-            return Err(unknown(place, "message", written));
+            return Err(self.unknown(place, "message", written));
         };
         *name = Some(format!(".{}", self.pool.messages[index].name));
         Ok(index)
     }
 
     fn resolve(&self, scope: &str, name: &str, fits: fn(Kind) -> bool) -> Option<Kind> {
-        let is_name = name.len() <= NAME_BYTES_MAX + 1 && is_dotted_name(name.strip_prefix('.').unwrap_or(name));
+        let is_name =
+            name.len() <= NAME_BYTES_MAX + 1 && name.strip_prefix('.').unwrap_or(name).split('.').all(is_package_part);
         is_name.then(|| self.pool.resolve(scope, name, fits))?
+    }
+
+    fn unknown(&self, place: &str, what: &str, name: &str) -> Invalid {
+        let missing = self.pool.missing_imports.first();
+        let hint = missing.map(|path| format!(", and the import \"{path:.300}\" needs a reference with that name"));
+        let hint = hint.unwrap_or_default();
+        Invalid(format!("`{place:.300}`: the {what} `{name:.300}` is neither declared nor imported{hint}"))
     }
 }
 
-fn unknown(place: &str, what: &str, name: &str) -> Invalid {
-    Invalid(format!("`{place:.300}`: the {what} `{name:.300}` is neither declared nor imported"))
+/// Fields that would share a key in JSON, such as `user_id` and `userId`, go by their own names there.
+fn separate_json_names(message: &mut Message) {
+    let mut counts: HashMap<String, usize> = HashMap::new();
+    for field in message.fields.values() {
+        *counts.entry(field.json_name.clone()).or_default() += 1;
+    }
+    for field in message.fields.values_mut().filter(|field| counts[&field.json_name] > 1) {
+        field.json_name.clone_from(&field.name);
+    }
 }
 
 /// The oneof that stands for proto3's `optional` gives way to the names that were written, as in protoc.

@@ -4,14 +4,17 @@
 //! and `link` resolves its names into a `Pool`. The pool is all that comparing and decoding look at.
 //!
 //! Invariant: every printed form keeps the positions of the messages, because a record names its message by them.
+//! `indexes` says how clients count.
 //! Not done: editions, which the parser lacks. Comments are not kept.
 
 mod compare;
 mod constant;
 mod decode;
 mod descriptor;
+mod dialect;
 mod encode;
 mod imports;
+mod indexes;
 mod link;
 mod options;
 mod pool;
@@ -30,6 +33,7 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 
 pub use self::decode::Style;
 use self::descriptor::Unresolved;
+use self::indexes::Positions;
 use self::pool::Pool;
 use self::print::Layout;
 use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
@@ -49,6 +53,9 @@ pub struct Schema {
     normalized: String,
     identity: String,
     descriptor: Vec<u8>,
+    positions: Positions,
+    is_from_descriptor: bool,
+    normalized_for_java: Option<String>,
 }
 
 impl Schema {
@@ -68,20 +75,39 @@ impl Language for Schema {
         if references.iter().map(|reference| text::declarations(reference.text)).sum::<usize>() > DECLARATIONS_MAX {
             return Err(Invalid(format!("the references have more than {DECLARATIONS_MAX} declarations")));
         }
-        let mut file = read(text, references)?;
+        let bytes = as_descriptor(text);
+        let mut file = bytes.as_ref().map_or_else(|| text::parse(text), |bytes| read(bytes, references))?;
         let as_written = file.clone();
+        let positions = Positions::of(&as_written);
         let pool = imports::link(&mut file, references)?;
         let stored = print::file(&as_written, Layout::AsWritten)?;
 
         // An option can be spelled in many ways, and has one encoding.
-        let canonical = descriptor::read(&descriptor::write(&file, &pool, Unresolved::Keep)?, &pool)?;
+        let mut canonical = descriptor::read(&descriptor::write(&file, &pool, Unresolved::Keep)?, &pool)?;
+        indexes::restore_implied(&mut canonical.message_type, &as_written.message_type);
         let normalized = print::file(&canonical, Layout::Sorted)?;
-        let identity = print::file(&canonical, Layout::Canonical)?;
+        let identity = print::file(&canonical, Layout::Identity)?;
         for printed in [&stored, &normalized] {
             text::check_limits(printed).map_err(|why| Invalid(format!("in its stored form, {why}")))?;
         }
+        let is_from_descriptor = bytes.is_some();
+        let mut normalized_for_java = None;
+        if positions.has_leading_entry && !is_from_descriptor {
+            indexes::move_entries_last(&mut canonical.message_type);
+            normalized_for_java = Some(print::file(&canonical, Layout::Sorted)?);
+        }
+        imports::retain_loadable(&mut file, &pool);
         let descriptor = descriptor::write(&file, &pool, Unresolved::Drop)?;
-        Ok(Schema { pool, stored, normalized, identity, descriptor })
+        Ok(Schema {
+            pool,
+            stored,
+            normalized,
+            identity,
+            descriptor,
+            positions,
+            is_from_descriptor,
+            normalized_for_java,
+        })
     }
 
     fn stored(&self, normalizes: bool) -> String {
@@ -106,6 +132,23 @@ impl Language for Schema {
 }
 
 impl Schema {
+    /// Whether Java's client and protoc give different message indexes to a message of the stored text.
+    pub fn is_ambiguous(&self) -> bool {
+        self.positions.is_ambiguous
+    }
+
+    /// Whether its sender may get the id of an ambiguous text with the same identity. A text with `map<…>` may be
+    /// Java's reprint of one. Whoever sends a descriptor, or entries written out, counts positions by what was sent.
+    pub fn may_find_ambiguous(&self) -> bool {
+        self.positions.has_implied && !self.is_from_descriptor
+    }
+
+    /// Java's serializer sends text with the map entries written out, and does not count them if it asks for
+    /// normalization. Returns the normalized text with those positions, if they differ from this schema's.
+    pub fn normalized_for_java(&self) -> Option<&str> {
+        self.normalized_for_java.as_deref()
+    }
+
     /// The bytes behind the schema's id, from Protobuf's JSON mapping. Without a name the message is the first one.
     pub fn encode(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
         encode::record(&self.pool, message, json)
@@ -121,11 +164,10 @@ impl Schema {
     }
 }
 
-fn read(text: &str, references: &[Referenced<'_>]) -> Result<prost_types::FileDescriptorProto, Invalid> {
-    let Some(bytes) = as_descriptor(text) else { return text::parse(text) };
+fn read(bytes: &[u8], references: &[Referenced<'_>]) -> Result<prost_types::FileDescriptorProto, Invalid> {
     // A file may declare the options that it uses, so they can only be read once it is linked.
-    let pool = imports::link(&mut descriptor::read(&bytes, &Pool::default())?, references)?;
-    let mut file = descriptor::read(&bytes, &pool)?;
+    let pool = imports::link(&mut descriptor::read(bytes, &Pool::default())?, references)?;
+    let mut file = descriptor::read(bytes, &pool)?;
     if file == Default::default() {
         return Err(Invalid("the schema is neither .proto text nor a FileDescriptorProto in base64".into()));
     }

@@ -24,7 +24,7 @@ macro_rules! written {
 }
 pub(super) use written;
 
-pub fn is_set(options: &[UninterpretedOption], name: &str) -> bool {
+fn is_set(options: &[UninterpretedOption], name: &str) -> bool {
     options.iter().any(|option| {
         option.identifier_value() == "true"
             && matches!(&option.name[..], [only] if !only.is_extension && only.name_part == name)

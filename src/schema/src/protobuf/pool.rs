@@ -1,6 +1,6 @@
 //! The types of a schema and of all that it imports, with names resolved to positions. `link` fills it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 pub use prost_types::field_descriptor_proto::{Label, Type};
 
@@ -12,6 +12,8 @@ pub struct Pool {
     pub symbols: HashMap<String, Symbol>,
     /// The file that was linked last, which in the end is the schema's own.
     pub file: File,
+    /// The imports that are neither among the references nor well known.
+    pub missing_imports: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]
@@ -53,6 +55,8 @@ pub struct Message {
     pub extension_ranges: Vec<(i64, i64)>,
     /// Then it has the fields 1 and 2.
     pub is_map_entry: bool,
+    /// The entry was declared as `map<…>`, so Java's client does not count it in message indexes.
+    pub is_implied_entry: bool,
 }
 
 #[derive(Debug)]

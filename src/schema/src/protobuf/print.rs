@@ -1,8 +1,8 @@
 //! A descriptor as `.proto` text, laid out as Confluent's registry does: in a message first what is reserved, then
 //! options, fields, oneofs, extension ranges, `extend`, messages and enums.
 //!
-//! A map or a group takes a position among the nested messages. So a message that comes before one is printed before
-//! it.
+//! For protoc a map or a group takes a position among the nested messages. So a message that comes before one is
+//! printed before it.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -22,10 +22,14 @@ use crate::Invalid;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Layout {
     AsWritten,
-    /// Entries of maps that are written out become `map<…>`, and JSON names that say nothing new are left out.
+    /// A written-out map entry becomes `map<…>` unless another message follows it, whose index would change for Java.
+    /// JSON names that say nothing new are left out.
     Canonical,
     /// Canonical, with imports, options, ranges, fields and constants sorted.
     Sorted,
+    /// Canonical, without what changes when Java's client prints a text anew: the places of maps and groups, the order
+    /// of imports, and the spelling of options. It is only compared.
+    Identity,
 }
 
 /// `file` must have passed `link`, though it may be a copy from before.
@@ -112,6 +116,10 @@ impl Printer {
                 imports.get_mut(position as usize).into_iter().for_each(|import| import.0 = kind);
             }
         }
+        if self.layout == Layout::Identity {
+            imports.retain(|import| import.0 != 2);
+            imports.sort_unstable();
+        }
         for (kind, path) in self.ordered(&imports, |import| *import) {
             self.line(&format!("import {}{};", ["", "public ", "weak "][*kind as usize], quoted(path.as_bytes())))?;
         }
@@ -125,27 +133,24 @@ impl Printer {
         fields: &'a [FieldDescriptorProto],
         extensions: &'a [FieldDescriptorProto],
     ) -> Nested<'a> {
-        let by_name: HashMap<&str, _> = messages.iter().map(|message| (message.name(), message)).collect();
+        let by_name: HashMap<&str, _> = messages.iter().enumerate().map(|it| (it.1.name(), it)).collect();
+        let last_message = messages.iter().rposition(|message| !is_map_entry(message));
         let (mut implied, mut names) = (HashMap::new(), HashSet::new());
         for field in fields.iter().chain(extensions) {
             let name = field.type_name().rsplit('.').next().unwrap_or_default();
-            let Some(&message) = by_name.get(name) else { continue };
+            let Some(&(position, message)) = by_name.get(name) else { continue };
             let is_own = field.type_name() == name || field.type_name().strip_prefix('.') == Some(&joined(scope, name));
             let is_group = field.r#type() == Type::Group && field.name() == name.to_ascii_lowercase();
-            if is_own && (is_group || self.is_map(field, message)) && names.insert(name) {
+            let is_written_out = !written!(message).is_empty();
+            let stays_written_out =
+                is_written_out && (self.layout == Layout::AsWritten || Some(position) < last_message);
+            if is_own && (is_group || !stays_written_out && is_map(field, message)) && names.insert(name) {
                 implied.insert(field.name(), message);
             }
         }
-        let queue = messages.iter().map(|message| Some(message).filter(|_| !names.contains(message.name()))).collect();
+        let queue = messages.iter().map(|message| Some(message).filter(|_| !names.contains(message.name())));
+        let queue = queue.filter(|message| message.is_some() || self.layout != Layout::Identity).collect();
         Nested { scope, queue, implied }
-    }
-
-    fn is_map(&self, field: &FieldDescriptorProto, entry: &DescriptorProto) -> bool {
-        let is_written_out = !written!(entry).is_empty();
-        is_map_entry(entry)
-            && !(is_written_out && self.layout == Layout::AsWritten)
-            && (field.label(), &field.extendee, field.oneof_index) == (Label::Repeated, &None, None)
-            && entry.name() == capitalized(&camel_case(field.name())) + "Entry"
     }
 
     fn messages_before_implied(&mut self, nested: &mut Nested<'_>) -> Printed {
@@ -163,7 +168,7 @@ impl Printer {
     }
 
     fn make_way(&mut self, fields: &[&FieldDescriptorProto], nested: &mut Nested<'_>) -> Printed {
-        if fields.iter().any(|field| nested.implied.contains_key(field.name())) {
+        if self.layout != Layout::Identity && fields.iter().any(|field| nested.implied.contains_key(field.name())) {
             self.messages_before_implied(nested)?;
         }
         Ok(())
@@ -177,7 +182,11 @@ impl Printer {
         self.section(|printer| printer.options(written!(message)))?;
 
         let (mut plain, mut members) = (Vec::new(), vec![Vec::new(); message.oneof_decl.len()]);
-        for field in self.ordered(&message.field, |field| (field.number().into(), "")) {
+        let mut fields = self.ordered(&message.field, |field| (field.number().into(), ""));
+        if self.layout == Layout::Identity {
+            fields.sort_by_key(|field| field.r#type() == Type::Group);
+        }
+        for field in fields {
             let oneof = field.oneof_index.filter(|_| !field.proto3_optional());
             oneof.and_then(|index| members.get_mut(index as usize)).unwrap_or(&mut plain).push(field);
         }
@@ -345,12 +354,19 @@ impl Printer {
                 let rule = format!("is malformed, or nested more than {NESTING_MAX} deep");
                 return Err(Invalid(format!("the option `{name:.300}` {rule}")));
             };
+            let value = if self.layout == Layout::Identity { value.reprinted() } else { value };
             let mut assignment = name + " = ";
             value.print(&mut assignment, indent);
             assignments.push(assignment);
         }
         Ok(assignments)
     }
+}
+
+fn is_map(field: &FieldDescriptorProto, entry: &DescriptorProto) -> bool {
+    is_map_entry(entry)
+        && (field.label(), &field.extendee, field.oneof_index) == (Label::Repeated, &None, None)
+        && entry.name() == capitalized(&camel_case(field.name())) + "Entry"
 }
 
 fn type_name(field: &FieldDescriptorProto) -> String {

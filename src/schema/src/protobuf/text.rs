@@ -3,7 +3,7 @@
 use prost_types::FileDescriptorProto;
 
 use super::tokens::{is_identifier, is_number, tokens};
-use super::{DECLARATIONS_MAX, EDITIONS, NAME_BYTES_MAX};
+use super::{DECLARATIONS_MAX, EDITIONS, NAME_BYTES_MAX, dialect};
 use crate::{Invalid, TEXT_BYTES_MAX};
 
 pub fn parse(text: &str) -> Result<FileDescriptorProto, Invalid> {
@@ -11,6 +11,15 @@ pub fn parse(text: &str) -> Result<FileDescriptorProto, Invalid> {
     if tokens(text).next() == Some("edition") {
         return Err(Invalid(EDITIONS.into()));
     }
+    check_size(text.len())?;
+    parse_strictly(text).or_else(|refusal| {
+        let Some(rewritten) = dialect::rewritten(text) else { return Err(refusal) };
+        let file = parse_strictly(&rewritten).map_err(|why| Invalid(dialect::unmarked(&why.0)))?;
+        dialect::restored(file).ok_or(refusal)
+    })
+}
+
+fn parse_strictly(text: &str) -> Result<FileDescriptorProto, Invalid> {
     check_limits(text)?;
     let text = &with_whole_ranges(text);
     // Confluent's registry gives this name to a schema's own file.

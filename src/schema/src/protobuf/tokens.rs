@@ -59,6 +59,11 @@ pub fn is_dotted_name(text: &str) -> bool {
     text.split('.').all(is_identifier)
 }
 
+/// Confluent's parser and Java's runtime also take `-` and a leading digit in the name of a package.
+pub fn is_package_part(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| is_of_word(byte) || byte == b'-')
+}
+
 /// A string literal. UTF-8 stays legible.
 pub fn quoted(bytes: &[u8]) -> String {
     let mut text = String::from('"');

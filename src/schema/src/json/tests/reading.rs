@@ -17,7 +17,7 @@ fn what_is_no_schema_is_refused_with_its_place() {
     for (text, expected) in [
         ("", "the schema is not JSON: expected a value at line 1, column 1"),
         ("{\n'é':1,}", "expected a name in double quotes at line 2, column 7"),
-        ("{} {}", "expected the end"),
+        ("true {}", "expected the end"),
         ("{'a':01}", "expected ',' or '}'"),
         ("{'a':1.}", "expected a digit"),
         ("{'a':'\\x'}", "wrong escapes"),
@@ -114,4 +114,11 @@ fn a_record_is_given_as_it_is_if_it_is_json() {
     {
         assert!(read.decode(payload).unwrap_err().0.contains(expected));
     }
+}
+
+#[test]
+fn text_behind_a_schema_is_ignored_but_not_behind_a_record() {
+    let read = super::schema("{'type':'object'} }");
+    assert_eq!(read.stored(false), json("{'type':'object'}"));
+    assert!(read.decode(b"{} }").is_err());
 }

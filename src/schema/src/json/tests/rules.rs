@@ -64,3 +64,15 @@ fn a_pair_that_failed_inside_a_cycle_does_not_count_as_compatible_elsewhere() {
     };
     assert_eq!(rules(&with("integer"), &with("number")), "TYPE_NARROWED");
 }
+
+#[test]
+fn a_decimal_of_connect_may_change_between_base64_and_a_number() {
+    let decimal = |kind: &str| format!("{{'type':'{kind}','connect.type':'bytes'}}");
+    let optional = |kind: &str| format!("{{'properties':{{'a':{{'oneOf':[{{'type':'null'}},{}]}}}}}}", decimal(kind));
+    for (one, other) in [("string", "number"), ("number", "string")] {
+        assert_eq!(rules(&schema(&decimal(one)), &schema(&decimal(other))), "");
+        assert_eq!(rules(&schema(&optional(one)), &schema(&optional(other))), "");
+        assert_eq!(rules(&schema(&decimal(one)), &schema(&format!("{{'type':'{other}'}}"))), "TYPE_CHANGED");
+    }
+    assert_eq!(rules(&schema(&decimal("object")), &schema(&decimal("string"))), "TYPE_CHANGED");
+}

@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod forms;
+mod java;
 mod limits;
 mod records;
 

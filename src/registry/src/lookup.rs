@@ -1,0 +1,90 @@
+//! Which version of a subject is the schema that a client has sent.
+//!
+//! The same text is looked for first, and only then the same meaning. So a version is always found by its own text,
+//! even if another registry has stored it and it cannot be parsed here.
+
+use crate::content::{AVRO, Content, Reference};
+use crate::contract::Fingerprints;
+use crate::errors::{Code, Result};
+use crate::names;
+use crate::parsed::{Parsed, referenced};
+use crate::records::Stored;
+use crate::state::State;
+use ottla_schema::Work;
+
+/// A version's number, and the version.
+type Found<'a> = Option<(i32, &'a Stored)>;
+
+/// Finds `sent` by its text, without parsing. `versions` has the newest first.
+pub fn by_text<'a>(sent: &Content, versions: impl Iterator<Item = (i32, &'a Stored)>) -> Found<'a> {
+    let is_alike = alike_to(sent);
+    let mut newest = None;
+    for (version, stored) in versions {
+        let content = &*stored.content;
+        if content.text == sent.text && has_same_references(content, sent) && is_alike(content) {
+            // Earlier releases made another version for another spelling of metadata and rules.
+            let is_spelled_alike = |own: &Option<String>, other: &Option<String>| own.is_none() || own == other;
+            if is_spelled_alike(&sent.metadata, &content.metadata) && is_spelled_alike(&sent.rules, &content.rules) {
+                return Some((version, stored));
+            }
+            newest = newest.or(Some((version, stored)));
+        }
+    }
+    newest
+}
+
+/// Finds a schema that is stored in another layout. `own` is `parsed` in its stored form, which may be normalized.
+pub fn by_meaning<'a>(
+    state: &State,
+    own: &Content,
+    parsed: &Parsed,
+    versions: impl Iterator<Item = (i32, &'a Stored)>,
+    work: &mut Work,
+) -> Result<Found<'a>> {
+    let is_alike = alike_to(own);
+    let mut alike = versions.filter(|(_, stored)| is_alike(&stored.content)).peekable();
+    if alike.peek().is_none() {
+        return Ok(None);
+    }
+    let mut hashes = vec![parsed.identity().hash];
+    if own.text != parsed.stored(false) {
+        hashes.push(Parsed::of(own, state, &mut Work::default())?.identity().hash);
+    }
+    for (version, stored) in alike {
+        let content = &*stored.content;
+        if content.identity.get().is_none() {
+            let parsed = match Parsed::of(content, state, work) {
+                // The identities that are known by now are kept, so the next attempt gets further.
+                Err(error) if error.code == Code::TooLarge && referenced(content, state).is_ok() => {
+                    return Err(Code::Unavailable.says("The subject's old versions are being read: try again"));
+                }
+                parsed => parsed.ok(),
+            };
+            content.identity.get_or_init(|| parsed.map(|it| it.identity()));
+        }
+        if let Some(Some(identity)) = content.identity.get()
+            && hashes.contains(&identity.hash)
+            && (!identity.is_ambiguous || parsed.may_find_ambiguous())
+        {
+            return Ok(Some((version, stored)));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns a test that compares all but the text.
+fn alike_to(sent: &Content) -> impl Fn(&Content) -> bool {
+    let fingerprints = Fingerprints::of(sent);
+    move |stored| {
+        // Avro may come with its references written out.
+        stored.kind == sent.kind
+            && (has_same_references(stored, sent) || sent.kind == AVRO && sent.references.is_empty())
+            && fingerprints.are_found_in(stored)
+    }
+}
+
+/// A reference within a context may be written with that context or without it.
+fn has_same_references(a: &Content, b: &Content) -> bool {
+    let target = |it: &Reference| (it.name.clone(), names::within(&a.context, &it.subject), it.version);
+    a.references.iter().map(target).eq(b.references.iter().map(target))
+}
