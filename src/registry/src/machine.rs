@@ -64,13 +64,22 @@ impl Registry {
     /// Whether the request asks for a schema whose id is committed, so that later records do not change the answer.
     /// Consumers need those schemas while nothing can be committed.
     pub fn is_settled(&self, request: &Request) -> bool {
+        self.is_settled_if(request, self.has_contexts())
+    }
+
+    /// The same for a replica that may be behind, and so may not know that there are contexts.
+    pub fn is_settled_on_follower(&self, request: &Request) -> bool {
+        self.is_settled_if(request, true)
+    }
+
+    fn is_settled_if(&self, request: &Request, may_have_contexts: bool) -> bool {
         let Route::Schema(key, _) = &request.route else { return false };
         let asked = &request.parameters.subject;
         request.is_for_unchanging_data()
             && search::by_key(&self.state, key, asked).is_ok_and(|found| {
                 // If no subject of that name has the id yet, a later record may give it to one in another context.
                 let name = names::split(asked).1;
-                let is_certain = name.is_empty() || name == names::split(&found.subject).1 || !self.has_contexts();
+                let is_certain = name.is_empty() || name == names::split(&found.subject).1 || !may_have_contexts;
                 is_certain
                     && !self.uncommitted_ids.contains_key(&(found.stored.content.context.clone(), found.stored.id))
             })

@@ -293,3 +293,17 @@ fn a_long_history_of_a_wide_table_is_compared_in_full() {
     let answer = load(&log, 251).state().decide(&Request::of(&call).unwrap()).reply.json();
     assert!(answer["message"].as_str().unwrap().contains("as reader of version 1:"), "{answer}");
 }
+
+#[test]
+fn a_follower_serves_an_id_only_for_a_subject_that_has_it() {
+    let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": 1, "magic": 1 });
+    let value = json!({ "id": 1, "schema": r#""int""# });
+    let mut shard = load(&Log::from([(0, (key.to_string().into(), Some(value.to_string().into())))]), 1);
+    drop(shard.on_high_watermark(1, Now::default()));
+    // The subject `b` may have this id in a context that the follower has not heard of.
+    for (subject, is_served) in [("", true), ("a", true), ("b", false)] {
+        let asked = request("GET", format!("/schemas/ids/1?subject={subject}"), None);
+        assert!(shard.state().is_settled(&asked), "{subject}");
+        assert_eq!(shard.state().is_settled_on_follower(&asked), is_served, "{subject}");
+    }
+}

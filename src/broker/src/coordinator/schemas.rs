@@ -96,7 +96,7 @@ impl Schemas {
                 *copy = Some(LocalCopy { replica: own, offsets, shard });
             }
             let registry = copy.as_ref()?.shard.state();
-            registry.is_settled(&request).then(|| registry.decide(&request).reply)
+            registry.is_settled_on_follower(&request).then(|| registry.decide(&request).reply)
         });
         reading.await.ok()?
     }
