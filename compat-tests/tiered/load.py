@@ -209,7 +209,8 @@ class Reading:
         return seen
 
     def search(self, seen: list[Seen]) -> None:
-        consumer = Consumer(READING)
+        # With librdkafka's default, read_committed, a search finds nothing behind a transaction that is still open.
+        consumer = Consumer({**READING, "isolation.level": "read_uncommitted"})
         for timestamp in (record.timestamp for record in seen[:: len(seen) // SEARCHES + 1]):
             first = next(record.offset for record in seen if record.timestamp >= timestamp)
             # The last markers before it may have been written after it was made.
