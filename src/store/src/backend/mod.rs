@@ -50,14 +50,15 @@ impl Backend {
         let (scheme, place, prefix) = location(settings)?;
         let name = format!("{scheme}://{place}");
         let mut keys = settings.below("storage.");
+        let java = JavaOptions::of(|name| variable(environment, name).map(str::to_owned));
         if let Some(bundle) = variable(environment, "AWS_CA_BUNDLE").filter(|_| scheme == "s3")
             && !keys.keys().any(|key| key.starts_with("ssl.truststore."))
+            && java.get("javax.net.ssl.trustStore").is_none()
         {
             keys.insert("ssl.truststore.location".to_owned(), bundle.to_owned());
             keys.insert("ssl.truststore.type".to_owned(), "PEM".to_owned());
         }
         let has_stores = scheme != "file" && keys.keys().any(|key| key.starts_with("ssl."));
-        let java = JavaOptions::of(|name| variable(environment, name).map(str::to_owned));
         let client = Arc::new(Client::new(Keys::new(keys, java), proxies(settings, environment)?));
         let secured = has_stores.then(|| Arc::clone(&client));
         let http = Connector { client, timeouts };

@@ -112,7 +112,7 @@ async fn a_store_is_reached_by_the_proxy_of_the_variables_or_of_the_plugin() {
 }
 
 #[tokio::test]
-async fn the_bundle_of_aws_is_the_trust_store() {
+async fn the_bundle_of_aws_is_the_trust_store_unless_java_names_one() {
     let server = Server::start(|_| Reply::Usual);
     let variables = [
         ("AWS_ACCESS_KEY_ID", "key"),
@@ -122,4 +122,8 @@ async fn the_bundle_of_aws_is_the_trust_store() {
     ];
     let fault = store(&[("~storage.url", "s3://bucket")], &variables).probe().await;
     assert!(matches!(&fault, Err(Fault::Certain(why)) if why.0.contains("/missing.pem of type PEM")), "{fault:?}");
+
+    let of_java = [("KAFKA_OPTS", "-Djavax.net.ssl.trustStore=/trusted.p12")];
+    let variables = [&variables[..], &of_java].concat();
+    assert_eq!(store(&[("~storage.url", "s3://bucket")], &variables).probe().await, Ok(()));
 }
