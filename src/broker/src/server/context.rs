@@ -103,9 +103,9 @@ impl ConnectionInfo {
         }
     }
 
-    /// The older release that its client is to find. Nodes keep all versions among themselves.
-    pub fn as_version(&self) -> Option<&'static Release> {
-        self.node.as_version.filter(|_| !self.is_of_node())
+    /// The older release that this request's client is to find. Nodes keep all versions among themselves.
+    pub fn as_version(&self, header: &RequestHeader) -> Option<&'static Release> {
+        self.node.as_version.filter(|_| !self.is_of_node() && !as_version::is_of_earlier_broker(header.client_id()))
     }
 
     /// Whether a node of the cluster is at the other end, and no client.
@@ -285,7 +285,7 @@ impl RequestContext {
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
     pub fn predates(&self, feature: &str) -> bool {
-        self.connection.as_version().is_some_and(|release| as_version::finalized(release, feature) == 0)
+        self.connection.as_version(&self.header).is_some_and(|release| as_version::finalized(release, feature) == 0)
     }
 
     /// The error of a member's heartbeat. Clients give up for good when their group is not found; where a test control has

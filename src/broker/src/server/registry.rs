@@ -260,7 +260,7 @@ pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
         return Found::Api(if connection.is_controller { &handlers::peer::API } else { &handlers::schema_call::API });
     }
     let api = by_key(header.api_key);
-    match api.and_then(|api| Some((api, api.advertised(connection.as_version())?.1))) {
+    match api.and_then(|api| Some((api, api.advertised(connection.as_version(header))?.1))) {
         Some((api, _)) if !api.is_served_on(connection.listener_type()) => Found::Refused(format!(
             "Received request for disabled api with key {} ({}) and version {}",
             api.key, api.name, header.api_version
@@ -278,7 +278,7 @@ pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
 /// The answer to an ApiVersions request of an unknown version: version 0, error 35, ApiVersions' own range (KIP-511).
 pub fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo) -> Reply {
     let (min_version, max_version) =
-        handlers::api_versions::API.advertised(connection.as_version()).unwrap_or_default();
+        handlers::api_versions::API.advertised(connection.as_version(header)).unwrap_or_default();
     let api_keys = vec![ApiVersion { api_key: API_VERSIONS_KEY, min_version, max_version }];
     let response = ApiVersionsResponse { error_code: 35, api_keys, ..Default::default() };
     let mut out = BytesMut::with_capacity(32);

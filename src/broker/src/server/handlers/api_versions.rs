@@ -44,7 +44,7 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
     {
         return refused(KafkaError::RebootstrapRequired);
     }
-    let (listener, release) = (context.connection.listener_type(), context.connection.as_version());
+    let (listener, release) = (context.connection.listener_type(), context.connection.as_version(&context.header));
     if let Some(own) = context.own.as_ref().filter(|_| context.caller().is_some()) {
         own.told.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
     }
