@@ -151,6 +151,7 @@ fn only_schemas_of_the_topics_subjects_pass_and_a_refused_batch_leaves_nothing()
         record(None, Some(&[]), &[]),
         record(None, Some(&value.id[..4]), &[]),
     ];
+    let mut refused_batches = 2.0;
     for compression in [Compression::None, Compression::Snappy] {
         let batch = |records: &[Record<'_>]| {
             build(|batch| {
@@ -159,7 +160,13 @@ fn only_schemas_of_the_topics_subjects_pass_and_a_refused_batch_leaves_nothing()
             })
         };
         let end = end_offset(&mut node.client, "t");
-        let refusals = node.refusals("t", &batch(&[&good[..], &bad].concat()));
+        let mut refusals = Vec::new();
+        // A batch that is refused anyway does not name the records whose look-up took too long.
+        wait_for("all refusals", || {
+            refusals = node.refusals("t", &batch(&[&good[..], &bad].concat()));
+            refused_batches += 1.0;
+            refusals.len() >= bad.len()
+        });
         assert_eq!(indexes(&refusals), [3, 4, 5, 6, 7, 8]);
         assert!(refusals[0].1.starts_with("The value has no schema id"), "{refusals:?}");
         assert_eq!(refusals[1].1, "The value has the schema id 1, which is not registered under the subject t-value");
@@ -167,7 +174,7 @@ fn only_schemas_of_the_topics_subjects_pass_and_a_refused_batch_leaves_nothing()
         assert_eq!(node.refusals("t", &batch(&good)), []);
         assert_eq!(end_offset(&mut node.client, "t"), end + 3);
     }
-    assert_eq!(node.count("ottla_schema_validation_refused_batches_total{topic=\"t\"}"), 4.0);
+    assert_eq!(node.count("ottla_schema_validation_refused_batches_total{topic=\"t\"}"), refused_batches);
 
     assert_eq!(alter(&mut node.client, "t", &[(VALUES.0, 1, None)]).0, 0);
     assert_eq!(node.refusal("t", b"plain text"), None);
