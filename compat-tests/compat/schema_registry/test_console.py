@@ -51,6 +51,18 @@ def test_protobuf_and_json_schema_with_references(stage: Stage) -> None:
     refused(consume(node, "JSON", "j", 2, {}), "minimum")
 
 
+def test_protobuf_message_behind_a_map_entry_stays_itself(stage: Stage) -> None:
+    node = stage.node("--ephemeral")
+    text = """syntax = "proto3"; message Account { repeated LabelsEntry labels = 1;
+        message LabelsEntry { option map_entry = true; string key = 1; string value = 2; }
+        message Deposit { int32 paid = 1; } message Withdrawal { int32 taken = 1; } }"""
+    deposit: Properties = {"value.schema": text, "value.schema.full.name": "Account.Deposit"}
+    for normalizes in ("false", "true"):
+        topic = f"normalized-{normalizes}"
+        printed(produce(node, "PROTOBUF", topic, '{"paid":5}\n', deposit | {"normalize.schemas": normalizes}))
+        same(printed(consume(node, "PROTOBUF", topic, 1, {})), ['{"paid":5}'])
+
+
 def test_only_what_is_asked_for_is_registered_or_written(stage: Stage) -> None:
     node = stage.node("--ephemeral")
     note, line = {"value.schema": NOTE}, '{"id":1,"text":null}\n'

@@ -124,7 +124,9 @@ impl Serializer {
                 (chosen.schema, Id::Known(chosen.id))
             }
             (None, Some((schema, entry))) => {
-                (schema, Id::Unknown { entry, registers, normalizes: settings.flag("normalize.schemas", false)? })
+                let normalizes = settings.flag("normalize.schemas", false)?;
+                let schema = if normalizes { normalized(schema, &entry, registry).await? } else { schema };
+                (schema, Id::Unknown { entry, registers, normalizes })
             }
             (None, None) => return Err(no_schema(part)),
         };
@@ -171,6 +173,16 @@ impl Serializer {
         self.id = Id::Known(id);
         Ok(id)
     }
+}
+
+/// Normalization changes the index of a Protobuf message that follows a written-out map entry. Returns the schema that
+/// has the indexes of the registered one.
+async fn normalized(schema: Schema, entry: &Value, registry: &Registry) -> Result<Schema, Exception> {
+    let Schema::Protobuf(given) = &schema else { return Ok(schema) };
+    let Some(text) = given.normalized_for_java().map(Value::from) else { return Ok(schema) };
+    let mut entry = entry.clone();
+    entry["schema"] = text;
+    registry.parse(SchemaType::Protobuf, &entry, "").await.map_err(|it| it.thrown)
 }
 
 /// The schema that the properties name, as the body of a request.
