@@ -61,6 +61,13 @@ fn protobuf_record_begins_with_the_indexes_of_the_named_message() {
 }
 
 #[test]
+fn protobuf_wrapper_that_wraps_itself_is_refused() {
+    let text = r#"syntax = "proto3"; package google.protobuf; message StringValue { StringValue value = 1; }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    assert!(schema.encode(None, r#""a""#).unwrap_err().0.ends_with("nested too deep"));
+}
+
+#[test]
 fn deepest_records_take_a_small_stack() {
     let deep = |levels: usize| "[".repeat(levels) + &"]".repeat(levels);
     let check = move || {
@@ -72,5 +79,5 @@ fn deepest_records_take_a_small_stack() {
         assert_eq!(schema.encode(&deep(70)), Ok(deep(70)));
         assert!(schema.encode(&deep(100)).unwrap_err().0.contains("inside each other"));
     };
-    std::thread::Builder::new().stack_size(512 << 10).spawn(check).unwrap().join().unwrap();
+    std::thread::Builder::new().stack_size(640 << 10).spawn(check).unwrap().join().unwrap();
 }

@@ -14,11 +14,14 @@ use super::tokens::unescaped;
 use super::values;
 use super::wire::{self, Raw};
 use crate::json::text::{self, Json, Keys, Members};
-use crate::{Invalid, Work};
+use crate::{DEPTH_MAX, Invalid, Work};
 
 /// From here on a double no longer tells one integer from the next.
 const EXACT_MAX: f64 = (1u64 << 53) as f64;
 const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
+/// A level of JSON takes two messages where it is a `Value`. The JSON's depth alone is no bound, because a schema may
+/// declare a well-known wrapper that wraps itself.
+const MESSAGE_DEPTH_MAX: usize = 2 * DEPTH_MAX + 1;
 
 /// `name` may lack the package. Without a name it is the first message.
 pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, Invalid> {
@@ -30,7 +33,7 @@ pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, In
     } else {
         [indexes.len()].iter().chain(&indexes).for_each(|&number| encode_varint(number as u64 * 2, &mut out));
     }
-    out.extend(Encoder { pool, work: Work::default() }.message(message, &json).map_err(Invalid)?);
+    out.extend(Encoder { pool, work: Work::default(), depth: 0 }.message(message, &json).map_err(Invalid)?);
     Ok(out)
 }
 
@@ -79,13 +82,18 @@ type Put<'a> = &'a mut dyn FnMut(Raw<'_>);
 struct Encoder<'a> {
     pool: &'a Pool,
     work: Work,
+    depth: usize,
 }
 
 impl Encoder<'_> {
     fn message(&mut self, message: &Message, json: &Json) -> Encoded {
         let unfit = || unfit(json, &format!("`{}`", message.name));
         let field = |number| message.fields.get(&number).ok_or_else(unfit);
-        match (short(message), json) {
+        if self.depth == MESSAGE_DEPTH_MAX {
+            return Err("the messages are nested too deep".to_owned());
+        }
+        self.depth += 1;
+        let encoded = match (short(message), json) {
             (None, Json::Object(members)) => self.members(message, members, None),
             (Some(Short::Any), Json::Object(members)) => self.any(members),
             (Some(Short::OnlyField), _) => self.field(1, field(1)?, json),
@@ -102,7 +110,9 @@ impl Encoder<'_> {
             }
             (Some(kind), Json::String(text)) => of_short_text(kind, text).ok_or_else(unfit),
             _ => Err(unfit()),
-        }
+        };
+        self.depth -= 1;
+        encoded
     }
 
     /// The member `passed_over` is no field.
