@@ -184,8 +184,11 @@ class Oracle:
     def written(self, random: Random, file: Any, pool: Any, files: Files) -> list[Any]:
         """Records of each message, which are also decoded."""
         written, payloads = [], []
-        for name, path, declared in messages(file.message_type, file.package):
-            for _ in range(0 if declared.options.map_entry else 3):
+        declarations = list(messages(file.message_type, file.package))
+        # Groups may trade their positions in printed text, so they come only as fields.
+        groups = {field.type_name for *_, it in declarations for field in it.field if field.type == field.TYPE_GROUP}
+        for name, path, declared in declarations:
+            for _ in range(0 if declared.options.map_entry or f".{name}" in groups else 3):
                 message = message_factory.GetMessageClass(pool.FindMessageTypeByName(name))()
                 records.fill(random, message)
                 written.append(message)

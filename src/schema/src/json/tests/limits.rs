@@ -114,7 +114,9 @@ fn a_mutated_schema_is_refused_or_is_stored_and_reads_itself() {
         };
         let Ok(read) = Schema::parse(&mutated, &[]) else { continue };
         accepted += 1;
-        assert_eq!(read.decode(mutated.as_bytes()).unwrap(), mutated);
+        // A schema may have text behind it, and a record may not.
+        assert!(read.decode(mutated.as_bytes()).ok().is_none_or(|decoded| decoded == mutated), "{mutated}");
+        assert_eq!(read.decode(read.stored(false).as_bytes()).unwrap(), read.stored(false));
         for normalizes in [false, true] {
             let again = Schema::parse(&read.stored(normalizes), &[]).unwrap();
             assert_eq!(again.stored(normalizes), read.stored(normalizes));
