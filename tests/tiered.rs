@@ -160,6 +160,34 @@ fn a_copy_that_is_missing_is_uploaded_again_before_its_local_segment_goes() {
 }
 
 #[test]
+fn an_older_copy_is_read_if_its_replacement_is_missing() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    let client = &mut broker.connect();
+    let configs = [("remote.storage.enable", "true"), ("internal.segment.bytes", "100"), ("retention.ms", "-1")];
+    create(client, TOPIC, 1, &configs);
+    for value in 0..=RECORDS {
+        assert_eq!(produce(client, TOPIC, batch_at(1_000 + value, &[&value.to_string()])).error_code, 0);
+    }
+    wait_for("the closed segments are copied", || offset(client, -5) == RECORDS - 1);
+    broker.stop();
+    let store = dir.path().join("store");
+    let right = dir.path().join("right");
+    std::fs::rename(&store, &right).unwrap();
+    std::fs::create_dir(&store).unwrap();
+    std::fs::write(store.join("other"), "").unwrap();
+
+    let broker = start(dir.path());
+    let client = &mut broker.connect();
+    assert_eq!(crate::configs::alter(client, TOPIC, &[("local.retention.ms", 0, Some("1"))]).0, 0);
+    wait_for("the local segments are gone", || offset(client, -4) == RECORDS + 1);
+    broker.stop();
+    std::fs::rename(&store, dir.path().join("wrong")).unwrap();
+    std::fs::rename(&right, &store).unwrap();
+    assert_is_whole(&mut start(dir.path()).connect());
+}
+
+#[test]
 fn the_metadata_topic_keeps_its_records_whatever_it_inherits() {
     let broker = Broker::with(&["log.retention.ms=1", "log.retention.bytes=1", "log.cleanup.policy=compact,delete"]);
     let Some(node) = broker.node().map(|running| running.node()) else { return };

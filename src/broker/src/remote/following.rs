@@ -62,7 +62,7 @@ impl RemoteLogManager {
         for target in targets.into_iter().filter(|target| *target > start.max(asked.fetch_offset)) {
             // An older copy may have been replaced because it is missing.
             let mut copies = Vec::from_iter(segments.finished_at(target - 1));
-            copies.sort_by_key(|segment| Reverse(segments.rank(segment)));
+            copies.sort_by_key(|segment| Reverse(segments.preference(segment)));
             for segment in copies {
                 if self.is_of_leader(replica, leader, segment).await.map_err(refusal)? {
                     return self.blame(segment, self.begin_behind(replica, asked, start, segment).await);

@@ -86,9 +86,11 @@ impl RemoteLogManager {
     }
 
     /// Names the segment in an error, and forgets what the store has said of it: it may be right next time.
+    /// The next read takes another copy, if there is one.
     pub(super) fn blame<T>(&self, segment: &RemoteSegment, result: Result<T>) -> Result<T> {
         result.map_err(|error| {
             self.indexes.lock().forget(segment.key.id);
+            self.metadata.note_failure(&segment.key);
             Error(format!("the segment at offset {}: {error}", segment.offsets.start))
         })
     }

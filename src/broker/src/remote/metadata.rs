@@ -18,7 +18,7 @@ use ottla_client::producer::partitioner::partition_of_key;
 use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_core::errors::KafkaError;
 use ottla_core::metadata::TopicImage;
-use ottla_core::remote_log::{Event, RemoteSegments, metadata_key, metadata_topic};
+use ottla_core::remote_log::{Event, RemoteSegments, SegmentKey, metadata_key, metadata_topic};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::{FetchRequest, ListOffsetsRequest};
@@ -159,6 +159,14 @@ impl RemoteLogMetadata {
     pub fn segments(&self, key: Key) -> RemoteSegments {
         let Some(topic) = self.topic() else { return RemoteSegments::default() };
         self.feed(&topic, Self::partition_of(&topic, key)).segments.lock().get(&key).cloned().unwrap_or_default()
+    }
+
+    /// Notes that a read of a segment has failed.
+    pub fn note_failure(&self, segment: &SegmentKey) {
+        let key = (segment.topic_id, segment.partition);
+        let Ok((topic, index)) = self.place_of(key) else { return };
+        let feed = self.feed(&topic, index);
+        feed.segments.lock().entry(key).and_modify(|segments| segments.note_failure(segment.id));
     }
 
     /// The tiered partitions that one partition of the topic tells of.

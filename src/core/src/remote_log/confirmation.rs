@@ -3,7 +3,7 @@
 //! A record in `__remote_log_metadata` only says that a copy existed once: the metadata may come from a backup, and
 //! objects may have been deleted since. So each replica looks for itself, once the local segment is due.
 //!
-//! Invariant: a missing copy changes no record. It is uploaded again as a new segment, which readers prefer, and
+//! Invariant: a missing copy changes no record. It is uploaded again as a new segment, which readers try first, and
 //! retention deletes both. A wrong "missing" therefore costs an upload and nothing else.
 
 use super::{RemoteSegment, TieredLog};

@@ -5,6 +5,7 @@
 use super::{Event, RemoteSegment, State};
 use imbl::OrdMap;
 use ottla_base::ids::Uuid;
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
@@ -14,6 +15,9 @@ pub struct RemoteSegments {
     starts: OrdMap<Uuid, (i64, u64)>,
     /// The number of records that have changed a segment.
     changes: u64,
+    /// For each segment that this broker has failed to read, the number of the last such failure. No record has this.
+    failures: OrdMap<Uuid, u64>,
+    failure_count: u64,
     /// The ends of the finished ones, by their [`length_class`] and as in `by_start`. One that has an offset begins at most its length before it,
     /// and this keeps a single long one from making every look-up go back that far.
     by_length: OrdMap<(u32, i64, Uuid), i64>,
@@ -52,6 +56,7 @@ impl RemoteSegments {
         }
         if segment.state == State::DeleteFinished {
             self.starts.remove(&id);
+            self.failures.remove(&id);
             self.by_start.remove(&(start, id));
             return;
         }
@@ -79,6 +84,20 @@ impl RemoteSegments {
     /// Orders segments by when they reached their present state. Unlike timestamps it does not depend on clocks.
     pub fn rank(&self, segment: &RemoteSegment) -> u64 {
         self.starts.get(&segment.key.id).map_or(0, |(_, rank)| *rank)
+    }
+
+    /// Notes that a read of a segment has failed, so that the other copies of its offsets are tried first.
+    pub fn note_failure(&mut self, id: Uuid) {
+        if self.starts.contains_key(&id) {
+            self.failure_count += 1;
+            self.failures.insert(id, self.failure_count);
+        }
+    }
+
+    /// Orders the copies of an offset for readers, who take the greatest. That is the newest of those that have never
+    /// failed, or else the one whose failure is longest ago. Copies that keep failing therefore take turns.
+    pub fn preference(&self, segment: &RemoteSegment) -> (Reverse<u64>, u64) {
+        (Reverse(self.failures.get(&segment.key.id).copied().unwrap_or(0)), self.rank(segment))
     }
 
     /// In any state, by their first offsets.

@@ -33,10 +33,10 @@ impl TieredLog<'_> {
         segment.spans().rev().find_map(shared).unwrap_or(0).max(segment.offsets.start)
     }
 
-    /// Returns the newest copy of the log at `offset`. An older one may have been replaced because it is missing.
+    /// Returns the copy of the log at `offset` that readers try next, by [`RemoteSegments::preference`].
     pub fn part_at(&self, offset: i64) -> Option<Part> {
         let ends = self.remote.finished_at(offset).map(|segment| (segment, self.shared_end(segment)));
-        let (segment, end) = ends.filter(|(_, end)| *end > offset).max_by_key(|(it, _)| self.remote.rank(it))?;
+        let (segment, end) = ends.filter(|(_, end)| *end > offset).max_by_key(|(it, _)| self.remote.preference(it))?;
         Some(Part { segment: Arc::clone(segment), offsets: offset..end })
     }
 
