@@ -87,12 +87,16 @@ impl TieredLog<'_> {
         })
     }
 
+    /// The bytes of the log, in remote storage and on disk.
+    fn size(&self) -> u64 {
+        let (remote_bytes, remote_end) = self.retained().fold((0, 0), |(sum, _), (_, end, bytes)| (sum + bytes, end));
+        remote_bytes + self.log.size_from(remote_end)
+    }
+
     /// Where `retention.ms` and `retention.bytes` have a leader's log start. That comes before any segment is deleted.
     pub fn retained_start(&self, config: &LogConfig, wall_ms: i64) -> i64 {
         let mut start = self.log.log_start_offset;
-        let (remote_bytes, remote_end) = self.retained().fold((0, 0), |(sum, _), (_, end, bytes)| (sum + bytes, end));
-        let total = remote_bytes + self.log.size_from(remote_end);
-        let mut excess = u64::try_from(config.retention_bytes).map_or(0, |limit| total.saturating_sub(limit));
+        let mut excess = u64::try_from(config.retention_bytes).map_or(0, |limit| self.size().saturating_sub(limit));
         for (segment, end, bytes) in self.retained().filter(|_| config.delete) {
             let is_old =
                 config.retention_ms >= 0 && wall_ms.saturating_sub(segment.max_timestamp) > config.retention_ms;
@@ -152,15 +156,16 @@ impl TieredLog<'_> {
     }
 
     /// Returns the segments beyond the log start whose epochs all precede the log's: an unclean election has given up
-    /// their history. A leader deletes them beside its [`TieredLog::garbage`].
+    /// their history. A leader deletes them beside its [`TieredLog::garbage`], but only when retention would: if it has
+    /// lost its disk, they are all that is left of the topic.
     pub fn abandoned(&self, config: &LogConfig, wall_ms: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         let start = self.log.log_start_offset;
         // Epochs that do not reach back to the start have lost their checkpoint, and prove nothing.
         let earliest = self.log.epochs.earliest().filter(|it| it.start_offset <= start).map(|it| it.epoch);
         let retention_ms = Some(config.retention_ms).filter(|ms| config.delete && *ms >= 0);
+        let is_full = config.delete && u64::try_from(config.retention_bytes).is_ok_and(|limit| self.size() >= limit);
         self.remote.all().filter(move |segment| {
-            // A leader that has lost its disk begins at 0. The store may then have all that is left of the topic.
-            let is_due = start > 0 || retention_ms.is_some_and(|ms| wall_ms.saturating_sub(segment.max_timestamp) > ms);
+            let is_due = is_full || retention_ms.is_some_and(|ms| wall_ms.saturating_sub(segment.max_timestamp) > ms);
             is_due
                 && segment.state < State::DeleteStarted
                 && segment.offsets.end > start

@@ -426,6 +426,8 @@ impl World {
             // Another unclean election may bring its history back, without these records.
             self.start_allowed = self.start_allowed.max(segment.offsets.end);
             self.seen.insert("an abandoned history is deleted");
+            let unlimited = LogConfig { retention_bytes: -1, retention_ms: -1, ..config.clone() };
+            assert_eq!(tiered.abandoned(&unlimited, self.now.wall_ms).count(), 0, "it goes without retention");
         }
         assert!(!is_read, "a segment goes that readers are sent to");
         if segment.state != State::DeleteStarted {
