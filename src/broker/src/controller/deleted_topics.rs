@@ -1,13 +1,13 @@
 //! The names of topics that were deleted and have not been created again.
 //!
 //! Metadata waits for a topic that it creates, where Kafka first answers UNKNOWN_TOPIC_OR_PARTITION. Programs take that
-//! error as proof of a deletion, so they still get it for these names. The publisher's thread writes, handlers read.
+//! error as proof of a deletion, so they still get it for these names.
 
 use ottla_base::ids::is_internal_topic;
 use ottla_core::metadata::changes::Changes;
 use ottla_core::metadata::image::MetadataImage;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// At least so many of the latest names are remembered, and at most twice as many.
@@ -16,10 +16,11 @@ const GENERATION_NAMES_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct DeletedTopics(Mutex<Generations>);
 
+/// Each name with whether a client has asked for it.
 #[derive(Debug, Default)]
 struct Generations {
-    newer: BTreeSet<Arc<str>>,
-    older: BTreeSet<Arc<str>>,
+    newer: BTreeMap<Arc<str>, bool>,
+    older: BTreeMap<Arc<str>, bool>,
 }
 
 impl DeletedTopics {
@@ -30,14 +31,23 @@ impl DeletedTopics {
             names.insert(Arc::clone(&topic.name));
         }
         for topic in changes.topics_created.iter().filter_map(|id| image.topic_by_id(*id)) {
-            names.newer.remove(&topic.name);
-            names.older.remove(&topic.name);
+            names.remove(&topic.name);
         }
     }
 
-    pub fn contains(&self, name: &str) -> bool {
-        let names = self.0.lock();
-        names.newer.contains(name) || names.older.contains(name)
+    /// Notes that a client asks for a name. `None` unless it is a deleted topic's; otherwise whether one has asked before.
+    pub fn ask(&self, name: &str) -> Option<bool> {
+        self.0.lock().find(name).map(|is_asked| std::mem::replace(is_asked, true))
+    }
+
+    /// Forgets a name that was asked for. Returns false if its topic has been created since, or all was reset.
+    pub fn take_asked(&self, name: &str) -> bool {
+        let mut names = self.0.lock();
+        let is_asked = names.find(name).is_some_and(|is_asked| *is_asked);
+        if is_asked {
+            names.remove(name);
+        }
+        is_asked
     }
 
     /// Forgets all names, so that a node is as good as new after a reset.
@@ -51,7 +61,16 @@ impl Generations {
         if self.newer.len() == GENERATION_NAMES_MAX {
             self.older = std::mem::take(&mut self.newer);
         }
-        self.newer.insert(name);
+        self.newer.insert(name, false);
+    }
+
+    fn find(&mut self, name: &str) -> Option<&mut bool> {
+        self.newer.get_mut(name).or(self.older.get_mut(name))
+    }
+
+    fn remove(&mut self, name: &str) {
+        self.newer.remove(name);
+        self.older.remove(name);
     }
 }
 
@@ -65,6 +84,6 @@ mod tests {
         for number in 0..=2 * GENERATION_NAMES_MAX {
             deleted.0.lock().insert(number.to_string().into());
         }
-        assert_eq!(["0", "9999", "10000", "20000"].map(|name| deleted.contains(name)), [false, false, true, true]);
+        assert_eq!(["0", "9999", "10000", "20000"].map(|name| deleted.ask(name).is_some()), [false, false, true, true]);
     }
 }

@@ -6,7 +6,7 @@
 //!   last one stops, this broker names itself (Kafka names none).
 //! - A missing topic is created when the client and `auto.create.topics.enable` allow it, and the answer waits until
 //!   it is there (Kafka answers 3 and lets the client retry, which takes longer). A topic that was deleted is created
-//!   too, but answered with 3 as in Kafka: programs wait for that error after a deletion.
+//!   a moment later, and answered with 3 until then, as in Kafka: programs wait for that error after a deletion.
 //! Versions
 //! - 0: no topics means all; from 1 on null means all. 4: allow_auto_topic_creation. 6: LISTENER_NOT_FOUND instead of
 //!   LEADER_NOT_AVAILABLE. 8–10: cluster operations. 10: topic ids in responses. 12: look-up by id. 13: top-level error.
@@ -31,6 +31,12 @@ use ottla_protocol::messages::metadata_response::{
 };
 use ottla_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a deleted topic stays away after a client has asked for it. librdkafka sends two requests for one question,
+/// and shows only the second answer.
+const RECREATION_DELAY: Duration = Duration::from_millis(250);
 
 typed_api!("Metadata", 3, 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);
 
@@ -85,10 +91,8 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
                 names.remove(&name);
                 response.topics.push(error_topic(KafkaError::UnknownTopicOrPartition, Some(&name), ZERO_UUID));
             }
-            let deleted: BTreeSet<&String> =
-                missing.iter().filter(|name| node.metadata.deleted_topics.contains(name)).collect();
+            let missing = defer_deleted(&context, missing);
             for (name, error) in node.auto_create_topics(context.sender().as_ref(), &missing).await {
-                let error = if deleted.contains(&name) { KafkaError::UnknownTopicOrPartition } else { error };
                 if error != KafkaError::None {
                     names.remove(&name);
                     response.topics.push(error_topic(error, Some(&name), ZERO_UUID));
@@ -156,6 +160,28 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         response.cluster_authorized_operations = cluster_operations(&context);
     }
     response
+}
+
+/// Returns `missing` without the topics that were deleted, which a task creates after [`RECREATION_DELAY`].
+fn defer_deleted(context: &RequestContext, mut missing: Vec<String>) -> Vec<String> {
+    let mut deferred = Vec::new();
+    missing.retain(|name| {
+        let was_asked = context.node().metadata.deleted_topics.ask(name);
+        if was_asked == Some(false) {
+            deferred.push(name.clone());
+        }
+        was_asked.is_none()
+    });
+    if !deferred.is_empty() {
+        let node = Arc::clone(context.node());
+        let sender = context.sender();
+        tokio::spawn(async move {
+            crate::time::sleep(RECREATION_DELAY).await;
+            deferred.retain(|name| node.metadata.deleted_topics.take_asked(name));
+            node.auto_create_topics(sender.as_ref(), &deferred).await;
+        });
+    }
+    missing
 }
 
 /// What Kafka answers when it throws: the error for every topic, and nothing about the cluster.
