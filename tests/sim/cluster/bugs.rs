@@ -131,7 +131,7 @@ impl Bug {
         (Bug::CleanShutdownKept, 2),
         (Bug::DecidesAlone, 1),
         (Bug::AppliesTooEarly, 43),
-        (Bug::LateAnswersTaken, 21),
+        (Bug::LateAnswersTaken, 2),
         (Bug::WaitsForSilentController, 0),
         (Bug::LeadsWhileHeldUp, 4),
         (Bug::FollowsEmptyQuorum, 1488),
