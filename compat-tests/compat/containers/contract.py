@@ -92,7 +92,7 @@ def it_has_the_notices_of_the_binary_and_of_debians_packages() -> None:
     shell = create("sleep", "1000").shell
     assert not (missing := shipped.missing_phrases(shell(f"cat /{shipped.IN_IMAGE}"))), missing
     sources = shell("sed -n 's/^Package: //p' /usr/share/doc/SOURCES").split()
-    assert {"bash", "busybox", "ca-certificates", "curl", "libc6", "libcurl4"} <= {name.removesuffix("t64") for name in sources}, sources
+    assert {"bash", "busybox-static", "ca-certificates", "curl", "libc6", "libcurl4"} <= {name.removesuffix("t64") for name in sources}, sources
     shell(f"for name in {' '.join(sources)}; do test -s /usr/share/doc/$name/copyright; done; test -s /usr/share/common-licenses/GPL-3")
 
 
@@ -104,7 +104,7 @@ def every_tool_has_its_four_names_and_every_link_of_busybox_is_a_command() -> No
         found = set(shell(f"cd {folder}; ls -L kafka-*").split())
         assert found == tools, f"TOOLS in scripts/image and `ottla tools` differ in {found ^ tools}"
     linked = set(shell('cd /bin; for name in *; do if [ "$name" -ef busybox ]; then echo "$name"; fi; done').split())
-    assert {"vi", "less", "ping"} < linked <= set(shell("busybox --list").split())
+    assert {"vi", "less", "ping"} < linked <= (known := set(shell("busybox --list").split())), linked - known
 
 
 @case
