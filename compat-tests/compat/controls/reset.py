@@ -63,7 +63,12 @@ def go_on(stage: Stage, client: Client) -> None:
     """franz-go refuses a topic that was made again, until it is told to forget the former one."""
     if stage.library == "franz-go":
         if isinstance(client, Producer):
-            same(client.write("orders", "refused"), ["UNKNOWN_TOPIC_ID"])
+            [refusal] = client.write("orders", "refused")
+            if refusal == "UNKNOWN_TOPIC_OR_PARTITION":
+                # A deleted topic is first reported as unknown, as in Kafka, and is created a moment later.
+                until(lambda: "orders" in stage.admin.topics(), stage.admin.topics)
+            else:
+                same(refusal, "UNKNOWN_TOPIC_ID")
         client.ask("purge", topic="orders")
 
 
