@@ -77,6 +77,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         fetched: &Fetched,
         now: Now,
     ) -> Result<Follow, FollowError> {
+        let misfit = self.repair.misfit;
         let records = self.fitting(asked, fetched, self.log.epochs().epoch_for_offset(asked.fetch_offset - 1));
         if records.is_empty() {
             return Ok(Follow::On);
@@ -86,7 +87,12 @@ impl<P, F: FetchWait> Partition<P, F> {
             None => self.log.begin_patch(asked.fetch_offset)?,
         };
         let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.go_on_with(patch)) };
-        if let Err(error) = self.log.add_to_patch(&mut patch, &records, asked.leader_epoch, wanted.end) {
+        let added = self.log.add_to_patch(&mut patch, &records, asked.leader_epoch, wanted.end);
+        if patch.next_offset() == asked.fetch_offset {
+            // The first batch stays confirmed. Otherwise it would be refused and confirmed in turns, without a pause.
+            self.repair.misfit = misfit;
+        }
+        if let Err(error) = added {
             // A patch must not keep the room that the disk lacks.
             if matches!(error, AppendError::Storage(_)) {
                 return Err(error.into());

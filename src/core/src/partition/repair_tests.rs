@@ -260,6 +260,26 @@ fn a_repair_takes_no_gap_from_an_offset_that_has_gone_bad_at_the_leader() {
 }
 
 #[test]
+fn a_repair_passes_over_a_batch_that_the_leader_keeps_sending_damaged() {
+    let mut follower = Replica::new(10, false);
+    follower.partition.log_mut().note_lost(10..20);
+    let asked = follower.partition.fetch_position().unwrap();
+    let mut fetched = Fetched { records: Bytes::new(), high_watermark: END, log_start_offset: 0, diverging: None };
+    follower.partition.on_fetched(&asked, &fetched, NOW).unwrap();
+    // Kafka sends such bytes unchecked: the first batch claims the offsets of the second.
+    let mut records = [batch(10), batch(11)].concat();
+    records[26] ^= 2;
+    fetched.records = records.into();
+    for hours in 0..3 {
+        let asked = follower.partition.fetch_position().unwrap();
+        assert_eq!(asked.fetch_offset, 10);
+        let now = Now { mono_ms: NOW.mono_ms + hours * 3_600_000, ..NOW };
+        follower.partition.on_fetched(&asked, &fetched, now).unwrap();
+    }
+    assert!(!follower.partition.is_repairing());
+}
+
+#[test]
 fn a_follower_believes_a_gap_when_it_has_asked_twice() {
     let mut follower = Replica::new(10, false);
     for end in [END, END + 6] {
