@@ -34,7 +34,7 @@ pub struct Sent {
     version: Option<Version>,
 }
 
-/// Who has asked for normalization. A client that has may count Protobuf's messages in another way.
+/// The source of a request for normalization. A client that asks for it may count Protobuf's messages differently.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Normalization {
     None,

@@ -15,7 +15,7 @@ use super::text::{self, Json, Keys, Members};
 use super::{clipped, quoted};
 use crate::{DEPTH_MAX, Invalid, Work};
 
-/// Of schemas that apply inside each other. Each `$ref`, `allOf` and branch is one more.
+/// The depth to which subschemas may apply inside each other. Each `$ref`, `allOf` and branch adds a level.
 const APPLIED_MAX: usize = 3 * DEPTH_MAX;
 const PATTERNS_MAX: usize = 1000;
 
@@ -358,7 +358,7 @@ fn counted(count: usize, allowed: Counts, what: &str) -> Result<(), Stop> {
     }
 }
 
-/// Of an address or a URI only the outline is checked. A format that is not named here is met by every text.
+/// Checks the keyword `format`. Addresses and URIs are checked only in outline, and an unknown format accepts any text.
 fn has_format(text: &str, format: &str) -> bool {
     let is_time = |text: &str| !text.contains(' ') && DateTime::parse_from_rfc3339(text).is_ok();
     match format {

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// For one request, from the look-up of its host to the end of its answer.
+/// The time-out of one request to a provider, from the look-up of its host to the end of its answer.
 const TIME_MAX: Duration = Duration::from_secs(10);
-/// Of a provider's reason for a refusal.
+/// The length at which a provider's reason for a refusal is cut.
 const REASON_CHARS_MAX: usize = 500;
 
 pub enum Url {

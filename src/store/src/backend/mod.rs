@@ -124,7 +124,7 @@ fn location(settings: &Settings) -> Result<(&'static str, String, String), Confi
     }
 }
 
-/// That of a URL is made by the first upload. Aiven's has to be there, as for its plugin.
+/// Returns a directory store's root. The first upload creates that of a URL; one set by Aiven's keys must exist.
 fn directory(settings: &Settings, path: &str) -> Result<PathBuf, ConfigError> {
     let refusal = |why: &dyn std::fmt::Display| match settings.url {
         Some(_) => ConfigError(format!("{STORAGE_URL} is file://{path}: {why}")),

@@ -13,9 +13,9 @@ use ottla_core::remote_log::RemoteSegment;
 /// What the store shows of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// It has all three objects, with the sizes that the manifest names.
+    /// The store has all three objects of the segment, with the sizes that the manifest names.
     Whole,
-    /// It has some of them.
+    /// The store has only a part of the segment.
     Incomplete,
     Absent,
     /// It answers 403. S3 also says that of missing objects, unless the caller has `s3:ListBucket`.
