@@ -183,21 +183,26 @@ class Oracle:
 
     def written(self, random: Random, file: Any, pool: Any, files: Files) -> list[Any]:
         """Records of each message, which are also decoded."""
-        written, payloads = [], []
+        written, decodable, payloads = [], [], []
         declarations = list(messages(file.message_type, file.package))
         # Groups may trade their positions in printed text, so they come only as fields.
         groups = {field.type_name for *_, it in declarations for field in it.field if field.type == field.TYPE_GROUP}
+        group_paths = [path for name, path, _ in declarations if f".{name}" in groups]
         for name, path, declared in declarations:
             for _ in range(0 if declared.options.map_entry or f".{name}" in groups else 3):
                 message = message_factory.GetMessageClass(pool.FindMessageTypeByName(name))()
                 records.fill(random, message)
                 written.append(message)
+                # Java does not count groups, so the indexes of a message behind one may be refused as ambiguous.
+                if any(path[: len(it) - 1] == it[:-1] and path > it for it in group_paths):
+                    continue
+                decodable.append(message)
                 indexes = bytes([0] if path == (0,) else [2 * number for number in (len(path), *path)])
                 payloads.append(encoded(indexes + message.SerializeToString()))
         # These indexes count the entries of maps, as those of a client that registers a descriptor.
         answer = self.ask(files | {"main.proto": encoded(file.SerializeToString())}, records=payloads)
         if self.check("records are decoded", "decoded" in answer, files["main.proto"], answer):
-            for message, ours in zip(written, answer["decoded"], strict=True):
+            for message, ours in zip(decodable, answer["decoded"], strict=True):
                 theirs = json_format.MessageToDict(message, descriptor_pool=pool)
                 self.check(
                     "our JSON equals Python's", plain(json.loads(ours)) == plain(theirs), ours, json.dumps(theirs)

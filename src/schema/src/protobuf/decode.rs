@@ -27,14 +27,15 @@ pub enum Style {
 }
 
 pub fn record(pool: &Pool, mut payload: &[u8], style: Style) -> Result<String, Invalid> {
-    let (message, other) = indexes::messages(pool, &mut payload)?;
+    let candidates = indexes::messages(pool, &mut payload)?;
+    let message = candidates[0];
     let decoded = as_json(pool, message, payload, style);
-    match other {
-        Some(other) if as_json(pool, other, payload, style) != decoded => Err(Invalid(format!(
-            "the record is a `{}` if its writer has counted the entries of maps, and a `{}` if it has not, as in Java",
+    match candidates[1..].iter().find(|other| as_json(pool, other, payload, style) != decoded) {
+        Some(other) => Err(Invalid(format!(
+            "the record may be a `{}` or a `{}`: some writers count maps and groups as messages, and Java does not",
             message.name, other.name
         ))),
-        _ => decoded,
+        None => decoded,
     }
 }
 

@@ -16,6 +16,9 @@ use super::values;
 use super::wire::{self, Raw};
 use crate::Invalid;
 
+/// Each message that a record may be is decoded.
+const CANDIDATES_MAX: usize = 16;
+
 /// What a text declares that bears on the positions of its messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Positions {
@@ -81,54 +84,66 @@ pub fn move_entries_last(messages: &mut [DescriptorProto]) {
     messages.iter_mut().for_each(|message| move_entries_last(&mut message.nested_type));
 }
 
-/// Reads a record's indexes, and returns the message that they name, or both if the record does not tell which count
-/// its writer has used. The indexes are a count and as many positions, as zigzag varints. A count of 0 is short for the
-/// first message.
-pub fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<(&'a Message, Option<&'a Message>), Invalid> {
+/// Reads a record's indexes, and returns the messages that they may name: at least one, and several if the record does
+/// not tell how its writer has counted. The indexes are a count and as many positions, as zigzag varints. A count of 0
+/// is short for the first message.
+pub fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Message>, Invalid> {
     let mut next = || match wire::varint(payload).map(wire::from_zigzag).map(usize::try_from) {
         Ok(Ok(number)) => Ok(number),
         _ => Err(Invalid("the record does not begin with the indexes of its message".into())),
     };
-    let pick = |among: &[usize], index: usize| {
-        let lacking = || Invalid(format!("the record names message {index}, where the schema has {}", among.len()));
-        among.get(index).map(|&position| &pool.messages[position]).ok_or_else(lacking)
+    let lacking = |index: usize, among: &[usize]| {
+        Invalid(format!("the record names message {index}, where the schema has {}", among.len()))
     };
     let count = next()?;
-    let mut by_protoc = pick(&pool.file.messages, if count == 0 { 0 } else { next()? });
-    let mut by_java = Some(by_protoc.clone()?);
+    let index = if count == 0 { 0 } else { next()? };
+    let outermost = pool.file.messages.get(index).ok_or_else(|| lacking(index, &pool.file.messages))?;
+    let mut candidates = vec![&pool.messages[*outermost]];
     for _ in 1..count {
         let index = next()?;
-        by_protoc = by_protoc.and_then(|outer| pick(&outer.nested, index));
-        by_java = by_java.and_then(|outer| {
-            let nested = outer.nested.iter().map(|&position| &pool.messages[position]);
-            nested.filter(|message| !message.is_implied_entry).nth(index)
-        });
-        if by_java.is_none() {
-            by_protoc.clone()?;
+        let inner = Vec::from_iter(candidates.iter().flat_map(|outer| nested_at(pool, outer, index)));
+        if inner.is_empty() {
+            return Err(lacking(index, &candidates[0].nested));
         }
+        if inner.len() > CANDIDATES_MAX {
+            return Err(Invalid(format!("the record's indexes may name more than {CANDIDATES_MAX} messages")));
+        }
+        candidates = inner;
     }
-    Ok(match (by_protoc, by_java) {
-        (by_protoc, None) => (by_protoc?, None),
-        (Ok(one), Some(other)) if one.name != other.name && !one.is_map_entry => {
-            match (declares_all(one, payload), declares_all(other, payload)) {
-                (true, false) => (one, None),
-                (false, true) => (other, None),
-                _ => (one, Some(other)),
-            }
-        }
-        (_, Some(message)) => (message, None),
-    })
+    if candidates.len() > 1 && candidates.iter().any(|message| !contradicts(message, payload)) {
+        candidates.retain(|message| !contradicts(message, payload));
+    }
+    Ok(candidates)
 }
 
-/// Whether each field of the record is one of the message's, with its wire type.
-fn declares_all(message: &Message, mut bytes: &[u8]) -> bool {
-    while !bytes.is_empty() {
-        let Ok((number, raw)) = wire::field(&mut bytes) else { return false };
-        let Some(field) = message.fields.get(&number) else { return false };
+/// Returns the nested messages that a writer may mean by `index`. Another registry prints all fields before the
+/// messages, so the writer's file may have had any number of the implied messages that precede one in this text.
+fn nested_at<'a>(pool: &'a Pool, outer: &Message, index: usize) -> Vec<&'a Message> {
+    let groups = outer.fields.values().filter(|field| field.kind == Type::Group);
+    let groups: HashSet<usize> = groups.map(|field| field.target).collect();
+    let is_block = |position: &usize| !pool.messages[*position].is_implied_entry && !groups.contains(position);
+    let blocks = outer.nested.iter().enumerate().filter(|(_, position)| is_block(position));
+    // Java's count is the lowest that a block can have, and protoc's the highest.
+    let within = blocks.take(index.saturating_add(1)).filter(|(by_protoc, _)| index <= *by_protoc);
+    let mut found = Vec::from_iter(within.map(|(_, position)| &pool.messages[*position]));
+    // An implied message is no record's own type, but a group may have one within it.
+    if let Some(position) = outer.nested.get(index).filter(|position| !is_block(position))
+        && (found.is_empty() || !pool.messages[*position].nested.is_empty())
+    {
+        found.push(&pool.messages[*position]);
+    }
+    found
+}
+
+/// Whether the record has a field of the message with another wire type. An unknown field proves nothing, because
+/// clients keep such fields and write them again.
+fn contradicts(message: &Message, mut bytes: &[u8]) -> bool {
+    while let Ok((number, raw)) = wire::field(&mut bytes) {
+        let Some(field) = message.fields.get(&number) else { continue };
         let is_packed = field.label == Label::Repeated && field.is_number() && matches!(raw, Raw::Bytes(_));
         if !is_packed && raw.wire_type() != values::wire_type(field) {
-            return false;
+            return true;
         }
     }
-    true
+    false
 }

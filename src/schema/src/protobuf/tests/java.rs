@@ -70,7 +70,8 @@ fn a_record_of_an_ambiguous_text_is_decoded_only_if_it_has_one_meaning() {
     let file = account(&[MAP, EVENTS]);
     assert_eq!(decode(&file, 0, b"\x08\x05").unwrap(), r#"{"cents":"5"}"#);
     assert_eq!(decode(&file, 1, b"\x08\x05").unwrap(), r#"{"cents":"5"}"#);
-    assert_eq!(decode(&file, 1, b"\x12\x01a").unwrap(), r#"{"atm":"a"}"#);
+    // This may also be a `Deposit` with a field of a later version.
+    assert!(decode(&file, 1, b"\x12\x01a").unwrap_err().0.contains("`Account.Deposit` or a `Account.Withdrawal`"));
     assert_eq!(decode(&file, 2, b"\x12\x01a").unwrap(), r#"{"atm":"a"}"#);
 
     let events = "message In { int32 paid = 1; } message Out { int32 taken = 1; }";
@@ -78,6 +79,21 @@ fn a_record_of_an_ambiguous_text_is_decoded_only_if_it_has_one_meaning() {
     assert!(why.contains("`Account.In`") && why.contains("`Account.Out`"), "{why}");
     assert_eq!(decode(&account(&[FIELD, ENTRY, events]), 1, b"\x08\x05").unwrap(), r#"{"paid":5}"#);
     assert_eq!(decode(&account(&[events, MAP]), 1, b"\x08\x05").unwrap(), r#"{"taken":5}"#);
+
+    let typed = account(&[MAP, "message In { int32 paid = 1; } message Out { string atm = 1; }"]);
+    assert_eq!(decode(&typed, 1, b"\x08\x05").unwrap(), r#"{"paid":5}"#);
+    assert_eq!(decode(&typed, 1, b"\x0a\x01a").unwrap(), r#"{"atm":"a"}"#);
+
+    // The writer's file may have had the second map behind its messages.
+    let two_maps = account(&[MAP, "map<string, string> notes = 2;", events]);
+    let grouped = parsed(&format!(
+        "message Account {{ optional group G = 1 {{}} {} }}",
+        events.replace("int32", "optional int32")
+    ));
+    for schema in [&two_maps, &grouped] {
+        assert!(decode(schema, 1, b"\x08\x05").unwrap_err().0.contains("`Account.In` or a `Account.Out`"));
+        assert_eq!(decode(schema, 0, b"\x08\x05").unwrap(), r#"{"paid":5}"#);
+    }
 }
 
 #[test]
