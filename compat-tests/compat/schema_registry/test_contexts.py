@@ -1,5 +1,9 @@
 """Contexts: each has its own subjects, ids and settings, and no id gives another context's schema."""
 
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+
 from . import records
 from .records import key, schema_record
 from .stage import Stage, avro, has, reference, same
@@ -123,6 +127,25 @@ def test_a_guid_leads_to_the_references_of_its_own_context(stage: Stage) -> None
     registry.refuses(40490, f"GET {path}", None, ":.team:orders", ":.other:orders")
     has(registry.get(f"/contexts/.team{path}"), **near)
     same(len(registry.get(f"{path}/ids")), 2)
+    own = avro("Bill", references=[reference("Payment", "part")], part="Payment")
+    guid = registry.call("POST /subjects/bills/versions", own)["guid"]
+    registry.refuses(40490, f"GET /contexts/.team/schemas/guids/{guid}", None, "default context")
+
+
+def test_a_client_finds_the_references_of_references_in_their_context(stage: Stage) -> None:
+    registry = stage.registry()
+    registry.register("inner", avro("Payment", age="int"))
+    registry.register(":.team:inner", PAYMENT)
+    middle = avro("Line", references=[reference("Payment", "inner")], payment="Payment")
+    registry.register(":.team:middle", middle)
+    number = registry.register(":.team:pay-value", avro(references=[reference("Line", "middle")], line="Line"))
+    for base in ("", "/contexts/.team"):
+        read = AvroDeserializer(SchemaRegistryClient({"url": registry.url + base}))
+        record = read(bytes([0, 0, 0, 0, number, 84]), SerializationContext("pay", MessageField.VALUE))
+        same(record, {"line": {"payment": {"cents": 42}}})
+    served = registry.get(f"/schemas/ids/{number}?subject=:.team:pay-value")
+    has(served, references=[reference("Line", ":.team:middle")])
+    has(registry.get("/contexts/.team/subjects/middle/versions/1"), **middle)
 
 
 def test_an_empty_context_is_deleted_and_keeps_its_highest_id(stage: Stage) -> None:

@@ -120,10 +120,10 @@ def test_each_change_needs_its_permission(stage):
         ("writer", "POST /subjects/orders-value/versions", A),
         ("writer", "POST /subjects/orders-key/versions", B),
         ("writer", "POST /subjects/orders/versions", avro()),
+        ("operator", "PUT /contexts/.team/config", NONE),
         ("writer", "POST /contexts/.team/subjects/orders-value/versions", A),
         ("setter", "PUT /config/:.team:orders-value", NONE),
         ("deleter", "DELETE /subjects/:.team:orders-value", None),
-        ("operator", "PUT /contexts/.team/config", NONE),
         ("setter", "PUT /config/orders-value", NONE),
         ("setter", "DELETE /config/orders-value", None),
         ("deleter", "DELETE /subjects/orders-key/versions/1", None),
@@ -145,6 +145,11 @@ def test_each_change_needs_its_permission(stage):
     same(users["reader"].get("/subjects"), ["orders-value"])
     # An alias would let the writers of orders change the schema of bills.
     users["setter"].refuses(40301, "PUT /config/orders-key", {"alias": "bills-value"})
+    # A writer creates no context that an operator has not configured, and may use one that exists.
+    users["setter"].call("PUT /config/:.tea:orders-value", NONE)
+    users["writer"].refuses(40301, "POST /subjects/:.tea:orders-value/versions", A, "context .tea does not exist")
+    same(basic(node.registry, "admin").register(":.tea:bills-value", A), 1)
+    same(users["writer"].register(":.tea:orders-value", B), 2)
 
 
 def test_without_authentication_the_anonymous_user_needs_the_permission(stage):

@@ -14,6 +14,8 @@ const UNSUPPORTED: [&str; 7] =
 
 #[derive(Clone, Debug, Default)]
 pub struct Parameters {
+    /// The context of the base path.
+    pub base: String,
     pub context_prefix: String,
     pub default_to_global: bool,
     pub deleted: bool,
@@ -41,7 +43,7 @@ pub struct Parameters {
 impl Parameters {
     /// `base` is the context of the base path.
     pub fn of(query: &str, base: &str) -> Result<Parameters> {
-        let mut all = Parameters::default();
+        let mut all = Parameters { base: base.to_owned(), ..Parameters::default() };
         // Backwards, so that the first value of a repeated parameter counts.
         for pair in query.rsplit('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));

@@ -25,17 +25,30 @@ fn text(state: &State, request: &Request, content: &Content) -> Result<String> {
 /// A version, as most routes answer.
 pub fn described(state: &State, request: &Request, subject: &str, version: i32, stored: &Stored) -> Result<Value> {
     let mut value = with_text(subject, version, stored, &text(state, request, &stored.content)?);
-    if request.parameters.qualifies_references || stored.content.context != request.context() {
-        qualify_references(&stored.content, &mut value);
-    }
+    qualify_references(request, &stored.content, &mut value)?;
     Ok(value)
 }
 
-/// A client that has named another context would resolve the references there, and could find other schemas.
-fn qualify_references(content: &Content, answer: &mut Value) {
-    for (at, reference) in content.references.iter().enumerate() {
-        answer["references"][at]["subject"] = names::within(&content.context, &reference.subject).into();
+/// Clients for Python, Go and Node.js ask for a reference's subject as it is served, so they get that of their base
+/// path's context, whichever context the schema is in.
+fn qualify_references(request: &Request, content: &Content, answer: &mut Value) -> Result<()> {
+    let base = &request.parameters.base;
+    if content.context == *base && !request.parameters.qualifies_references {
+        return Ok(());
     }
+    for (at, reference) in content.references.iter().enumerate() {
+        let subject = names::within(&content.context, &reference.subject);
+        // Java's client drops the default context's `:.:`, so no spelling leads there from another base path.
+        if content.context == DEFAULT && base != DEFAULT && names::context_of(&subject) == DEFAULT {
+            return Err(Code::Ambiguous.says(format!(
+                "The schema refers to the subject {subject} of the default context, which a client would look for in \
+                 the context {}: ask without /contexts in the URL",
+                names::shown(base)
+            )));
+        }
+        answer["references"][at]["subject"] = subject.into();
+    }
+    Ok(())
 }
 
 fn with_text(subject: &str, version: i32, stored: &Stored, text: &str) -> Value {
@@ -149,9 +162,7 @@ fn whole_schema(state: &State, request: &Request, key: &SchemaKey, found: &Found
         // This refuses a GUID whose references lead to different schemas in the contexts that have it.
         search::by_key(state, key, ANY)?;
     }
-    if request.parameters.qualifies_references || is_elsewhere {
-        qualify_references(content, &mut value);
-    }
+    qualify_references(request, content, &mut value)?;
     if is_by_id && content.context != DEFAULT {
         value["subject"] = found.subject.as_str().into();
         value["version"] = found.version.into();

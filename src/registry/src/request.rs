@@ -79,7 +79,7 @@ impl Request {
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let mut segments = &segments[..];
         let mut base = DEFAULT.to_owned();
-        // A call that another node has passed on may have two base paths: see `for_any_release`.
+        // A call that another node has passed on may have several base paths: see `for_any_release`.
         while let ["contexts", context, _, ..] = segments {
             base = names::context(context)?;
             segments = &segments[2..];
@@ -130,19 +130,25 @@ impl Request {
         self.context() != DEFAULT
     }
 
+    /// Returns the context, as `.team`, that the request creates unless it exists.
+    pub fn context_to_create(&self) -> Option<&str> {
+        (matches!(self.route, Route::Register(_)) && self.has_context()).then(|| names::shown(self.context()))
+    }
+
     /// Whether the request asks for nothing but the schema of an id or a GUID, which never changes.
     pub fn is_for_unchanging_data(&self) -> bool {
         matches!(self.route, Route::Schema(_, Aspect::Whole | Aspect::Text)) && !self.parameters.fetch_max_id
     }
 
     /// Returns `call` as it is passed on to another node. A release without contexts ignores `?subject=` and would
-    /// answer with the default context's schema, but it refuses a base path.
+    /// answer with the default context's schema, but it refuses a base path. The last base path counts, so the second
+    /// one keeps the meaning of the call.
     pub fn for_any_release(&self, call: &Call) -> Call {
         if !self.has_context() || !matches!(self.route, Route::Schema(..)) {
             return call.clone();
         }
         let context = utf8_percent_encode(self.context(), NON_ALPHANUMERIC);
-        Call { target: format!("/contexts/{context}{}", call.target), ..call.clone() }
+        Call { target: format!("/contexts/{context}/contexts/.{}", call.target), ..call.clone() }
     }
 
     /// Returns the right that a node with an authorizer asks for; `None` for what changes nothing. The subjects `T-key`

@@ -2,6 +2,7 @@
 //! names no context. So a subject that the default context cannot answer for is searched in the others, as in Confluent.
 //!
 //! Invariant: where several contexts could answer with different schemas, none does. Confluent takes the first.
+//! A context that may have deleted the id permanently counts as one of them, because records outlive their schemas.
 
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
@@ -43,21 +44,52 @@ pub fn by_key<'a>(state: &'a State, key: &SchemaKey, subject: &str) -> Result<Fo
 fn by_id<'a>(state: &'a State, id: i32, subject: &str) -> Result<Option<Found<'a>>> {
     let in_subject = |subject: &str| state.id_in_subject(subject, id).map(Found::at);
     let in_context = |context: &str| state.of_id(context, id).next().map(Found::at);
-    if let Some(name) = subject.strip_prefix(ANY) {
-        return match only(state, state.contexts().filter_map(|context| in_subject(&format!("{context}{name}"))))? {
-            None => only(state, state.contexts().filter_map(in_context)),
-            found => Ok(found),
-        };
+    let (name, is_any) = match (subject.strip_prefix(ANY), names::split(subject), in_subject(subject)) {
+        (Some(name), ..) => (name, true),
+        (None, (context, ""), _) => return Ok(in_context(context)),
+        (None, (DEFAULT, name), None) => (name, false),
+        (None, _, found) => return Ok(found),
+    };
+    let found = match only(state, state.contexts().filter_map(|context| in_subject(&format!("{context}{name}"))))? {
+        None if is_any => only(state, state.contexts().filter_map(in_context))?,
+        // A consumer names its own topic's subject, also for a record that was copied from another topic.
+        None => in_context(DEFAULT),
+        found => found,
+    };
+    match found.as_ref().and_then(|found| Some((found, rival_context(state, found, name)?))) {
+        None => Ok(found),
+        Some((found, rival)) => Err(Code::Ambiguous.says(format!(
+            "The context has to be named: the subject {} has the id {id}, and the context {} may have given that id \
+             to another schema for {name}",
+            found.subject,
+            names::shown(rival)
+        ))),
     }
-    match (names::split(subject), in_subject(subject)) {
-        ((context, ""), _) => Ok(in_context(context)),
-        ((DEFAULT, _), None) => {
-            let found = only(state, namesakes(state, subject).filter_map(|other| in_subject(&other)))?;
-            // A consumer names its own topic's subject, also for a record that was copied from another topic.
-            Ok(found.or_else(|| in_context(DEFAULT)))
+}
+
+/// Returns another context from which a record with the id of `found` may come, if its reader has named only `name`.
+///
+/// No record of `_schemas` says which subject had a deleted id, so this goes by what compaction keeps: the highest ids.
+fn rival_context<'a>(state: &'a State, found: &Found<'_>, name: &str) -> Option<&'a str> {
+    if found.subject == name {
+        return None;
+    }
+    let Stored { id, content, .. } = found.stored;
+    let is_namesake = names::split(&found.subject).1 == name;
+    let mut others = state.contexts_up_to(*id).filter(|(context, _)| *context != content.context);
+    let rival = others.find(|(context, ids)| {
+        let may_be_deleted = *id <= ids.kept_id;
+        match state.of_id(context, *id).next() {
+            // Imports leave gaps too, so a gap alone does not outweigh a subject of the right name.
+            None => may_be_deleted || !is_namesake,
+            Some(_) if is_namesake => false,
+            Some((_, other)) => {
+                let has_namesake = state.versions(&format!("{context}{name}"), true).next().is_some();
+                (may_be_deleted || has_namesake) && !is_same(state, other, found.stored)
+            }
         }
-        (_, found) => Ok(found),
-    }
+    });
+    rival.map(|(context, _)| context)
 }
 
 /// A GUID stands for one text everywhere, but the references of that text lead to other schemas in each context.
@@ -97,7 +129,7 @@ fn only<'a>(state: &State, mut candidates: impl Iterator<Item = Found<'a>>) -> R
             continue;
         }
         compared = &other.stored.content.context;
-        if other.stored.content != first.stored.content || texts(state, other.stored) != texts(state, first.stored) {
+        if !is_same(state, other.stored, first.stored) {
             return Err(Code::Ambiguous.says(format!(
                 "The context has to be named: the subjects {} and {} both fit, and have different schemas",
                 first.subject, other.subject
@@ -105,6 +137,10 @@ fn only<'a>(state: &State, mut candidates: impl Iterator<Item = Found<'a>>) -> R
         }
     }
     Ok(Some(first))
+}
+
+fn is_same(state: &State, one: &Stored, other: &Stored) -> bool {
+    one.content == other.content && texts(state, one) == texts(state, other)
 }
 
 /// Returns the texts of all that a schema refers to.

@@ -37,7 +37,7 @@ pub struct State {
 pub struct Context {
     by_id: BTreeSet<(i32, Place)>,
     pub highest_id: i32,
-    /// What [`Record::HighestId`] says.
+    /// What [`Record::HighestId`] says: the highest id at the time of the last permanent deletion.
     pub kept_id: i32,
     /// Whether the context has its [`Record::Context`].
     pub is_recorded: bool,
@@ -141,6 +141,11 @@ impl State {
         let others =
             self.contexts.iter().filter(|(name, it)| *name != DEFAULT && (it.is_recorded || !it.by_id.is_empty()));
         std::iter::once(DEFAULT).chain(others.map(|(name, _)| name.as_str()))
+    }
+
+    /// Returns the contexts that may have given this id, deleted ones too.
+    pub fn contexts_up_to(&self, id: i32) -> impl Iterator<Item = (&str, &Context)> {
+        self.contexts.iter().filter(move |(_, it)| id <= it.highest_id).map(|(name, it)| (name.as_str(), it))
     }
 
     /// Returns the subjects that begin with `prefix`, which names a context as a subject does, or all by `:*:`.

@@ -269,6 +269,7 @@ fn a_call_that_is_passed_on_names_its_context_in_the_base_path_and_means_the_sam
         assert_eq!(passed.target.starts_with("/contexts/%3A"), is_changed, "{target}");
         // A port of its own passes it to a broker, and that one to the leader.
         let after = Request::of(&before.for_any_release(&passed)).unwrap();
+        assert_eq!(after.parameters.base, before.parameters.base, "{target}");
         assert_eq!((after.route, after.parameters.subject), (before.route, before.parameters.subject));
     }
 }
@@ -306,4 +307,55 @@ fn a_follower_serves_an_id_only_for_a_subject_that_has_it() {
         assert!(shard.state().is_settled(&asked), "{subject}");
         assert_eq!(shard.state().is_settled_on_follower(&asked), is_served, "{subject}");
     }
+}
+
+/// Each change registers a schema, or deletes the subject permanently. The registry is loaded from the compacted log.
+fn compacted_after(changes: &[(&str, Option<u64>)]) -> Shard<Registry> {
+    let mut log = Log::new();
+    let mut end = 0;
+    for (subject, schema) in changes {
+        let delete = |query| request("DELETE", format!("/subjects/{subject}{query}"), None);
+        let requests = match schema {
+            Some(_) => vec![request("POST", format!("/subjects/{subject}/versions"), *schema)],
+            None => vec![delete(""), delete("?permanent=true")],
+        };
+        for request in requests {
+            let decision = load(&log, end).state().decide(&request);
+            assert_eq!(decision.reply.status, 200, "{}", decision.reply.json());
+            for record in decision.records {
+                let (key, value) = record.encode().unwrap();
+                log.retain(|_, (own, _)| *own != key);
+                log.extend(value.map(|value| (end, (key, Some(value)))));
+                end += 1;
+            }
+        }
+    }
+    load(&log, end)
+}
+
+#[test]
+fn a_deleted_id_is_not_taken_from_another_context() {
+    // Returns the size of the schema that id 1 stands for, or the error code.
+    let read = |shard: &Shard<Registry>, subject: &str| {
+        let asked = request("GET", format!("/schemas/ids/1/schema?subject={subject}"), None);
+        let answer = shard.state().decide(&asked).reply.json();
+        answer.get("size").unwrap_or(&answer["error_code"]).as_u64().unwrap()
+    };
+    let deleted = [("people", Some(1)), (":.team:pay", Some(2)), (":.team:pay", None)];
+    let kept_elsewhere = [&[(":.team:bills", Some(2))], &deleted[..]].concat();
+    for changes in [&deleted[..], &kept_elsewhere[..]] {
+        let shard = compacted_after(changes);
+        let answers = ["pay", ":*:pay", ":.team:pay", "people", ":*:people", ""].map(|it| read(&shard, it));
+        assert_eq!(answers, [40490, 40490, 40403, 1, 1, 1], "{changes:?}");
+    }
+
+    let moved = compacted_after(&[("pay", Some(1)), ("pay", None), (":.team:pay", Some(2))]);
+    assert_eq!(["pay", ":*:pay", ":.team:pay"].map(|it| read(&moved, it)), [40490, 40490, 2]);
+
+    // The record may have been copied within the context that has the topic's subject.
+    let copied = compacted_after(&[("people", Some(1)), (":.team:bills", Some(2)), (":.team:pay", Some(3))]);
+    assert_eq!(["pay", "copied"].map(|it| read(&copied, it)), [40490, 1]);
+
+    let without_contexts = compacted_after(&[("people", Some(1)), ("pay", Some(1)), ("pay", None)]);
+    assert_eq!(read(&without_contexts, "pay"), 1);
 }

@@ -15,10 +15,12 @@ use super::http::{self, Bound};
 use crate::node::Node;
 use crate::security::listeners::Guard;
 use hyper::HeaderMap;
+use ottla_core::acl::{Operation, Resource};
 use ottla_registry::call::{Call, Reply};
 use ottla_registry::errors::{Code, Error};
 use ottla_registry::request::Request;
 use ottla_security::tls;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -79,12 +81,46 @@ impl Service for OfNode {
     }
 
     async fn answer(&self, user: User, call: Call) -> Reply {
-        let allowed = Request::of(&call).and_then(|request| {
-            request.right().map_or(Ok(()), |(operation, resource)| user.authorize(operation, resource).map_err(refused))
-        });
-        match allowed {
+        match self.authorize(&user, &call).await {
             Ok(()) => calls::answer(&self.node, &call, None).await,
-            Err(error) => error.into(),
+            Err(refusal) => refusal,
+        }
+    }
+}
+
+impl OfNode {
+    async fn authorize(&self, user: &User, call: &Call) -> Result<(), Reply> {
+        let request = Request::of(call)?;
+        if let Some((operation, resource)) = request.right() {
+            user.authorize(operation, resource).map_err(refused)?;
+        }
+        // The number of contexts is limited, and only those who may delete one may use it up.
+        if let Some(context) = request.context_to_create()
+            && !user.may(Operation::AlterConfigs, Resource::Cluster)
+            && !self.is_open_to_writers(context).await?
+        {
+            user.authorize(Operation::AlterConfigs, Resource::Cluster).map_err(|refusal| {
+                Code::Forbidden.says(format!("The context {context} does not exist, and {}", refusal.text))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Whether the context exists, or an operator has configured it.
+    async fn is_open_to_writers(&self, context: &str) -> Result<bool, Reply> {
+        let name = utf8_percent_encode(context, NON_ALPHANUMERIC).to_string();
+        let listed = calls::answer(&self.node, &Call::get(format!("/contexts?contextPrefix={name}")), None).await;
+        if listed.status != 200 {
+            return Err(listed);
+        }
+        if listed.json().as_array().is_some_and(|all| all.iter().any(|it| it == context)) {
+            return Ok(true);
+        }
+        let config = calls::answer(&self.node, &Call::get(format!("/config/:{name}:")), None).await;
+        match config.status {
+            200 => Ok(true),
+            404 => Ok(false),
+            _ => Err(config),
         }
     }
 }
