@@ -544,8 +544,14 @@ impl Fetcher {
                 }
                 Ok(Follow::Truncate(offset)) => cuts.push((key, (replica, asked, offset))),
                 Err(error) => {
-                    tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the replica cannot follow its leader");
-                    self.delay(key, KafkaError::KafkaStorageError);
+                    if matches!(error, FollowError::Append(_)) && error.storage().is_none() {
+                        self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset));
+                    } else {
+                        self.delay(key, KafkaError::KafkaStorageError);
+                    }
+                    if self.delays.take_error(key, self.now_ms()) {
+                        tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the replica cannot follow its leader");
+                    }
                 }
             }
         }

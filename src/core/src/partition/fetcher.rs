@@ -98,6 +98,8 @@ struct Delay {
     since_ms: u64,
     until_ms: u64,
     length_ms: u64,
+    /// When an error of the replica's own log was last logged.
+    logged_ms: Option<u64>,
 }
 
 impl<K: Ord + Copy> Delays<K> {
@@ -107,7 +109,8 @@ impl<K: Ord + Copy> Delays<K> {
 
     /// Leaves a replica out for a while, each time for longer.
     pub fn put_off(&mut self, key: K, now_ms: u64) {
-        let delay = self.delayed.entry(key).or_insert(Delay { since_ms: now_ms, until_ms: now_ms, length_ms: 0 });
+        let first = Delay { since_ms: now_ms, until_ms: now_ms, length_ms: 0, logged_ms: None };
+        let delay = self.delayed.entry(key).or_insert(first);
         delay.length_ms = next_backoff_ms(delay.length_ms, self.backoff_ms_max);
         delay.until_ms = now_ms.saturating_add(delay.length_ms);
     }
@@ -119,6 +122,16 @@ impl<K: Ord + Copy> Delays<K> {
             && self.warned_ms.is_none_or(has_lasted);
         if is_due {
             self.warned_ms = Some(now_ms);
+        }
+        is_due
+    }
+
+    /// Whether the error for which a replica was just put off is to be logged. If so, that counts as done.
+    pub fn take_error(&mut self, key: K, now_ms: u64) -> bool {
+        let Some(delay) = self.delayed.get_mut(&key) else { return true };
+        let is_due = delay.logged_ms.is_none_or(|at_ms| now_ms.saturating_sub(at_ms) >= WARNING_INTERVAL_MS);
+        if is_due {
+            delay.logged_ms = Some(now_ms);
         }
         is_due
     }
@@ -155,16 +168,18 @@ mod tests {
     #[test]
     fn a_replica_that_stays_stuck_is_asked_for_ever_more_seldom_and_named_every_ten_seconds() {
         let (mut delays, mut now_ms) = (Delays::new(1_000), 0);
-        let (mut waits, mut warnings) = (Vec::new(), Vec::new());
+        let (mut waits, mut warnings, mut errors) = (Vec::new(), Vec::new(), Vec::new());
         while now_ms < 25_000 {
             warnings.extend(delays.take_warning(7, now_ms).then_some(now_ms));
             delays.put_off(7, now_ms);
+            errors.extend(delays.take_error(7, now_ms).then_some(now_ms));
             let end_ms = delays.next_end_ms(now_ms, u64::MAX).expect("it is left out");
             assert!(delays.is_left_out(7, end_ms - 1) && delays.over(end_ms).eq([7]));
             waits.push(end_ms - std::mem::replace(&mut now_ms, end_ms));
         }
         assert_eq!(waits[..10], [5, 10, 20, 40, 80, 160, 320, 640, 1_000, 1_000]);
         assert_eq!(warnings, [10_275, 20_275]);
+        assert_eq!(errors, [0, 10_275, 20_275]);
 
         delays.forget(7);
         delays.put_off(7, now_ms);

@@ -124,10 +124,15 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Ok(follow);
         }
         (self.repair.is_end_confirmed, self.refuses_truncation) = (true, false);
-        let before = self.log.log_end_offset();
+        let (before, misfit) = (self.log.log_end_offset(), self.repair.misfit);
         let records = self.fitting(asked, fetched, self.log.latest_epoch());
         if !records.is_empty() {
-            self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now)?;
+            let appended = self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now);
+            if asked.is_confirming && self.log.log_end_offset() == before {
+                // The first batch stays confirmed. Otherwise the position would change in turns, and end each backoff.
+                self.repair.misfit = misfit;
+            }
+            appended?;
         }
         // What is committed once stays so: a new leader may know less of it than this replica.
         let high_watermark = fetched.high_watermark.min(self.log.log_end_offset()).max(self.log.high_watermark());

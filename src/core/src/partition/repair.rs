@@ -88,20 +88,19 @@ impl<P, F: FetchWait> Partition<P, F> {
         };
         let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.go_on_with(patch)) };
         let added = self.log.add_to_patch(&mut patch, &records, asked.leader_epoch, wanted.end);
-        if patch.next_offset() == asked.fetch_offset {
-            // The first batch stays confirmed. Otherwise it would be refused and confirmed in turns, without a pause.
-            self.repair.misfit = misfit;
+        if patch.next_offset() != asked.fetch_offset {
+            added?;
+            return Ok(self.go_on_with(patch));
         }
-        if let Err(error) = added {
+        // The first batch stays confirmed. Otherwise it would be refused and confirmed in turns, without a pause.
+        self.repair.misfit = misfit;
+        if let Err(error @ AppendError::Storage(_)) = added {
             // A patch must not keep the room that the disk lacks.
-            if matches!(error, AppendError::Storage(_)) {
-                return Err(error.into());
-            }
-            // Kafka and earlier releases send damaged bytes as they are.
-            self.repair.patch = Some(patch);
-            return self.on_leader_damaged(asked, None, now);
+            return Err(error.into());
         }
-        Ok(self.go_on_with(patch))
+        // Kafka and earlier releases send damaged bytes as they are. A wrong epoch or length is no error above.
+        self.repair.patch = Some(patch);
+        self.on_leader_damaged(asked, None, now)
     }
 
     /// Keeps `patch`, and says whether it is to be applied before more is fetched.

@@ -259,24 +259,47 @@ fn a_repair_takes_no_gap_from_an_offset_that_has_gone_bad_at_the_leader() {
     }
 }
 
+/// Answers that Kafka sends unchecked. The first batch has a wrong length, leader epoch, last offset or key.
+fn damaged_answers(offset: i64) -> [(usize, Fetched); 4] {
+    [9, 13, 26, 70].map(|byte| {
+        let mut records = [batch(offset), batch(offset + 1)].concat();
+        records[byte] ^= 2;
+        (byte, Fetched { records: records.into(), high_watermark: END + 2, log_start_offset: 0, diverging: None })
+    })
+}
+
 #[test]
 fn a_repair_passes_over_a_batch_that_the_leader_keeps_sending_damaged() {
-    let mut follower = Replica::new(10, false);
-    follower.partition.log_mut().note_lost(10..20);
-    let asked = follower.partition.fetch_position().unwrap();
-    let mut fetched = Fetched { records: Bytes::new(), high_watermark: END, log_start_offset: 0, diverging: None };
-    follower.partition.on_fetched(&asked, &fetched, NOW).unwrap();
-    // Kafka sends such bytes unchecked: the first batch claims the offsets of the second.
-    let mut records = [batch(10), batch(11)].concat();
-    records[26] ^= 2;
-    fetched.records = records.into();
-    for hours in 0..3 {
+    for (byte, fetched) in damaged_answers(10) {
+        let mut follower = Replica::new(10, false);
+        follower.partition.log_mut().note_lost(10..20);
         let asked = follower.partition.fetch_position().unwrap();
-        assert_eq!(asked.fetch_offset, 10);
-        let now = Now { mono_ms: NOW.mono_ms + hours * 3_600_000, ..NOW };
-        follower.partition.on_fetched(&asked, &fetched, now).unwrap();
+        follower.partition.on_fetched(&asked, &Fetched { records: Bytes::new(), ..fetched }, NOW).unwrap();
+        for hours in 0..3 {
+            let Some(asked) = follower.partition.fetch_position().filter(|it| it.fetch_offset == 10) else { break };
+            let now = Now { mono_ms: NOW.mono_ms + hours * 3_600_000, ..NOW };
+            follower.partition.on_fetched(&asked, &fetched, now).unwrap();
+            assert!(hours > 0 || follower.partition.is_repairing(), "byte {byte} is given up at once");
+        }
+        assert!(!follower.partition.is_repairing(), "byte {byte}");
     }
-    assert!(!follower.partition.is_repairing());
+}
+
+#[test]
+fn a_follower_backs_off_from_a_batch_that_the_leader_keeps_sending_damaged() {
+    for (byte, mut fetched) in damaged_answers(END) {
+        let mut follower = Replica::new(10, false);
+        for round in 0..5 {
+            let asked = follower.partition.fetch_position().unwrap();
+            drop(follower.partition.on_fetched(&asked, &fetched, NOW));
+            let obstacle = fetcher::Obstacle::after_news(&asked, follower.partition.fetch_position());
+            assert!(round == 0 || obstacle == Some(fetcher::Obstacle::NoProgress(END)), "byte {byte}, round {round}");
+        }
+        fetched.records = [batch(END), batch(END + 1)].concat().into();
+        let asked = follower.partition.fetch_position().unwrap();
+        follower.partition.on_fetched(&asked, &fetched, NOW).unwrap();
+        assert_eq!(follower.partition.log().log_end_offset(), END + 2, "byte {byte}");
+    }
 }
 
 #[test]
