@@ -87,6 +87,9 @@ SECRET_KEYS = [
 NO_SECRETS = {
     "rsm.config.chunk.size": "4194304",
     "rsm.config.storage.url": "s3://bucket/kafka",
+    "rsm.config.storage.s3.endpoint.url": "https://shop:${env:PASSWORD}@store.test:9000",
+    "rsm.config.storage.azure.endpoint.url": "https://store.test/?sig=${env:SIGNATURE}&sv=2024-11-04",
+    "sasl.oauthbearer.jwks.endpoint.url": "https://login.test:8443/shop@eu/keys?appid=shop",
     "rsm.config.storage.aws.access.key.id": "an-id",
     "rsm.config.storage.ssl.truststore.location": "/etc/ottla/more/ca.crt",
     "rsm.config.storage.azure.connection.string": "AccountName=shop;AccountKey=${env:KEY}",
@@ -160,6 +163,11 @@ def a_tag_may_be_a_number() -> None:
 def secrets_stay_out_of_the_config_map() -> None:
     leaks = [{key: "hunter2"} for key in SECRET_KEYS] + [
         {"rsm.config.storage.azure.connection.string": "AccountName=shop;AccountKey=hunter2"},
+        {"rsm.config.storage.url": "s3://shop:hunter2@bucket/kafka"},
+        {"rsm.config.storage.url": "s3://${env:ID}:a/hunter2@bucket"},
+        {"rsm.config.storage.url": "az://container/kafka?sv=2024-11-04&sig=hunter2"},
+        {"rsm.config.storage.azure.endpoint.url": "https://store.test/?sig=hunter2"},
+        {"sasl.oauthbearer.token.endpoint.url": "https://shop:hunter2@login.test:8443/token"},
         {"ssl.keystore.certificate.chain": "-----BEGIN PRIVATE KEY----- hunter2"},
         {"own.storage.azure.sas.token": "hunter2", "remote.log.storage.manager.impl.prefix": "own."},
     ]

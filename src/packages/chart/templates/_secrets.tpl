@@ -18,6 +18,14 @@ A key of the object store that it does not know counts as a secret, so a new one
     {{- $isSecret = or $isSecret (and (hasPrefix . $key) (not (has (trimPrefix . $key) $types.plainOfStore))) -}}
   {{- end -}}
 
+  {{/* A URL may have a password before its host, or a token in its query. Variables and ports are neither. */}}
+  {{- if hasSuffix ".url" $key -}}
+    {{- $url := regexReplaceAll "\\$\\{[^}]*\\}" $text "" -}}
+    {{- $hasPassword := regexMatch "://[^/]*:[^@]+@" (regexReplaceAll ":[0-9]+/" $url "/") -}}
+    {{- $hasToken := regexMatch "(?i)\\?.*(sig|signature|key|token|secret|password)=[^&]" $url -}}
+    {{- $isSecret = or $isSecret $hasPassword $hasToken -}}
+  {{- end -}}
+
   {{- $isVariable := regexMatch "^(\\$\\{(env|directory):[^}]+\\})?$" $text -}}
   {{- $isBareModule := regexMatch "^[\\w.]+ required *;$" $text -}}
   {{/* Kafka gives certificates the type of passwords, but they are public. */}}
