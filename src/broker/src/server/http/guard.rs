@@ -21,9 +21,10 @@ pub const HOSTS_VARIABLE: &str = "OTTLA_HTTP_HOSTS";
 
 /// Nobody can register a name below these in the public DNS.
 const PRIVATE_SUFFIXES: [&str; 4] = [".local", ".internal", ".home.arpa", ".svc"];
-/// Browsers send these two only to `https` and to `localhost`, and no script can set them.
+/// Browsers send these three only to `https` and to `localhost`, and no script can set them.
 const FETCH_SITE: &str = "sec-fetch-site";
 const FETCH_MODE: &str = "sec-fetch-mode";
+const FETCH_DEST: &str = "sec-fetch-dest";
 
 /// The names that are known to be a port's own.
 #[derive(Debug)]
@@ -86,7 +87,8 @@ impl Hosts {
                 "the Host {host:?} is foreign; allowed are localhost, addresses, and the names in {HOSTS_VARIABLE}"
             )));
         }
-        check_origin(headers)
+        check_origin(headers)?;
+        check_embedding(headers)
     }
 
     fn is_own(&self, name: &str) -> bool {
@@ -120,6 +122,15 @@ fn check_origin(headers: &HeaderMap) -> Result<(), Refusal> {
         }
         None => Ok(()),
     }
+}
+
+/// A tag sends no `Origin`, and its `onload` tells another site whether a path exists. A link may still be followed.
+fn check_embedding(headers: &HeaderMap) -> Result<(), Refusal> {
+    let is_foreign = headers.get(FETCH_SITE).is_some_and(|site| site == "cross-site" || site == "same-site");
+    if is_foreign && headers.get(FETCH_DEST).is_some_and(|destination| destination != "document") {
+        return Err(Refusal::forbidden("a page of another site may not load this; allowed is a link to it"));
+    }
+    Ok(())
 }
 
 /// The name in `NAME` or `NAME:PORT`.
@@ -193,6 +204,20 @@ mod tests {
             [("kafka:1", BROWSER), ("kafka.shop.svc.cluster.local", BROWSER), ("other.test", proxied)]
         {
             assert!(admits("", NETWORK, host, headers) && !admits("", LOOPBACK, host, headers), "{host}");
+        }
+    }
+
+    #[test]
+    fn another_site_may_link_to_a_port_but_not_embed_it() {
+        let cases: [(Headers, bool); 5] = [
+            (&[("sec-fetch-site", "cross-site"), ("sec-fetch-dest", "object")], false),
+            (&[("sec-fetch-site", "same-site"), ("sec-fetch-dest", "empty")], false),
+            (&[("sec-fetch-site", "cross-site"), ("sec-fetch-dest", "document")], true),
+            (&[("sec-fetch-site", "same-origin"), ("sec-fetch-dest", "script")], true),
+            (&[("sec-fetch-site", "none"), ("sec-fetch-dest", "empty")], true),
+        ];
+        for (headers, is_admitted) in cases {
+            assert_eq!(admits("", LOOPBACK, "localhost:8081", headers), is_admitted, "{headers:?}");
         }
     }
 
