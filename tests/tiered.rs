@@ -3,14 +3,22 @@
 
 use crate::client::Client;
 use crate::fixture::*;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID};
 use ottla_broker::telemetry::metrics::TopicMeter;
+use ottla_core::controller::requests::{DeleteTopics, Request};
 use std::path::{Path, PathBuf};
 
 const TOPIC: &str = "tiered";
 const RECORDS: i64 = 6;
 
 fn start(dir: &Path) -> Broker {
-    let store = format!("rsm.config.storage.url=file://{}/store", dir.display());
+    start_with(dir, "store")
+}
+
+fn start_with(dir: &Path, store: &str) -> Broker {
+    let store = format!("rsm.config.storage.url=file://{}/{store}", dir.display());
     let dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
     let often =
         ["remote.log.manager.task.interval.ms=20", "log.retention.check.interval.ms=20", "log.initial.task.delay.ms=0"];
@@ -39,6 +47,15 @@ fn assert_is_whole(client: &mut Client) {
         wait_for("a remote record comes", || read(client, TOPIC, at) == [(at, at.to_string())]);
     }
     assert_eq!(offset(client, 1_003), 3);
+}
+
+fn topic_folders(store: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(store).unwrap().map(|it| it.unwrap().path());
+    entries.filter(|it| it.is_dir() && !it.ends_with(".ottla-store")).collect()
+}
+
+fn wait_for_errors(broker: &Broker, meter: TopicMeter) {
+    wait_for("the store is refused", || broker.node().unwrap().node().metrics.of_topics(meter).0 > 2);
 }
 
 fn log_dir(dir: &Path) -> PathBuf {
@@ -77,7 +94,10 @@ fn lost_metadata_moves_no_start_and_resets_no_consumer() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path());
     fill(&mut broker.connect());
-    delete(&mut broker.connect(), "__remote_log_metadata");
+    // Clients cannot delete the topic, but Kafka and earlier releases have let them.
+    let request = Request::DeleteTopics(DeleteTopics { topics: vec![(Some(METADATA.to_owned()), ZERO_UUID)] });
+    let deletion = broker.node().unwrap().node().controller.request_and_apply(request, 60_000);
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(deletion).unwrap();
     broker.stop();
     let broker = start(dir.path());
     let client = &mut broker.connect();
@@ -209,7 +229,7 @@ fn objects_go_when_their_topic_is_deleted_and_not_when_it_is_only_unknown() {
     broker.stop();
     std::fs::remove_dir_all(&log).unwrap();
     std::fs::rename(&backup, &log).unwrap();
-    let topics = || Vec::from_iter(std::fs::read_dir(dir.path().join("store")).unwrap().map(|it| it.unwrap().path()));
+    let topics = || topic_folders(&dir.path().join("store"));
     let unknown = topics();
     let broker = start(dir.path());
     fill(&mut broker.connect());
@@ -217,4 +237,86 @@ fn objects_go_when_their_topic_is_deleted_and_not_when_it_is_only_unknown() {
     delete(&mut broker.connect(), TOPIC);
     wait_for("the objects of the deleted topic go", || topics() == unknown);
     assert_eq!(std::fs::read_dir(unknown[0].join("0")).unwrap().count(), 3 * RECORDS as usize);
+}
+
+#[test]
+fn a_wrong_store_takes_no_upload_and_finishes_no_deletion() {
+    let dir = tempfile::tempdir().unwrap();
+    let (right, wrong) = (dir.path().join("store"), dir.path().join("wrong"));
+    std::fs::create_dir(&wrong).unwrap();
+    std::fs::write(wrong.join("other"), "").unwrap();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    broker.stop();
+
+    let broker = start_with(dir.path(), "wrong");
+    let client = &mut broker.connect();
+    create(client, "new", 1, &[("remote.storage.enable", "true"), ("internal.segment.bytes", "100")]);
+    for _ in 0..2 {
+        assert_eq!(produce(client, "new", batch_at(now_ms(), &["v"])).error_code, 0);
+    }
+    wait_for_errors(&broker, TopicMeter::RemoteCopyErrors);
+    assert_eq!(cut(client, TOPIC), 0);
+    wait_for_errors(&broker, TopicMeter::RemoteDeleteErrors);
+    assert_eq!(topic_folders(&wrong), [] as [PathBuf; 0]);
+    broker.stop();
+
+    let _broker = start(dir.path());
+    let is_new = |folder: &PathBuf| folder.file_name().unwrap().to_string_lossy().starts_with("new-");
+    wait_for("the right store catches up", || Vec::from_iter(topic_folders(&right).iter().map(is_new)) == [true]);
+}
+
+#[test]
+fn another_url_is_used_once_it_shows_the_segments_or_is_accepted() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    broker.stop();
+    std::fs::rename(dir.path().join("store"), dir.path().join("moved")).unwrap();
+    let broker = start_with(dir.path(), "moved");
+    let client = &mut broker.connect();
+    assert_eq!(produce(client, TOPIC, batch_at(2_000, &["moved"])).error_code, 0);
+    wait_for("the moved store takes uploads", || offset(client, -4) == RECORDS + 1);
+    broker.stop();
+
+    let broker = start_with(dir.path(), "empty");
+    let client = &mut broker.connect();
+    assert_eq!(produce(client, TOPIC, batch_at(2_001, &["accepted"])).error_code, 0);
+    wait_for_errors(&broker, TopicMeter::RemoteCopyErrors);
+    std::fs::create_dir(dir.path().join("empty")).unwrap();
+    std::fs::write(dir.path().join("empty/ottla-accepted"), "").unwrap();
+    wait_for("the accepted store takes uploads", || offset(client, -4) == RECORDS + 2);
+}
+
+/// Deletes all records of partition 0, and returns the error code.
+fn cut(client: &mut Client, topic: &str) -> i16 {
+    let partitions = vec![DeleteRecordsPartition::default().with_offset(-1)];
+    let topics = vec![DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(partitions)];
+    let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(10_000);
+    client.call(&request, 2).topics[0].partitions[0].error_code
+}
+
+#[test]
+fn the_metadata_topic_is_neither_deleted_nor_cut_while_segments_depend_on_it() {
+    const POLICY_VIOLATION: i16 = 44;
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    let (client, store, away) = (&mut broker.connect(), dir.path().join("store"), dir.path().join("away"));
+    let request = DeleteTopicsRequest::default().with_topic_names(vec![name(METADATA)]).with_timeout_ms(10_000);
+    let assert_is_kept = |client: &mut Client, words: &str| {
+        let answer = client.call(&request, 5).responses.remove(0);
+        assert_eq!([answer.error_code, cut(client, METADATA)], [POLICY_VIOLATION; 2]);
+        assert!(answer.error_message.unwrap().contains(words));
+    };
+    fill(client);
+    assert_is_kept(client, "the topic tiered is tiered");
+    assert_is_whole(client);
+
+    std::fs::rename(&store, &away).unwrap();
+    let off = [("remote.storage.enable", 0, Some("false")), ("remote.log.delete.on.disable", 0, Some("true"))];
+    assert_eq!(crate::configs::alter(client, TOPIC, &off).0, 0);
+    assert_is_kept(client, "still has segments of tiered");
+    std::fs::rename(&away, &store).unwrap();
+    wait_for("the topic may go", || client.call(&request, 5).responses[0].error_code == 0);
+    assert_eq!(topic_folders(&store), [] as [PathBuf; 0]);
 }

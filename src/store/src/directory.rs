@@ -6,7 +6,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-/// An empty folder that takes the place of the last topic's.
+/// An empty folder that stays when the topics' folders go.
 const PLACEHOLDER: &str = ".ottla-store";
 
 /// Finishes the deletion of a segment's `objects`: removes what killed uploads have left of them, and the folders of
@@ -21,12 +21,14 @@ pub(crate) fn finish_deletion(root: &Path, objects: &[String]) -> io::Result<()>
         // `object_store` writes to the first of these names that is free.
         (1..).take_while(|number| std::fs::remove_file(format!("{path}#{number}")).is_ok()).for_each(drop);
     }
+    // The placeholder comes first: a kill, or another broker's deletion, may follow at any moment. Without it, as on a
+    // full disk, the empty folders stay.
+    let placeholder = root.join(PLACEHOLDER);
+    if std::fs::create_dir(&placeholder).is_err() && !placeholder.exists() {
+        return Ok(());
+    }
     let folders = objects.iter().take(1).flat_map(|path| Path::new(path).ancestors().skip(1).take(2));
     folders.take_while(|folder| *folder != root && std::fs::remove_dir(folder).is_ok()).for_each(drop);
-    if is_vacant(root)? {
-        // Another deletion may have made it meanwhile, and this one has succeeded in any case.
-        let _ = std::fs::create_dir(root.join(PLACEHOLDER));
-    }
     Ok(())
 }
 

@@ -76,6 +76,14 @@ impl Settings {
         self.get(key).map(|text| text.parse().ok().filter(|n| allowed.contains(n)).ok_or_else(refusal)).transpose()
     }
 
+    /// Turns a refusal into a warning, for a key that an earlier release has ignored.
+    pub fn or_default<T>(read: Result<Option<T>, ConfigError>) -> Option<T> {
+        read.unwrap_or_else(|refusal| {
+            tracing::warn!("{}. The default is used", refusal.0);
+            None
+        })
+    }
+
     /// Names the value, unless the key holds a secret.
     pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
         let is_secret = key.strip_prefix("storage.").is_some_and(ottla_base::config::secrets::is_secret_of_store);

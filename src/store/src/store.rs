@@ -2,11 +2,12 @@
 //!
 //! Invariant: a copy has succeeded only when the store shows all three with their sizes.
 
+mod origin;
 mod presence;
 
 pub use presence::Presence;
 
-use crate::backend::Backend;
+use crate::backend::{Backend, servers};
 use crate::http::ANSWER_BYTES_MAX;
 use crate::manifest::{Index, Manifest};
 use crate::names::{INDEXES, LOG, MANIFEST, Names};
@@ -38,6 +39,8 @@ pub struct Store {
     directory: Option<PathBuf>,
     secured: Option<Arc<Client>>,
     name: String,
+    /// The hash of where the objects are. Segment ids keep it, so its input must never change.
+    place_hash: u32,
     names: Names,
     attributes: Attributes,
     chunk_size: u64,
@@ -70,7 +73,11 @@ impl Store {
         let root = directory.as_ref().map(|path| format!("{}/", path.to_string_lossy().trim_matches('/')));
         let class = settings.get("storage.s3.storage.class").filter(|class| *class != "STANDARD" && root.is_none());
         let upload_rate = settings.number("upload.rate.limit.bytes.per.second", 1..=u64::MAX)?;
+        let key_prefix = settings.get("key.prefix").unwrap_or_default();
+        let server = servers(&settings, environment, &name);
+        let place = format!("{server} {}/{prefix}{key_prefix}", name.trim_end_matches('/'));
         Ok(Some(Store {
+            place_hash: crc32c::crc32c(place.as_bytes()),
             objects,
             directory,
             secured,

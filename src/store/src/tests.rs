@@ -186,3 +186,41 @@ async fn a_server_that_is_silent_or_never_ends_its_answer_is_given_up() {
         }
     }
 }
+
+#[test]
+fn a_key_that_a_release_has_ignored_stops_no_start() {
+    let attempt = "~storage.s3.api.call.attempt.timeout";
+    for pair in [(attempt, "0"), (attempt, "-1"), (attempt, "2s"), ("~storage.aws.checksum.check.enabled", "yes")] {
+        assert_eq!(store(&[("~storage.url", "s3://bucket"), pair]).err(), None, "{pair:?}");
+    }
+}
+
+#[test]
+fn a_segment_id_names_the_place_of_its_upload() {
+    let at = |url, endpoint| store(&[("~storage.url", url), ("~storage.s3.endpoint.url", endpoint)]).unwrap();
+    let (mut segment, ..) = segment(1);
+    let right = at("s3://bucket/a", "http://store.invalid");
+    assert!(!right.is_origin_of(&segment));
+    segment.key.id = right.segment_id(segment.key.id);
+    assert!(at("s3://bucket/a/", "http://store.invalid/").is_origin_of(&segment));
+    for (url, endpoint) in [
+        ("s3://bucket/b", "http://store.invalid"),
+        ("s3://other/a", "http://store.invalid"),
+        ("s3://bucket/a", "http://other.invalid"),
+    ] {
+        assert!(!at(url, endpoint).is_origin_of(&segment), "{url} {endpoint}");
+    }
+}
+
+#[tokio::test]
+async fn the_placeholder_is_there_before_the_last_folder_goes() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store(&[("~storage.url", &format!("file://{}", dir.path().display()))]).unwrap();
+    let (first, data, _) = segment(10);
+    let last = RemoteSegment { offsets: 50..60, ..first.clone() };
+    for segment in [&first, &last] {
+        store.copy(segment, &data).await.unwrap();
+    }
+    store.delete(&first).await.unwrap();
+    assert!(dir.path().join(".ottla-store").is_dir() && store.shows(&last).await.unwrap());
+}

@@ -3,14 +3,12 @@
 //! Invariant: only an answer of the store counts. While it is away, nothing is confirmed and nothing is missing.
 
 use super::manager::{RemoteLogManager, key_of};
+use super::recognising::WITNESSES_MAX;
 use crate::replica::{Replica, log_config};
 use ottla_base::ids::Uuid;
 use ottla_core::remote_log::{Confirmation, RemoteSegment, SegmentIds, TieredLog};
 use ottla_store::{Error, Presence, Result};
 use std::sync::Arc;
-
-/// The number of segments that are looked for to recognise the store.
-const WITNESSES_MAX: usize = 8;
 
 impl RemoteLogManager {
     /// Looks for the copies of the local segments that retention would delete now, and lets it delete those that are
@@ -82,7 +80,7 @@ impl RemoteLogManager {
         self.store.presence(segment).await
     }
 
-    /// Refuses an upload to a store that may be the wrong one, where it would be out of sight later. That is suspected
+    /// Refuses an upload if the URL may lead to another volume or bucket than it did before. That is suspected
     /// if the store shows none of this broker's segments, and either is an empty directory or should have records of
     /// this partition that are not on disk. Other partitions go on: after a restore, segments are missing for good.
     pub(super) async fn check_store(&self, replica: &Replica) -> Result<()> {
@@ -98,7 +96,9 @@ impl RemoteLogManager {
         let needed = self.with_tiered(replica, &log, |tiered| Vec::from_iter(ends.filter_map(|it| tiered.part_at(it))));
         let is_needed = !needed.is_empty();
         let mut witnesses = Vec::<Arc<RemoteSegment>>::new();
-        let others = keys.into_iter().flat_map(of_partition).flatten();
+        // What was uploaded after those may have gone to the wrong store already, and proves nothing.
+        let newest_ms = needed.iter().map(|part| part.segment.event_timestamp).max().unwrap_or(i64::MAX);
+        let others = keys.into_iter().flat_map(of_partition).flatten().filter(|it| it.event_timestamp <= newest_ms);
         for segment in needed.into_iter().map(|part| part.segment).chain(others) {
             if witnesses.iter().all(|it| it.key.id != segment.key.id) {
                 witnesses.push(segment);
@@ -119,7 +119,7 @@ impl RemoteLogManager {
                        lost for good, create any file in it";
             return Err(Error(why.to_owned()));
         }
-        if !is_needed {
+        if !is_needed || self.store.is_accepted().await? {
             return Ok(());
         }
         let what = if is_forbidden { "answers 403 for" } else { "lacks" };

@@ -48,6 +48,7 @@ impl RemoteLogManager {
             let segment = begun.map_or_else(|| Arc::new(next), |(_, begun)| begun);
             *tasks.attempt.lock() = Some((leader_epoch, Arc::clone(&segment)));
             if is_new {
+                self.check_upload(key_of(replica)).await?;
                 self.check_local(replica, &segment).await?;
                 self.metadata.record(&Event::Added((*segment).clone())).await?;
             }
@@ -75,7 +76,7 @@ impl RemoteLogManager {
         let missing = self.to_replace(replica).await?;
         let (view, config) = (replica.view(), log_config(&replica.settings()));
         let remote = self.metadata.segments(key_of(replica));
-        let id = random_uuid(&mut self.rng.lock());
+        let id = self.store.segment_id(random_uuid(&mut self.rng.lock()));
         let key =
             SegmentKey { topic: Arc::clone(&replica.topic), topic_id: replica.topic_id, partition: replica.index, id };
         let (node_id, wall_ms) = (self.node_id, self.clock.now().wall_ms);

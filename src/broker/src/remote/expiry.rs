@@ -51,12 +51,24 @@ impl RemoteLogManager {
         let _turn = limits.expirers.acquire().await?;
         let key = &segment.key;
         self.replicas.metrics().mark_topic(key.topic_id, TopicMeter::RemoteDeleteRequests, 1);
+        // The check comes first, because only a finished segment proves by its absence that the store is wrong.
+        let is_shown = self.check_deletion(segment).await?;
         if segment.state != State::DeleteStarted {
             self.record_state(segment, State::DeleteStarted).await?;
         }
         self.store.delete(segment).await?;
         self.record_state(segment, State::DeleteFinished).await?;
         let (topic, index, offsets) = (&key.topic, key.partition, &segment.offsets);
+        if !is_shown && segment.state != State::CopyStarted {
+            tracing::warn!(
+                "The remote storage {} did not have the deleted segment with the offsets {} to {} of {topic}-{index}. \
+                 If its objects are in another store, they stay there",
+                self.store,
+                offsets.start,
+                offsets.end - 1
+            );
+            return Ok(());
+        }
         tracing::info!(
             "Deleted a segment with the offsets {} to {} of {topic}-{index} in remote storage",
             offsets.start,

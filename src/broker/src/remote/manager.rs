@@ -23,6 +23,7 @@ use ottla_store::{Error, Result, Store};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -45,6 +46,8 @@ pub struct Parts {
 pub struct RemoteLogManager {
     pub(super) node_id: i32,
     pub(super) store: Store,
+    /// The store has shown a segment that was not uploaded under its present URL, or an operator has accepted it.
+    pub(super) is_recognised: AtomicBool,
     pub(super) metadata: RemoteLogMetadata,
     pub(super) cluster: Arc<MetadataCache>,
     pub(super) replicas: Arc<ReplicaManager>,
@@ -149,6 +152,7 @@ impl RemoteLogManager {
         let manager = RemoteLogManager {
             node_id: config.node_id,
             store,
+            is_recognised: AtomicBool::new(false),
             metadata: RemoteLogMetadata::new(config, &host, Arc::clone(&replicas), Arc::clone(&brokers))?,
             cluster: host.metadata,
             replicas,

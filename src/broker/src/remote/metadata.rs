@@ -27,6 +27,7 @@ use ottla_store::{Error, Result};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const READ_BYTES: i32 = 1 << 20;
@@ -53,6 +54,7 @@ struct Feed {
     /// The next offset. Who has its lock reads.
     position: tokio::sync::Mutex<i64>,
     segments: Mutex<HashMap<Key, RemoteSegments>>,
+    has_reported_strays: AtomicBool,
 }
 
 /// The topic as the keys of the metadata manager describe it.
@@ -174,6 +176,34 @@ impl RemoteLogMetadata {
         self.topic().map_or_else(Vec::new, |topic| self.feed(&topic, index).segments.lock().keys().copied().collect())
     }
 
+    /// Returns the segments of all tiered partitions, as far as they have been read.
+    pub fn all_segments(&self) -> Vec<(Key, RemoteSegments)> {
+        let feeds = Vec::from_iter(self.feeds.lock().values().cloned());
+        feeds.iter().flat_map(|feed| feed.segments.lock().clone()).collect()
+    }
+
+    /// Logs once which segments a partition of the topic names although nobody looks for them there. That happens if
+    /// Kafka or an earlier release has added partitions to the topic.
+    pub fn report_strays(&self, index: i32) {
+        let Some(topic) = self.topic() else { return };
+        let feed = self.feed(&topic, index);
+        if feed.has_reported_strays.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        let known = feed.segments.lock().clone();
+        for (_, segments) in known.iter().filter(|(key, _)| Self::partition_of(&topic, **key) != index) {
+            let (Some(first), Some(last)) = (segments.all().next(), segments.all().last()) else { continue };
+            tracing::error!(
+                "Partitions were added to {TOPIC}, so the offsets {} to {} of {}-{} are not found in remote storage. \
+                 Their objects stay there, and are neither read nor deleted",
+                first.offsets.start,
+                last.offsets.end - 1,
+                first.key.topic,
+                first.key.partition
+            );
+        }
+    }
+
     /// Forgets the partitions of deleted topics that have no segment left.
     pub fn forget_deleted(&self) {
         let (feeds, image) = (Vec::from_iter(self.feeds.lock().values().cloned()), self.cluster.image());
@@ -210,6 +240,14 @@ impl RemoteLogMetadata {
     /// The same for a partition of the topic.
     pub async fn catch_up_with(&self, index: i32) -> Result<()> {
         patiently("read", || self.read_to_end(index)).await
+    }
+
+    /// The same for the whole topic.
+    pub async fn catch_up_with_all(&self) -> Result<()> {
+        for index in 0..self.topic().map_or(0, |topic| topic.partitions.len() as i32) {
+            self.catch_up_with(index).await?;
+        }
+        Ok(())
     }
 
     async fn read_to_end(&self, index: i32) -> std::result::Result<(), KafkaError> {

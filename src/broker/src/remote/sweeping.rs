@@ -47,6 +47,7 @@ impl RemoteLogManager {
     pub(super) async fn sweep(self: Arc<Self>, index: i32, only: Option<Vec<Key>>) {
         let swept = async {
             self.metadata.catch_up_with(index).await?;
+            self.metadata.report_strays(index);
             let mut doomed = Vec::new();
             for key in only.unwrap_or_else(|| self.metadata.partitions_in(index)) {
                 if self.doom(key).await? {

@@ -37,7 +37,8 @@ impl RemoteSegments {
             (Event::Marked { .. }, _) => return self.is_marked = true,
             (Event::Added(segment), None) if segment.state == State::CopyStarted => segment,
             (Event::Updated(update), Some(known)) if follows(known.state, update.state) => {
-                if (known.state, update.state) == (State::CopyFinished, State::DeleteStarted) {
+                let begins_deletion = (known.state, update.state) == (State::CopyFinished, State::DeleteStarted);
+                if begins_deletion && known.offsets.end > self.deleted_end {
                     self.deleted_end = self.deleted_end.max(self.end_passed_with(&known));
                 }
                 let custom_metadata = update.custom_metadata.or_else(|| known.custom_metadata.clone());
@@ -72,9 +73,15 @@ impl RemoteSegments {
     /// Returns how far the deletion of a finished segment shows the log start to have moved. A segment of an abandoned
     /// history is deleted while later epochs still have records at its offsets.
     fn end_passed_with(&self, deleted: &RemoteSegment) -> i64 {
-        let mut earlier = self.all().take_while(|it| it.offsets.start < deleted.offsets.end);
-        let kept = earlier.find(|it| it.state == State::CopyFinished && it.last_epoch() > deleted.last_epoch());
-        kept.map_or(deleted.offsets.end, |it| it.offsets.start)
+        let (mut end, mut least_class) = (deleted.offsets.end, 0);
+        // Only finished segments are visited: when tiering is switched off, all the others wait for their deletion.
+        while let Some((&(class, ..), _)) = self.by_length.range((least_class, i64::MIN, Uuid::nil())..).next() {
+            let earlier = self.by_length.range((class, i64::MIN, Uuid::nil())..(class, end, Uuid::nil()));
+            let mut earlier = earlier.filter_map(|((_, start, id), _)| self.by_start.get(&(*start, *id)));
+            end = earlier.find(|it| it.last_epoch() > deleted.last_epoch()).map_or(end, |it| it.offsets.start);
+            least_class = class + 1;
+        }
+        end
     }
 
     pub fn get(&self, id: Uuid) -> Option<&Arc<RemoteSegment>> {
@@ -141,4 +148,43 @@ fn length_class(segment: &RemoteSegment) -> u32 {
 
 fn follows(from: State, to: State) -> bool {
     from < to && (to != State::DeleteFinished || from == State::DeleteStarted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::EpochEntry;
+    use crate::remote_log::SegmentKey;
+    use std::ops::Range;
+
+    fn copy(segments: &mut RemoteSegments, offsets: Range<i64>, epoch: i32) -> RemoteSegment {
+        let id = Uuid::from_u128(segments.changes.into());
+        let segment = RemoteSegment {
+            key: SegmentKey { topic: "t".into(), topic_id: Uuid::nil(), partition: 0, id },
+            epochs: vec![EpochEntry { epoch, start_offset: offsets.start }],
+            offsets,
+            broker_id: 1,
+            max_timestamp: 0,
+            event_timestamp: 0,
+            size: 1,
+            custom_metadata: None,
+            state: State::CopyStarted,
+            has_no_aborts: true,
+        };
+        segments.apply(Event::Added(segment.clone()));
+        segments.apply(Event::Updated(segment.update(State::CopyFinished, 1, 0)));
+        segment
+    }
+
+    #[test]
+    fn deletions_that_only_begin_pass_all_offsets_up_to_a_later_history() {
+        let mut segments = RemoteSegments::default();
+        let old = Vec::from_iter((0..5_000).map(|at| copy(&mut segments, at * 10..at * 10 + 10, 0)));
+        copy(&mut segments, 45_005..45_006, 1);
+        copy(&mut segments, 45_003..49_000, 1);
+        for segment in old {
+            segments.apply(Event::Updated(segment.update(State::DeleteStarted, 1, 0)));
+            assert_eq!(segments.deleted_end, segment.offsets.end.min(45_003));
+        }
+    }
 }

@@ -16,7 +16,7 @@ use ottla_base::config::{ConfigError, STORAGE_URL};
 use ottla_security::http::{Client, Proxies};
 use ottla_security::{JavaOptions, Keys};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -72,6 +72,28 @@ impl Backend {
             objects.map_err(|error| ConfigError(format!("the remote storage {name} cannot be used: {error}")))?;
         Ok(Backend { objects, directory, secured, prefix, name })
     }
+}
+
+/// Returns the endpoints and accounts that are configured for the store `name`, without secrets.
+pub(crate) fn servers(settings: &Settings, environment: Environment<'_>, name: &str) -> String {
+    let (keys, variables): (&[&str], &[&str]) = match name.split(':').next() {
+        Some("s3") => (&["s3.endpoint.url"], &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]),
+        Some("gs") => (&["gcs.endpoint.url"], &[]),
+        Some("az") => (
+            &["azure.endpoint.url", "azure.account.name", "azure.connection.string"],
+            &["AZURE_STORAGE_ENDPOINT", "AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_CONNECTION_STRING"],
+        ),
+        _ => (&[], &[]),
+    };
+    let set = keys.iter().filter_map(|key| settings.get(&format!("storage.{key}")));
+    let values = set.chain(variables.iter().filter_map(|name| variable(environment, name)));
+    // Of a connection string, only these fields say where the store is.
+    let places = values.flat_map(|value| value.split(';')).filter_map(|field| match field.split_once('=') {
+        Some((key, value)) => ["accountname", "blobendpoint"].contains(&&*key.trim().to_lowercase()).then_some(value),
+        None => Some(field),
+    });
+    let places: BTreeSet<&str> = places.map(|it| it.trim().trim_end_matches('/')).filter(|it| !it.is_empty()).collect();
+    Vec::from_iter(places).join(" ")
 }
 
 /// `None` for a variable that is empty.

@@ -8,6 +8,7 @@ use crate::manifest::Manifest;
 use crate::names::{INDEXES, LOG, MANIFEST};
 use crate::{Result, directory};
 use object_store::ObjectStoreExt;
+use object_store::path::Path;
 use ottla_core::remote_log::RemoteSegment;
 
 /// What the store shows of a segment.
@@ -42,10 +43,18 @@ impl Store {
         Ok(if is_whole { Presence::Whole } else { Presence::Incomplete })
     }
 
+    /// Whether the store has the segment's records. An upload writes them first, and a deletion removes them last.
+    pub async fn shows(&self, segment: &RemoteSegment) -> Result<bool> {
+        Ok(self.size_of(segment, LOG).await?.is_ok())
+    }
+
     async fn size_of(&self, segment: &RemoteSegment, suffix: &str) -> Result<std::result::Result<u64, Presence>> {
-        let path = self.names.of(segment, suffix)?;
+        self.size_at(&self.names.of(segment, suffix)?).await
+    }
+
+    pub(super) async fn size_at(&self, path: &Path) -> Result<std::result::Result<u64, Presence>> {
         self.in_time(async {
-            match self.objects.head(&path).await {
+            match self.objects.head(path).await {
                 Err(object_store::Error::NotFound { .. }) => Ok(Err(Presence::Absent)),
                 Err(object_store::Error::PermissionDenied { .. }) => Ok(Err(Presence::Forbidden)),
                 found => found.map(|found| Ok(found.size)),

@@ -2,15 +2,17 @@
 //!
 //! Behaviour
 //! - Offset −1 is the high watermark. Above it: OFFSET_OUT_OF_RANGE. A topic that is only compacted: POLICY_VIOLATION.
+//! - `__remote_log_metadata`: POLICY_VIOLATION while remote segments may depend on it. Kafka deletes its records.
 //! - The answer is the new log start offset, once every replica that is alive starts there too; REQUEST_TIMED_OUT when that takes
 //!   longer than the request allows.
 
 use super::{topic_name, typed_api};
 use crate::errors;
+use crate::remote::metadata_refusal;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
 use crate::time::{self, Instant};
-use ottla_base::ids::is_internal_topic;
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::errors::KafkaError;
 use ottla_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -24,9 +26,11 @@ typed_api!("DeleteRecords", 21, 0..=2, DeleteRecordsRequest, handle; Delete Topi
 async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let mut response = DeleteRecordsResponse::default();
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let of_metadata = check_metadata_topic(&context, &request).await;
     let raise = |topic: &DeleteRecordsTopic| -> Vec<_> {
         let (each, allowed) =
             (topic.partitions.iter(), context.authorize(Operation::Delete, Resource::Topic(&topic.name)));
+        let allowed = allowed.and(if &*topic.name == REMOTE_LOG_METADATA_TOPIC { of_metadata } else { Ok(()) });
         each.map(|asked| (asked.partition_index, allowed.and_then(|()| raise_log_start(&context, &topic.name, asked))))
             .collect()
     };
@@ -53,6 +57,18 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
         response.topics.push(out);
     }
     response
+}
+
+/// The answer has no room for the reason of a refusal, so that goes to the log.
+async fn check_metadata_topic(context: &RequestContext, request: &DeleteRecordsRequest) -> Result<(), KafkaError> {
+    if request.topics.iter().any(|topic| &*topic.name == REMOTE_LOG_METADATA_TOPIC)
+        && context.may(Operation::Delete, Resource::Topic(REMOTE_LOG_METADATA_TOPIC))
+        && let Some(why) = metadata_refusal(context.node()).await
+    {
+        tracing::warn!("DeleteRecords is refused. {why}");
+        return Err(KafkaError::PolicyViolation);
+    }
+    Ok(())
 }
 
 /// Has the log start at the offset that was asked for, and returns where it starts now.

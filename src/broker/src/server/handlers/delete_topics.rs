@@ -4,15 +4,17 @@
 //! - Decided by the controller; the answer waits until this node has dropped its replicas.
 //! - `delete.topic.enable=false` at the active controller: TOPIC_DELETION_DISABLED (INVALID_REQUEST below version 3). What this node says
 //!   does not count.
+//! - `__remote_log_metadata`: POLICY_VIOLATION while remote segments may depend on it. Kafka deletes it.
 //! Versions
 //! - 5: error text. 6: by topic id.
 
 use super::mutations::Mutations;
 use super::with_own_text;
 use super::{text, topic_name, typed_api};
+use crate::remote::metadata_refusal;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
-use ottla_base::ids::{Uuid, ZERO_UUID};
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID};
 use ottla_core::acl::{Operation, Resource};
 use ottla_core::controller::requests::{DeleteTopics, Request, Response};
 use ottla_core::errors::{ApiError, KafkaError};
@@ -47,6 +49,16 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         let injected = context.injected(Met::Resource(Resource::Topic(known)));
         injected.map_err(|error| refused.push((name.clone(), *id, with_own_text(error)))).is_ok()
     });
+    let is_metadata = |(name, id): &(Option<String>, Uuid)| {
+        let image = node.metadata.latest();
+        name.as_deref().or(image.topic_name(*id).map(|name| &**name)) == Some(REMOTE_LOG_METADATA_TOPIC)
+    };
+    if topics.iter().any(is_metadata)
+        && let Some(why) = metadata_refusal(node).await
+    {
+        let error = ApiError::new(KafkaError::PolicyViolation, why);
+        refused.extend(topics.extract_if(.., |it| is_metadata(it)).map(|(name, id)| (name, id, error.clone())));
+    }
     if let Some(mut quota) = Mutations::of(&context, STRICT_SINCE) {
         let image = node.metadata.image();
         topics.retain(|(name, id)| {

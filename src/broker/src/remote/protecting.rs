@@ -1,0 +1,44 @@
+//! Says when `__remote_log_metadata` must not be deleted or cut: its records are the only trace of remote segments.
+//!
+//! Kafka allows both. The reset of the test controls goes to the controller, and does not ask here.
+
+use crate::node::Node;
+use crate::time;
+use ottla_base::config::keys;
+use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC as TOPIC;
+use ottla_core::metadata::ConfigResource;
+use std::sync::Arc;
+use std::time::Duration;
+
+const READ_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Returns why the topic has to keep its records now, and what to do, if so.
+pub async fn metadata_refusal(node: &Node) -> Option<String> {
+    let why = need(node).await?;
+    Some(format!("{TOPIC} has to keep its records, which are the only trace of the segments in remote storage: {why}."))
+}
+
+async fn need(node: &Node) -> Option<String> {
+    const GIVE_UP: &str = "or ask a broker without tiered storage, which leaves the objects in the store for ever";
+    let image = Arc::clone(&node.metadata.latest());
+    image.topic(TOPIC)?;
+    let is_tiered = |name: &str| {
+        let value = image.config(&ConfigResource::topic(name), keys::topic::REMOTE_STORAGE_ENABLE);
+        name != TOPIC && value.is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+    };
+    if let Some(topic) = image.topics().find(|topic| is_tiered(&topic.name)) {
+        return Some(format!(
+            "the topic {} is tiered. First delete the tiered topics, or give them \
+             remote.storage.enable=false,remote.log.delete.on.disable=true",
+            topic.name
+        ));
+    }
+    let remote = node.remote.as_ref()?;
+    let reader = Arc::clone(remote);
+    let read = async move { time::timeout(READ_TIME_MAX, reader.metadata.catch_up_with_all()).await };
+    if !matches!(remote.runtime.spawn(read).await, Ok(Ok(Ok(())))) {
+        return Some(format!("it cannot be read now, and may name segments. Try again, {GIVE_UP}"));
+    }
+    let left = remote.metadata.all_segments().into_iter().find_map(|(_, segments)| segments.all().next().cloned())?;
+    Some(format!("the store still has segments of {}. Wait until they are deleted, {GIVE_UP}", left.key.topic))
+}

@@ -1,0 +1,100 @@
+//! Keeps uploads and deletions away from a store that may be the wrong one.
+//!
+//! A segment's id tells whether it was uploaded to the place that is configured now. If so, a copy that is absent is
+//! really lost. All other segments are *foreign*: they were uploaded under another URL, by Kafka, or by a release that
+//! did not mark ids. The store is *recognised* once it has shown one of them, or an operator has accepted it.
+//!
+//! Invariant: an upload to the configured place never vouches for a foreign segment.
+
+use super::manager::RemoteLogManager;
+use crate::replica::manager::Key;
+use ottla_core::remote_log::{RemoteSegment, State};
+use ottla_store::{Error, Result};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The number of segments that are looked for to recognise the store.
+pub(super) const WITNESSES_MAX: usize = 8;
+
+impl RemoteLogManager {
+    /// Refuses a partition's upload while the store lacks the foreign segments of the topics that exist. A partition
+    /// without foreign segments goes on if the cluster already uses this store.
+    pub(super) async fn check_upload(&self, key: Key) -> Result<()> {
+        let image = self.cluster.image();
+        let is_live =
+            |it: &RemoteSegment| it.state == State::CopyFinished && image.topic_by_id(it.key.topic_id).is_some();
+        let has_foreign = self.metadata.segments(key).all().any(|it| is_live(it) && !self.store.is_origin_of(it));
+        let is_enough = |it: &RemoteSegment| !has_foreign && is_live(it) && self.store.is_origin_of(it);
+        self.recognise(key, &is_live, &is_enough).await
+    }
+
+    /// Refuses the deletion of a foreign segment whose objects may be in another store. Returns whether the store shows
+    /// the segment.
+    pub(super) async fn check_deletion(&self, segment: &RemoteSegment) -> Result<bool> {
+        if self.store.shows(segment).await? {
+            self.is_recognised.fetch_or(!self.store.is_origin_of(segment), Ordering::Relaxed);
+            return Ok(true);
+        }
+        // If only this segment's own record says "started", a kill may have come between the deletion and its record.
+        let is_witness = |it: &RemoteSegment| {
+            it.state == State::CopyFinished || (it.state == State::DeleteStarted && it.key.id != segment.key.id)
+        };
+        if !self.store.is_origin_of(segment) {
+            self.recognise((segment.key.topic_id, segment.key.partition), &is_witness, &|_| false).await?;
+        }
+        Ok(false)
+    }
+
+    /// Succeeds if the store is recognised, a segment `is_enough`, or the cluster has no foreign witness.
+    async fn recognise(&self, key: Key, is_witness: Filter<'_>, is_enough: Filter<'_>) -> Result<()> {
+        let mut lacking = None;
+        for reads_all in [false, true] {
+            if self.is_recognised.load(Ordering::Relaxed) {
+                return Ok(());
+            }
+            if reads_all {
+                // This broker's replicas may all be new.
+                self.metadata.catch_up_with_all().await?;
+            }
+            let Some(witnesses) = self.witnesses(key, is_witness, is_enough) else { return Ok(()) };
+            for segment in &witnesses {
+                if self.store.shows(segment).await? {
+                    self.is_recognised.store(true, Ordering::Relaxed);
+                    return Ok(());
+                }
+            }
+            lacking = witnesses.into_iter().next();
+        }
+        let Some(segment) = lacking else { return Ok(()) };
+        if self.store.is_accepted().await? {
+            self.is_recognised.store(true, Ordering::Relaxed);
+            return Ok(());
+        }
+        Err(Error(format!(
+            "it lacks segments that were uploaded, such as that of {}-{} at offset {}, and may be the wrong store. \
+             Check its URL and permissions. If they are lost for good, create the object {} in it",
+            segment.key.topic,
+            segment.key.partition,
+            segment.offsets.start,
+            self.store.acceptance()?
+        )))
+    }
+
+    /// Returns the last and the first foreign witness of some partitions, beginning with that of `key`. Returns `None`
+    /// if a segment `is_enough`.
+    fn witnesses(&self, key: Key, is_witness: Filter<'_>, is_enough: Filter<'_>) -> Option<Vec<Arc<RemoteSegment>>> {
+        let mut partitions = self.metadata.all_segments();
+        if partitions.iter().any(|(_, segments)| segments.all().any(|it| is_enough(it))) {
+            return None;
+        }
+        partitions.sort_by_key(|(other, _)| *other != key);
+        let ends = partitions.iter().flat_map(|(_, segments)| {
+            let mut foreign = segments.all().filter(|it| is_witness(it) && !self.store.is_origin_of(it));
+            let first = foreign.next();
+            [foreign.last(), first]
+        });
+        Some(ends.flatten().take(WITNESSES_MAX).cloned().collect())
+    }
+}
+
+type Filter<'a> = &'a (dyn Fn(&RemoteSegment) -> bool + Sync);

@@ -1,0 +1,35 @@
+//! Tells whether a segment was uploaded to the place that is configured now: the end of its id is a hash of that place.
+//!
+//! The id is otherwise random, and Kafka gives it no meaning. So the store and the records need nothing of their own.
+
+use super::Store;
+use crate::Result;
+use object_store::path::Path;
+use ottla_base::ids::Uuid;
+use ottla_core::remote_log::RemoteSegment;
+
+/// The object by which an operator says that this is the right store, although it lacks segments.
+const ACCEPTANCE: &str = "ottla-accepted";
+
+/// The bits of the hash that are used. The others are 0, so that the id's Base64 text gets no `-`.
+const HASH_BITS: u32 = 0b0111_1101_1111_0111_1101_1111_0111_1111;
+
+impl Store {
+    /// Turns a random id into that of a segment for this store.
+    pub fn segment_id(&self, random: Uuid) -> Uuid {
+        Uuid::from_u128((random.as_u128() & !u128::from(u32::MAX)) | u128::from(self.place_hash & HASH_BITS))
+    }
+
+    pub fn is_origin_of(&self, segment: &RemoteSegment) -> bool {
+        self.segment_id(segment.key.id) == segment.key.id
+    }
+
+    /// The name of the object that [`Store::is_accepted`] looks for.
+    pub fn acceptance(&self) -> Result<Path> {
+        self.names.behind_prefix(ACCEPTANCE)
+    }
+
+    pub async fn is_accepted(&self) -> Result<bool> {
+        Ok(self.size_at(&self.acceptance()?).await?.is_ok())
+    }
+}
