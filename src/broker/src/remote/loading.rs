@@ -10,6 +10,7 @@ use ottla_base::ids::Uuid;
 use ottla_core::log::{AbortedTxn, LogSnapshot};
 use ottla_core::remote_log::{
     AbortSearch, Continuation, Cut, Loaded, Part, Place, RemoteSegment, RemoteSegments, Span, TieredLog, Window,
+    loading_bytes,
 };
 use ottla_store::{Error, Index, Manifest, Result};
 use std::ops::Range;
@@ -125,9 +126,12 @@ impl RemoteLogManager {
         }
         let tiered = TieredLog { log: &log, remote: &remote };
         let part = tiered.part_at(offset).ok_or_else(|| no_segment(offset))?;
+        // Another copy may have become the preferred one since the prefetch began.
+        let prefetched = prefetched.filter(|(span, _)| span.part.segment.key.id == part.segment.key.id);
         if prefetched.is_none() {
             let manifest = self.blame(&part.segment, self.manifest(&part.segment).await)?;
-            let bytes = Span::new(&part, 0, size, manifest.chunk_bytes()).map_or(0, |span| span.loading_bytes());
+            let held_bytes = Span::new(&part, 0, size, manifest.chunk_bytes()).map_or(0, |span| span.held_bytes());
+            let bytes = loading_bytes(held_bytes, after.as_ref());
             if !self.windows.lock().grow(place, bytes, self.clock.now().mono_ms) {
                 return Ok(Loaded::NoRoom(bytes, after));
             }
@@ -199,7 +203,8 @@ impl RemoteLogManager {
                     return Ok(window);
                 }
                 Cut::Needs(next) => {
-                    bytes = bytes.slice((next.start - position) as usize..);
+                    // A slice would hold the whole chunk while the next one is loaded.
+                    bytes = Bytes::copy_from_slice(&bytes[(next.start - position) as usize..]);
                     size = size.max(((next.end - next.start) as usize).saturating_sub(bytes.len()));
                     is_exact |= next.start > position;
                     position = next.start;

@@ -81,7 +81,7 @@ impl RemoteLogManager {
             if let Some(found) = window.offset_for_timestamp(timestamp)? {
                 return Ok(Some(found));
             }
-            (part.offsets.start, after) = (window.offsets.end, Some(window.next));
+            (part.offsets.start, after) = (window.offsets.end, Some(window.next.detached()));
         }
         Ok(None)
     }

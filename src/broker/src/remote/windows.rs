@@ -130,6 +130,10 @@ impl RemoteLogManager {
             });
             this.windows.lock().finish(place, loaded, this.clock.now().mono_ms);
             this.loads.send_replace(());
+            let is_release_due = this.windows.lock().take_release();
+            if is_release_due {
+                ottla_os::memory::release();
+            }
         });
     }
 

@@ -91,7 +91,7 @@ async fn send_some(node: &Node, letters: &DlqRecords) -> Result<i64, ApiError> {
                 },
                 _ => None,
             };
-            let read = move || letters.batch(Some(&log), window.as_deref(), bytes_max, wall_ms);
+            let read = move || letters.batch(Some(&log), window.as_ref(), bytes_max, wall_ms);
             tokio::task::spawn_blocking(read).await.ok().flatten()
         }
     };

@@ -5,20 +5,27 @@
 //! window's slot to the next. `T` is the caller's handle of such a download, and dropping it cancels the download.
 //!
 //! Invariants
-//! - A load begins only if all slots then hold [`CACHE_BYTES_MAX`] at most, counting whole chunks and running loads.
-//!   What it cannot foresee counts once it is loaded: a batch larger than its span, and the table of its batches.
-//! - Reading ahead fills half of the cache at most, and displaces only idle windows.
-//! - A window that is being read does not give way. If more partitions are read than fit, they take turns in the order
-//!   of their asking, so that each chunk is loaded once.
+//! - A load begins only if [`CACHE_BYTES_MAX`] at most are held then. That counts whole chunks, both buffers of a running
+//!   load, and evicted windows that answers still hold. What a load cannot foresee counts once it is loaded: a batch
+//!   larger than its span, and the table of its batches.
+//! - Answers hold [`LENT_BYTES_MAX`] of windows at most, so clients that take no answers cannot stop other readers.
+//! - Reading ahead fills [`AHEAD_BYTES_MAX`] at most, and displaces only idle windows.
+//! - A window that is being read does not give way for [`TENURE_MS`]. If more partitions are read than fit, they take
+//!   turns in the order of their asking, so that each chunk is loaded once.
 
-use super::{Continuation, Part, SPAN_BYTES, Span, Window};
+use super::{Continuation, Part, SPAN_BYTES, Span, Window, loading_bytes};
 use crate::log::EpochCache;
 use ottla_base::ids::Uuid;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-pub const CACHE_BYTES_MAX: usize = 128 << 20;
-const AHEAD_BYTES_MAX: usize = CACHE_BYTES_MAX / 2;
+/// Readers may cost the process 128 MiB. The remainder is for the buffers of connections and for the allocator.
+pub const CACHE_BYTES_MAX: usize = 96 << 20;
+const AHEAD_BYTES_MAX: usize = 64 << 20;
+/// The most bytes of windows that answers refer to. Further answers get copies of their batches.
+const LENT_BYTES_MAX: usize = 40 << 20;
+/// While the cache is nearly full, freed memory goes back to the system each time that so much has been loaded.
+const RELEASE_BYTES: usize = 8 << 20;
 /// The least that a window, a download or a failure counts. It bounds their number.
 const SLOT_BYTES_MIN: usize = 256 << 10;
 /// The most spans that are prefetched for one reader, and how many are added each time that it has to wait.
@@ -26,7 +33,7 @@ const DEPTH_MAX: usize = 8;
 const DEPTH_STEP: usize = 3;
 /// Limits on the places that wait for room: their number, and the bytes of their continuations.
 const WAITING_MAX: usize = 256;
-const WAITING_BYTES_MAX: usize = CACHE_BYTES_MAX / 4;
+const WAITING_BYTES_MAX: usize = 16 << 20;
 
 /// The pause before a failed load is repeated.
 pub const FAILURE_PAUSE_MS: u64 = 500;
@@ -38,6 +45,8 @@ const IDLE_MS: u64 = 3_000;
 const EXPIRY_MS: u64 = 10_000;
 /// The expiry of a window whose reader has not returned. A reader that also has local records may take long.
 const AWAITED_EXPIRY_MS: u64 = 3_600_000;
+/// A window that has been read for this long gives way to a waiting reader. Its own reader may never get to its end.
+const TENURE_MS: u64 = 10_000;
 /// A waiting reader loses its turn if it does not ask for this long.
 const TURN_MS: u64 = 1_000;
 
@@ -49,6 +58,17 @@ pub type Place = (Readers, i64);
 #[derive(Debug)]
 pub struct WindowCache<T> {
     slots: BTreeMap<Place, Slot<T>>,
+    loans: Vec<Loan>,
+    /// The bytes that were loaded since [`WindowCache::take_release`] last returned true.
+    loaded_bytes: usize,
+}
+
+/// A window that answers may refer to. It stays in memory until they are sent, also if its slot goes.
+#[derive(Debug)]
+struct Loan {
+    place: Place,
+    window: Weak<Window>,
+    bytes: usize,
 }
 
 /// A window that the caller has to load. It reports to [`WindowCache::finish`].
@@ -78,6 +98,8 @@ struct Slot<T> {
     claim: Claim,
     /// When the slot got its content, or was last asked for.
     used_ms: u64,
+    /// When its window was first read.
+    first_read_ms: u64,
     /// When a reader began to wait for room. A load that turns out to need more room keeps this turn.
     turn_ms: Option<u64>,
     ahead: Ahead<T>,
@@ -126,7 +148,7 @@ impl<T> Default for Ahead<T> {
 
 impl<T> Default for WindowCache<T> {
     fn default() -> Self {
-        WindowCache { slots: BTreeMap::new() }
+        WindowCache { slots: BTreeMap::new(), loans: Vec::new(), loaded_bytes: 0 }
     }
 }
 
@@ -141,9 +163,13 @@ impl<T> WindowCache<T> {
             Some((slot, window))
         })?;
         slot.used_ms = now_ms;
+        let place = (readers, window.offsets.start);
+        let bytes = slot.bytes;
         if std::mem::replace(&mut slot.claim, Claim::Read) != Claim::Read {
-            self.pass((readers, window.offsets.start), now_ms);
+            slot.first_read_ms = now_ms;
+            self.pass(place, now_ms);
         }
+        self.lend(place, &window, bytes);
         Some(window)
     }
 
@@ -216,23 +242,24 @@ impl<T> WindowCache<T> {
             return None;
         }
         let span = Span::after(&window.next, &part_at(place.1)?);
-        let mut ahead = std::mem::take(&mut self.slots.get_mut(&(readers, window.offsets.start))?.ahead);
-        let first = ahead.queue.pop_front();
-        let is_astray = first.as_ref().is_some_and(|(own, _)| !span.as_ref().is_some_and(|span| span.is_same(own)));
-        let prefetch = first.filter(|_| !is_astray);
-        if is_astray {
+        let before = (readers, window.offsets.start);
+        let ahead = &mut self.slots.get_mut(&before)?.ahead;
+        if ahead.queue.front().is_some_and(|(own, _)| !span.as_ref().is_some_and(|span| span.is_same(own))) {
             // A batch was larger than its span, or a segment has other chunks than the one before.
-            ahead = Ahead::default();
+            *ahead = Ahead::default();
         }
-        let own_bytes = match &prefetch {
-            Some((span, _)) => span.held_bytes(),
-            None => span.as_ref().map_or(SPAN_BYTES, Span::loading_bytes),
+        let bytes = booking(loading_bytes(span.as_ref().map_or(SPAN_BYTES, Span::held_bytes), Some(&window.next)));
+        let fits = match ahead.queue.front().map(|(span, _)| queued_bytes(span)) {
+            // A download that has begun is not given up for the limit on reading ahead.
+            Some(booked_bytes) => self.bytes() + bytes <= CACHE_BYTES_MAX + booked_bytes,
+            None => self.make_room(bytes, Claim::Ahead, now_ms),
         };
-        let bytes = booking(own_bytes + window.next.rest.len());
+        if !fits {
+            return None;
+        }
+        let mut ahead = std::mem::take(&mut self.slots.get_mut(&before)?.ahead);
+        let prefetch = ahead.queue.pop_front();
         if prefetch.is_none() {
-            if !self.make_room(bytes, Claim::Ahead, now_ms) {
-                return None;
-            }
             ahead.last = span;
         }
         self.slots.insert(place, Slot { ahead, ..Slot::new(Content::Loading, bytes, Claim::Ahead, now_ms) });
@@ -251,7 +278,7 @@ impl<T> WindowCache<T> {
             && ahead.queue.len() < ahead.depth
             && ahead.queue.len() < self.fair_depth(now_ms)
             && let Some(span) = ahead.last.as_ref().and_then(|last| last.next(&part_at))
-            && self.make_room(span.held_bytes().max(SLOT_BYTES_MIN), Claim::Ahead, now_ms)
+            && self.make_room(queued_bytes(&span), Claim::Ahead, now_ms)
             && let Some(slot) = self.slots.get_mut(&place)
             && let Some(download) = start(&span)
         {
@@ -276,6 +303,7 @@ impl<T> WindowCache<T> {
         let slot = match loaded {
             Loaded::Window(window) => {
                 let bytes = window.held_bytes.max(SLOT_BYTES_MIN);
+                self.loaded_bytes = self.loaded_bytes.saturating_add(bytes);
                 Slot { content: Content::Ready(Arc::new(window)), bytes, used_ms: now_ms, ..slot }
             }
             Loaded::NoRoom(needed_bytes, after) => {
@@ -287,6 +315,16 @@ impl<T> WindowCache<T> {
             Loaded::Nothing => failed,
         };
         self.slots.insert(place, slot);
+    }
+
+    /// Returns whether the caller should give freed memory back to the system now. An allocator keeps freed buffers for
+    /// a while, which adds half to a full cache. Readers that only read ahead are spared the page faults.
+    pub fn take_release(&mut self) -> bool {
+        let is_due = self.loaded_bytes >= RELEASE_BYTES && self.bytes() > AHEAD_BYTES_MAX;
+        if is_due {
+            self.loaded_bytes = 0;
+        }
+        is_due
     }
 
     pub fn expire(&mut self, now_ms: u64) {
@@ -310,7 +348,35 @@ impl<T> WindowCache<T> {
     }
 
     pub fn bytes(&self) -> usize {
-        self.slots.values().map(Slot::total_bytes).sum()
+        self.slots.values().map(Slot::total_bytes).sum::<usize>() + self.evicted_bytes()
+    }
+
+    /// Returns the bytes of the windows that only answers hold.
+    fn evicted_bytes(&self) -> usize {
+        self.loans.iter().filter(|loan| loan.window.strong_count() > 0 && !self.has(loan)).map(|loan| loan.bytes).sum()
+    }
+
+    /// Returns whether the window of a loan is still in its slot.
+    fn has(&self, loan: &Loan) -> bool {
+        self.slots.get(&loan.place).and_then(Slot::window).is_some_and(|own| std::ptr::eq(own, loan.window.as_ptr()))
+    }
+
+    /// Returns whether a reader or an answer holds the window of a loan.
+    fn is_open(&self, loan: &Loan) -> bool {
+        loan.window.strong_count() > usize::from(self.has(loan))
+    }
+
+    /// Decides whether the answers from a window refer to it, or get copies.
+    fn lend(&mut self, place: Place, window: &Arc<Window>, bytes: usize) {
+        let mut loans = std::mem::take(&mut self.loans);
+        loans.retain(|loan| self.is_open(loan) && loan.window.as_ptr() != Arc::as_ptr(window));
+        // A window that is lent already fits again, because its own loan has just been taken out.
+        let fits = loans.iter().map(|loan| loan.bytes).sum::<usize>() + bytes <= LENT_BYTES_MAX;
+        if fits {
+            loans.push(Loan { place, window: Arc::downgrade(window), bytes });
+        }
+        window.set_lent(fits);
+        self.loans = loans;
     }
 
     /// Drops the window that ends at `place`: its reader has probably moved on.
@@ -370,14 +436,19 @@ impl<T> WindowCache<T> {
     /// Returns whether `bytes` more fit for a load with this claim. Windows give way only if that is enough.
     fn make_room(&mut self, bytes: usize, claim: Claim, now_ms: u64) -> bool {
         let limit = match claim {
-            Claim::Ahead => AHEAD_BYTES_MAX.saturating_sub(self.reserved_bytes(|_| true, now_ms)),
+            Claim::Ahead => {
+                let limit = CACHE_BYTES_MAX.min(AHEAD_BYTES_MAX + self.evicted_bytes());
+                limit.saturating_sub(self.reserved_bytes(|_| true, now_ms))
+            }
             Claim::Awaited | Claim::Read => CACHE_BYTES_MAX,
         };
         let excess = (self.bytes() + bytes).saturating_sub(limit);
         if excess == 0 {
             return true;
         }
-        let spare = self.slots.iter().filter(|(_, slot)| slot.gives_way(claim, now_ms));
+        // To evict a window that answers hold would free nothing.
+        let is_lent = |place: Place| self.loans.iter().any(|it| it.place == place && self.has(it) && self.is_open(it));
+        let spare = self.slots.iter().filter(|(place, slot)| slot.gives_way(claim, now_ms) && !is_lent(**place));
         let mut spare = Vec::from_iter(spare.map(|(place, it)| (it.claim, it.used_ms, *place, it.total_bytes())));
         if spare.iter().map(|(.., bytes)| bytes).sum::<usize>() < excess {
             return false;
@@ -395,7 +466,7 @@ impl<T> WindowCache<T> {
 
 impl<T> Slot<T> {
     fn new(content: Content, bytes: usize, claim: Claim, now_ms: u64) -> Slot<T> {
-        Slot { content, bytes, claim, used_ms: now_ms, turn_ms: None, ahead: Ahead::default() }
+        Slot { content, bytes, claim, used_ms: now_ms, first_read_ms: now_ms, turn_ms: None, ahead: Ahead::default() }
     }
 
     fn window(&self) -> Option<&Window> {
@@ -407,12 +478,13 @@ impl<T> Slot<T> {
     }
 
     fn total_bytes(&self) -> usize {
-        self.bytes + self.ahead.queue.iter().map(|(span, _)| span.held_bytes().max(SLOT_BYTES_MIN)).sum::<usize>()
+        self.bytes + self.ahead.queue.iter().map(|(span, _)| queued_bytes(span)).sum::<usize>()
     }
 
     fn gives_way(&self, to: Claim, now_ms: u64) -> bool {
         let Some(window) = self.window() else { return false };
         let idle_ms_min = match self.claim {
+            Claim::Read if to == Claim::Awaited && now_ms.saturating_sub(self.first_read_ms) >= TENURE_MS => 0,
             Claim::Read if window.is_drained() => DRAINED_MS,
             Claim::Ahead if to == Claim::Awaited => 0,
             Claim::Read | Claim::Ahead => IDLE_MS,
@@ -424,16 +496,15 @@ impl<T> Slot<T> {
 
 /// Returns what a load of `size` bytes probably takes, before its manifest is known.
 fn estimate(size: usize, after: Option<&Continuation>) -> usize {
-    match after {
-        Some(after) if after.chunk_bytes > 1 => {
-            2 * size.next_multiple_of(after.chunk_bytes as usize) + after.rest.len()
-        }
-        Some(after) => size + after.rest.len(),
-        None => size,
-    }
+    loading_bytes(size.next_multiple_of(after.map_or(1, |after| after.chunk_bytes as usize)), after)
 }
 
-/// A booking is capped, so that even a chunk above the limit is loaded at some time.
+/// Returns what a prefetch counts. Compressed bytes live beside their output for a while.
+fn queued_bytes(span: &Span) -> usize {
+    span.held_bytes().saturating_mul(if span.chunk_bytes > 1 { 2 } else { 1 }).max(SLOT_BYTES_MIN)
+}
+
+/// A booking is capped at the room that always comes free, so that even a larger chunk is loaded at some time.
 fn booking(bytes: usize) -> usize {
-    bytes.clamp(SLOT_BYTES_MIN, CACHE_BYTES_MAX / 2)
+    bytes.clamp(SLOT_BYTES_MIN, CACHE_BYTES_MAX - LENT_BYTES_MAX - WAITING_BYTES_MAX)
 }

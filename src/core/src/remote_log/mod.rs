@@ -34,7 +34,7 @@ pub use cache::{CACHE_BYTES_MAX, FAILURE_PAUSE_MS, Load, Loaded, Place, Readers,
 pub use confirmation::{Confirmation, SegmentIds};
 pub use segment::{Event, RemoteSegment, SegmentKey, State, Update, metadata_key};
 pub use segments::RemoteSegments;
-pub use span::{Continuation, SPAN_BYTES, Span};
+pub use span::{Continuation, SPAN_BYTES, Span, loading_bytes};
 pub use tasks::{Census, Mending};
 pub use tiered::{Part, TieredLog};
 pub use window::{AbortSearch, Cut, Window, Wrong};

@@ -500,6 +500,7 @@ impl World {
         let mut offset = view.log_start_offset;
         while view.is_remote(offset) {
             let Some(window) = self.window(TieredLog { log: &view, remote: &remote }, offset) else { return false };
+            let window = Arc::new(window);
             let (plan, end) = window.read(offset, self.rng.below(300) as u32, i64::MAX, true);
             let expected = history.iter().filter(|it| (offset + 1..=end).contains(&header(it).next_offset()));
             assert!(

@@ -8,6 +8,7 @@ use crate::log::{AbortedTxn, FetchPlan, OffsetEntry, PlanPart, TimeEntry, Timest
 use bytes::Bytes;
 use ottla_record::batch::{BatchError, BatchHeader, stored_batches, verify_stored_crc};
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use thiserror::Error;
 
@@ -64,6 +65,17 @@ pub struct Window {
     /// For each batch the offset behind it, and where it ends in `bytes`.
     ends: Vec<(i64, usize)>,
     is_drained: AtomicBool,
+    /// Whether answers may refer to `bytes`. The cache then counts this window until they are sent.
+    is_lent: AtomicBool,
+}
+
+/// The owner of an answer's bytes. It holds the whole window, so that the cache sees when that is freed.
+struct Borrowed(Arc<Window>);
+
+impl AsRef<[u8]> for Borrowed {
+    fn as_ref(&self) -> &[u8] {
+        &self.0.bytes
+    }
 }
 
 impl Window {
@@ -156,6 +168,7 @@ impl Window {
             bytes: bytes.slice(from..from + len),
             ends,
             is_drained: AtomicBool::new(false),
+            is_lent: AtomicBool::new(false),
         }))
     }
 
@@ -168,6 +181,10 @@ impl Window {
         self.is_drained.load(Ordering::Relaxed)
     }
 
+    pub(super) fn set_lent(&self, is_lent: bool) {
+        self.is_lent.store(is_lent, Ordering::Relaxed);
+    }
+
     /// The index of the batch that has `offset` or follows it, and where it begins.
     fn locate(&self, offset: i64) -> (usize, usize) {
         let index = self.ends.partition_point(|(next, _)| *next <= offset);
@@ -175,7 +192,13 @@ impl Window {
     }
 
     /// As [`crate::log::LogSnapshot::read`], but no batch is cut. Also the offset behind the last one.
-    pub fn read(&self, offset: i64, max_bytes: u32, upper_bound: i64, min_one_message: bool) -> (FetchPlan, i64) {
+    pub fn read(
+        self: &Arc<Self>,
+        offset: i64,
+        max_bytes: u32,
+        upper_bound: i64,
+        min_one_message: bool,
+    ) -> (FetchPlan, i64) {
         let (first, from) = self.locate(offset);
         let below = &self.ends[first..self.ends.partition_point(|(next, _)| *next <= upper_bound).max(first)];
         let fitting = below.partition_point(|(_, end)| end - from <= max_bytes as usize).max(min_one_message.into());
@@ -186,9 +209,13 @@ impl Window {
         };
         self.is_drained.fetch_or(end == self.bytes.len(), Ordering::Relaxed);
         let base_offset = BatchHeader::parse_stored(&self.bytes[from..]).map_or(offset, |header| header.base_offset);
-        // An answer that waits for its client counts with its own size, and must not hold much more.
+        // A small answer is not worth the loan of a whole window.
         let is_small = 8 * (end - from) < self.bytes.len();
-        let bytes = if is_small { Bytes::copy_from_slice(&self.bytes[from..end]) } else { self.bytes.slice(from..end) };
+        let bytes = if self.is_lent.load(Ordering::Relaxed) && !is_small {
+            Bytes::from_owner(Borrowed(Arc::clone(self))).slice(from..end)
+        } else {
+            Bytes::copy_from_slice(&self.bytes[from..end])
+        };
         let parts = [PlanPart::Bytes(bytes)].into_iter().collect();
         (FetchPlan { parts, size: (end - from) as u64, base_offset, ..FetchPlan::default() }, next)
     }

@@ -32,7 +32,7 @@ impl DlqRecords {
     pub fn batch(
         &self,
         source: Option<&LogSnapshot>,
-        remote: Option<&Window>,
+        remote: Option<&Arc<Window>>,
         bytes_max: usize,
         wall_ms: i64,
     ) -> Option<(Bytes, i64)> {
@@ -61,7 +61,7 @@ impl DlqBatchBuilder<'_> {
     }
 
     /// Goes on through one batch of the log. `None` when there is none, or no letter is left to add.
-    fn copy_from(&mut self, log: &LogSnapshot, remote: Option<&Window>) -> Option<()> {
+    fn copy_from(&mut self, log: &LogSnapshot, remote: Option<&Arc<Window>>) -> Option<()> {
         let from = self.next_offset()?.max(log.log_start_offset);
         let plan = match remote.filter(|window| from < window.offsets.end) {
             Some(window) => window.read(from, 1, log.high_watermark, true).0,
