@@ -1,12 +1,12 @@
 //! Our assignors against the results of Kafka's own classes, which `scripts/compat assignor-oracle` writes into a file.
 
 use ottla_base::ids::Uuid;
-use ottla_core::coordinator::group::consumer::assignor::{Assignor, Subscriber};
-use ottla_core::coordinator::group::modern::Partitions;
-use ottla_core::coordinator::group::share;
-use ottla_core::coordinator::group::streams::api::TaskOffset;
-use ottla_core::coordinator::group::streams::assignor::{AssignmentMemberSpec, ConfiguredSubtopology, assign};
-use ottla_core::coordinator::group::streams::tasks::{Role, Task, Tasks};
+use ottla_coordinator::group::consumer::assignor::{Assignor, Subscriber};
+use ottla_coordinator::group::modern::Partitions;
+use ottla_coordinator::group::share;
+use ottla_coordinator::group::streams::api::TaskOffset;
+use ottla_coordinator::group::streams::assignor::{AssignmentMemberSpec, ConfiguredSubtopology, assign};
+use ottla_coordinator::group::streams::tasks::{Role, Task, Tasks};
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 

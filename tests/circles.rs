@@ -23,13 +23,13 @@ const FOLDERS: &[(&str, &str)] = &[
     ("cli", "scripts"),
     ("client", "admin"),
     ("client", "consumer"),
-    ("core", "acl"),
-    ("core", "coordinator/share_state"),
-    ("core", "coordinator/transaction"),
-    ("core", "log_dirs"),
-    ("core", "log_manager"),
-    ("core", "quota"),
-    ("core", "storage_tool"),
+    ("controller", "storage_tool"),
+    ("coordinator", "share_state"),
+    ("coordinator", "transaction"),
+    ("metadata", "acl"),
+    ("metadata", "quota"),
+    ("storage", "log_dirs"),
+    ("storage", "log_manager"),
 ];
 
 /// For each file, the files that it uses.

@@ -6,7 +6,7 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
-use ottla_core::raft::wire::{MessageKind, PeerMessage, PeerSnapshot};
+use ottla_controller::raft::wire::{MessageKind, PeerMessage, PeerSnapshot};
 use ottla_protocol::api::{Api, Listener};
 
 const TOPIC: i8 = 2;

@@ -1,8 +1,8 @@
 //! Kafka's error codes stand in two tables: the core's enum, and the client's list, which is extracted from Kafka's
 //! jars.
 
+use ottla_base::errors::KafkaError;
 use ottla_client::error::{Error, is_retriable, name_of};
-use ottla_core::errors::KafkaError;
 
 #[test]
 fn the_core_and_the_client_know_the_same_codes() {

@@ -6,10 +6,10 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::*;
 use ottla_base::clock::{Clock, SystemClock};
 use ottla_base::storage::{DiskStorage, SyncMode};
-use ottla_core::log_dirs::meta_properties::MetaProperties;
-use ottla_core::metadata::VersionedRecord;
-use ottla_core::raft::format::write_bootstrap;
+use ottla_controller::raft::format::write_bootstrap;
+use ottla_metadata::VersionedRecord;
 use ottla_record::generated::metadata::{FeatureLevelRecord, MetadataRecord};
+use ottla_storage::log_dirs::meta_properties::MetaProperties;
 use std::collections::BTreeMap;
 
 const ONLY_OURS: &str = "OTTLA_ORACLE";

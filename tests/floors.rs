@@ -86,7 +86,7 @@ fn no_kind_of_group_uses_the_dispatcher_and_the_frame_uses_no_kind() {
         ("classic", &[DISPATCHER, ALL_GROUPS, CONSUMER, SHARE, STREAMS, &["modern"]]),
     ];
     assert!(words("use super::shard::X; // GroupShard").filter(|word| DISPATCHER.contains(word)).eq(["shard"]));
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/core/src/coordinator/group");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/coordinator/src/group");
     let mut wrong = Vec::new();
     for (folder, forbidden) in folders {
         let (forbidden, mut paths) = (forbidden.concat(), vec![root.join(folder)]);

@@ -602,7 +602,7 @@ fn coordinators_that_do_not_exist_are_refused_finally() {
     if broker.is_oracle() {
         return;
     }
-    let retriable = |code| ottla_core::errors::KafkaError::from_code(code).is_none_or(|e| e.is_retriable());
+    let retriable = |code| ottla_base::errors::KafkaError::from_code(code).is_none_or(|e| e.is_retriable());
     let request = FindCoordinatorRequest::default().with_key_type(2).with_coordinator_keys(vec![s("x")]);
     let told = &client.call(&request, 6).coordinators[0];
     assert!(told.error_code != 0 && !retriable(told.error_code));

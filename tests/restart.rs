@@ -325,7 +325,7 @@ fn groups_stay_where_they_are_when_the_offsets_topic_gets_more_partitions() {
 #[test]
 fn a_last_segment_that_is_all_damage_shares_its_file_with_no_new_one() {
     use ottla_base::storage::{DiskStorage, SyncMode};
-    use ottla_core::log::{Log, LogConfig, OpenParams, file_name};
+    use ottla_storage::log::{Log, LogConfig, OpenParams, file_name};
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join(file_name(0, ".log")), [0xff; 100]).unwrap();
     let disk = std::sync::Arc::new(DiskStorage::new(SyncMode::Ephemeral));

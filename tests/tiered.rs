@@ -7,7 +7,7 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID};
 use ottla_broker::telemetry::metrics::TopicMeter;
-use ottla_core::controller::requests::{DeleteTopics, Request};
+use ottla_metadata::requests::{DeleteTopics, Request};
 use std::path::{Path, PathBuf};
 
 const TOPIC: &str = "tiered";

@@ -1,4 +1,4 @@
-"""The log without a broker (src/core/src/log/interop_tests.rs): Kafka reads what it wrote, and it opens Kafka's."""
+"""The log without a broker (src/storage/src/log/interop_tests.rs): Kafka reads what it wrote, and it opens Kafka's."""
 
 import os
 import subprocess

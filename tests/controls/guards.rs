@@ -3,7 +3,7 @@
 use super::*;
 use crate::security::{SETTINGS, acl, connect_at};
 use kafka_protocol::messages::CreateAclsRequest;
-use ottla_core::acl::{Operation, Permission, ResourceType};
+use ottla_metadata::acl::{Operation, Permission, ResourceType};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 

@@ -103,7 +103,7 @@ fn settings_return_to_those_of_the_start_or_of_the_snapshot() {
     use crate::security::{SETTINGS, acl, connect_at};
     use alter_client_quotas_request::{EntityData, EntryData, OpData};
     use incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-    use ottla_core::acl::{Operation, Permission, ResourceType};
+    use ottla_metadata::acl::{Operation, Permission, ResourceType};
     let mut node = Controlled::with(SETTINGS);
     let mut admin = connect_at(node.broker.address, "admin");
     let mut set = |text: &str| {
@@ -129,7 +129,7 @@ fn settings_return_to_those_of_the_start_or_of_the_snapshot() {
     let metadata = std::sync::Arc::clone(&node.broker.node().unwrap().node().metadata);
     let state = || {
         let image = metadata.image_full();
-        let acls: Vec<_> = image.acls().map(|it| ottla_core::acl::Acl::of(it).owned()).collect();
+        let acls: Vec<_> = image.acls().map(|it| ottla_metadata::acl::Acl::of(it).owned()).collect();
         let (configs, quotas) = (Vec::from_iter(image.config_resources()), Vec::from_iter(image.client_quotas()));
         let users: Vec<_> = image.scram_credentials().map(|it| &it.stored_key).collect();
         [format!("{acls:?}"), format!("{configs:?}"), format!("{quotas:?}"), format!("{users:?}")]

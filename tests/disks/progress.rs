@@ -123,7 +123,8 @@ fn a_single_node_waits_for_a_hung_disk_and_refuses_nothing() {
     let mut client = world.connect();
     create(&mut client, "t", 1, &[]);
     let mut waiting = catch_workers(&world, &["t".to_owned()]);
-    let is_hung = || node_of(&world).progress.paces().iter().any(|(_, pace)| *pace == ottla_core::progress::Pace::Hung);
+    let is_hung =
+        || node_of(&world).progress.paces().iter().any(|(_, pace)| *pace == ottla_replication::progress::Pace::Hung);
     wait_for("the verdict", is_hung);
     client.send(&produce_request("t", 0, batch(&["later"]), 1), 7);
     assert!(!node_of(&world).replicas.directories().any_hung() && !node_of(&world).sends_clients_on());

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use ottla_base::storage::{DiskStorage, SyncMode};
-use ottla_core::log::moving;
-use ottla_core::log_dirs::checkpoints;
-use ottla_core::log_manager::RecreatedLogs;
-use ottla_core::raft::inheritance;
-use ottla_core::raft::wire::PeerSnapshot;
+use ottla_controller::raft::inheritance;
+use ottla_controller::raft::wire::PeerSnapshot;
+use ottla_storage::log::moving;
+use ottla_storage::log_dirs::checkpoints;
+use ottla_storage::log_manager::RecreatedLogs;
 
 #[test]
 fn notes_for_the_next_start_have_the_names_and_bytes_of_the_release() {

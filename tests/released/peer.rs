@@ -4,21 +4,21 @@
 //! hexadecimal. `OTTLA_REGENERATE=1 cargo test -p ottla-tests released::peer` appends the lines of new samples, and changes no other.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use ottla_base::errors::ApiError;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
 use ottla_broker::controller::peers::FromPeer;
-use ottla_core::acl::{Acl, Operation, PatternType, Permission, ResourceType};
-use ottla_core::controller::requests::*;
-use ottla_core::controller::voters::{AddVoter, RemoveVoter};
-use ottla_core::controller::wire::{
+use ottla_controller::raft::checkpoint::SnapshotId;
+use ottla_controller::raft::snapshot;
+use ottla_controller::raft::voters::Voter;
+use ottla_controller::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, Standing};
+use ottla_controller::voters::{AddVoter, RemoveVoter};
+use ottla_controller::wire::{
     Answer, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
 };
-use ottla_core::errors::ApiError;
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::{ConfigResource, Endpoint, VersionRange};
-use ottla_core::raft::checkpoint::SnapshotId;
-use ottla_core::raft::snapshot;
-use ottla_core::raft::voters::Voter;
-use ottla_core::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, Standing};
+use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use ottla_metadata::requests::*;
+use ottla_metadata::{ConfigResource, Endpoint, VersionRange};
 use ottla_protocol::audit::Side;
 use ottla_protocol::messages::BrokerHeartbeatRequest;
 use ottla_protocol::own_tag;

@@ -9,7 +9,7 @@ use base64::Engine;
 use bytes::Bytes;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use ottla_base::ids::Uuid;
-use ottla_core::acl::{Operation, Permission, ResourceType};
+use ottla_metadata::acl::{Operation, Permission, ResourceType};
 use ottla_protocol::messages::*;
 use std::net::SocketAddr;
 

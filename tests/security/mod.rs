@@ -12,7 +12,7 @@ use crate::fixture::*;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::*;
 use ottla_broker::time::MovableClock;
-use ottla_core::acl::{Operation, Permission, ResourceType};
+use ottla_metadata::acl::{Operation, Permission, ResourceType};
 use ottla_security::{JavaOptions, Keys, sasl};
 
 /// For a listener that is called PLAINTEXT and has SASL.

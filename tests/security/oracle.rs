@@ -1,9 +1,9 @@
 //! Our authorizer against the decisions of Kafka's own class, which `scripts/compat acl-oracle` writes into a file.
 
 use ottla_base::ids::Uuid;
-use ottla_core::acl::{Authorizer, Operation, Principal, Resource, ResourceType};
-use ottla_core::metadata::MetadataImage;
-use ottla_core::metadata::loader::MetadataLoader;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::acl::{Authorizer, Operation, Principal, Resource, ResourceType};
+use ottla_metadata::loader::MetadataLoader;
 use ottla_record::generated::metadata::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord};
 
 fn resource<'a>(code: &str, name: &'a str) -> Resource<'a> {

@@ -96,7 +96,7 @@ fn a_controller_without_metadata_takes_messages_of_raft_from_super_users_only() 
     use ottla_base::config::{BrokerConfig, Settings};
     use ottla_broker::security::Security;
     use ottla_broker::security::authorization::{Audit, Caller};
-    use ottla_core::acl::{Principal, Resource};
+    use ottla_metadata::acl::{Principal, Resource};
     let guarded = |super_users| {
         let settings = Settings::from_pairs([
             ("process.roles", "controller"),

@@ -7,9 +7,9 @@ use super::world::{Tp, World};
 use super::{Run, Stop, ensure};
 use bytes::{Bytes, BytesMut};
 use ottla_base::storage::{OpenMode, Storage};
-use ottla_core::log::{EpochCache, Log, LogError, OpenParams};
-use ottla_core::partition::{FollowerFetch, ReadBound};
 use ottla_record::batch::BatchBuilder;
+use ottla_replication::partition::{FollowerFetch, ReadBound};
+use ottla_storage::log::{EpochCache, Log, LogError, OpenParams};
 use std::path::Path;
 
 impl World {
@@ -331,7 +331,7 @@ impl World {
         if !bytes.is_empty() {
             match self.replica(&tp)?.log_mut().append_as_follower(&bytes, epoch, now) {
                 Ok(_) => {}
-                Err(ottla_core::log::AppendError::Storage(error)) => {
+                Err(ottla_storage::log::AppendError::Storage(error)) => {
                     self.topic(&tp).model.acked.retain(|base, _| *base < from);
                     return Err(error.into());
                 }
@@ -390,7 +390,7 @@ impl World {
 
     /// Which batch has this byte of a segment, and where in it the byte is.
     fn batch_at(&self, tp: &Tp, name: &str, byte: u64) -> Option<(i64, u64)> {
-        let base = ottla_core::log::offset_of_name(name).unwrap_or(0);
+        let base = ottla_storage::log::offset_of_name(name).unwrap_or(0);
         let mut at = 0;
         for (_, batch) in self.topics[tp].model.batches.range(base..) {
             let size = batch.bytes.len() as u64;
@@ -436,7 +436,7 @@ impl World {
         name: &str,
         damaged: Option<i64>,
     ) -> Run<Option<&'static str>> {
-        use ottla_core::log_dirs::checkpoints::{self, LOG_START_OFFSET, RECOVERY_POINT};
+        use ottla_storage::log_dirs::checkpoints::{self, LOG_START_OFFSET, RECOVERY_POINT};
         use std::sync::Arc;
         let read = |name| checkpoints::read(fork, Path::new(LOG_DIR), name).unwrap_or_default();
         let of = |name| read(name).get(tp).copied().unwrap_or(0);

@@ -5,7 +5,7 @@ use super::node;
 use super::world::{Tp, World};
 use super::{Run, Stop, ensure};
 use ottla_base::storage::Storage;
-use ottla_core::log::offset_of_name;
+use ottla_storage::log::offset_of_name;
 
 impl World {
     /// After every event.

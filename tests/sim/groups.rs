@@ -7,22 +7,22 @@ use super::world::World;
 use super::{Run, Stop, ensure, violation};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::clock::Now;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
 use ottla_base::rng::Rng;
-use ottla_core::coordinator::entries::{Entries, Record};
-use ottla_core::coordinator::group::api::*;
-use ottla_core::coordinator::group::offsets::View;
-use ottla_core::coordinator::group::{
+use ottla_coordinator::entries::{Entries, Record};
+use ottla_coordinator::group::api::*;
+use ottla_coordinator::group::offsets::View;
+use ottla_coordinator::group::{
     ClassicGroup, ClassicGroupState, CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard, records,
 };
-use ottla_core::coordinator::loading::Loading;
-use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{AppendError, AppendOrigin};
-use ottla_core::partition::{Acks, AppendFailure, PartitionAppend};
+use ottla_coordinator::loading::Loading;
+use ottla_coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
 use ottla_record::batch::BatchBuilder;
 use ottla_record::compression::Compression;
 use ottla_record::generated::consumer_protocol::ConsumerProtocolSubscription;
+use ottla_replication::partition::{Acks, AppendFailure, PartitionAppend};
+use ottla_storage::log::{AppendError, AppendOrigin};
 use std::collections::BTreeMap;
 
 /// A group with members.
@@ -784,9 +784,9 @@ fn recorded(group: &ClassicGroup) -> impl PartialEq + use<> {
     (group.generation_id, group.protocol_type.clone(), group.protocol_name.clone(), group.leader.clone(), members)
 }
 
-fn context(api_version: i16) -> ottla_core::coordinator::group::Requester {
+fn context(api_version: i16) -> ottla_coordinator::group::Requester {
     let (client_id, client_host) = ("client".to_owned(), "/127.0.0.1".to_owned());
-    ottla_core::coordinator::group::Requester { api_version, client_id, client_host }
+    ottla_coordinator::group::Requester { api_version, client_id, client_host }
 }
 
 fn subscription() -> Bytes {

@@ -28,7 +28,7 @@ mod script;
 mod world;
 
 use bugs::Bug;
-use ottla_core::log::{LogError, StorageError};
+use ottla_storage::log::{LogError, StorageError};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

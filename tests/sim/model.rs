@@ -2,10 +2,10 @@
 
 use super::{Run, ensure, violation};
 use bytes::Bytes;
-use ottla_core::log::{LogSnapshot, ReadError};
 use ottla_record::batch::{
     BatchError, BatchHeader, RecordView, for_each_record, increment_sequence, verify_stored_crc,
 };
+use ottla_storage::log::{LogSnapshot, ReadError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

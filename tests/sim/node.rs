@@ -9,19 +9,19 @@ use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_base::storage::{OpenMode, Storage};
-use ottla_core::controller::ControllerCore;
-use ottla_core::coordinator::group::{GroupCoordinator, GroupShard};
-use ottla_core::coordinator::loading::Loading;
-use ottla_core::log::{Log, LogConfig, LogError, OpenParams, StorageError, TailCache, file_name};
-use ottla_core::log_dirs::checkpoints::{CleanShutdown, Offsets};
-use ottla_core::log_dirs::names::{DirKind, log_dir_name};
-use ottla_core::log_dirs::scan_log_dir;
-use ottla_core::log_manager::{
-    ByDirectory, Checkpoint, Found, KnownLog, LogManager, Logs, RecreatedLogs, Truncation, open_or_replace, put_away,
-};
-use ottla_core::partition::{FetchWait, Leadership, Partition};
+use ottla_controller::ControllerCore;
+use ottla_coordinator::group::{GroupCoordinator, GroupShard};
+use ottla_coordinator::loading::Loading;
 use ottla_record::batch::{BatchHeader, legacy};
 use ottla_record::compression::{Compression, CompressionType, compress};
+use ottla_replication::partition::{FetchWait, Leadership, Partition};
+use ottla_storage::log::{Log, LogConfig, LogError, OpenParams, StorageError, TailCache, file_name};
+use ottla_storage::log_dirs::checkpoints::{CleanShutdown, Offsets};
+use ottla_storage::log_dirs::names::{DirKind, log_dir_name};
+use ottla_storage::log_dirs::scan_log_dir;
+use ottla_storage::log_manager::{
+    ByDirectory, Checkpoint, Found, KnownLog, LogManager, Logs, RecreatedLogs, Truncation, open_or_replace, put_away,
+};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -7,10 +7,10 @@ use super::world::{Done, Tp, World};
 use super::{Run, Stop, ensure, violation};
 use bytes::Bytes;
 use ottla_base::rng::Rng;
-use ottla_core::log::{AppendBatch, AppendError, AppendInfo, AppendOrigin, TxnCheck};
-use ottla_core::partition::{Acks, AppendFailure, PartitionAppend};
 use ottla_record::batch::{BatchBuilder, increment_sequence};
 use ottla_record::compression::{Compression, CompressionType};
+use ottla_replication::partition::{Acks, AppendFailure, PartitionAppend};
+use ottla_storage::log::{AppendBatch, AppendError, AppendInfo, AppendOrigin, TxnCheck};
 use std::collections::VecDeque;
 
 /// A batch that has not been acknowledged.

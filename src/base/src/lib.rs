@@ -9,7 +9,10 @@
 
 pub mod clock;
 pub mod config;
+pub mod dir_kind;
+pub mod errors;
 pub mod ids;
+pub mod invariant;
 pub mod java;
 pub mod json;
 pub mod pattern;

@@ -1,8 +1,8 @@
 //! The one place that maps causes to Kafka's error codes. No catch-all arms.
 
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{AppendError, LogError, ReadError};
-use ottla_core::partition::AppendFailure;
+use ottla_base::errors::KafkaError;
+use ottla_replication::partition::AppendFailure;
+use ottla_storage::log::{AppendError, LogError, ReadError};
 
 /// Why an append failed.
 pub fn append(failure: &AppendFailure) -> KafkaError {

@@ -1,5 +1,5 @@
 //! `ottla recover-quorum`: says what a stopped node has of the metadata, and on request makes a quorum from it. What is
-//! done to the directory is in [`ottla_core::raft::survivor`].
+//! done to the directory is in [`ottla_controller::raft::survivor`].
 //!
 //! Invariant: the metadata directory is locked throughout, and without [`CONFIRMATION`] nothing in it changes.
 
@@ -12,10 +12,10 @@ use ottla_base::rng::Rng;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
 use ottla_broker::boot::Options;
-use ottla_core::log_dirs::MetaPropertiesEnsemble;
-use ottla_core::raft::recovery::Identity;
-use ottla_core::raft::survivor::Survivor;
-use ottla_core::raft::voters::{ControlState, Voter, VoterSet};
+use ottla_controller::raft::recovery::Identity;
+use ottla_controller::raft::survivor::Survivor;
+use ottla_controller::raft::voters::{ControlState, Voter, VoterSet};
+use ottla_storage::log_dirs::MetaPropertiesEnsemble;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

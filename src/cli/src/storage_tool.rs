@@ -1,5 +1,5 @@
 //! `kafka-storage`, and its commands as `ottla format`, `info`, `version-mapping`, `feature-dependencies` and `random-uuid`.
-//! What they do is in `ottla_core::storage_tool`.
+//! What they do is in `ottla_controller::storage_tool`.
 
 use ottla_base::clock::{Clock, SystemClock};
 use ottla_base::config::{BrokerConfig, VOLUME_VARIABLE, keys};
@@ -7,9 +7,9 @@ use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::storage::{DiskStorage, SyncMode};
 use ottla_broker::boot::Options;
-use ottla_core::metadata::MetadataVersion;
-use ottla_core::storage_tool::voters::DynamicVoters;
-use ottla_core::storage_tool::{Formatter, Refused, features, info};
+use ottla_controller::storage_tool::voters::DynamicVoters;
+use ottla_controller::storage_tool::{Formatter, Refused, features, info};
+use ottla_metadata::MetadataVersion;
 use ottla_tools::argparse::{self, Given, Stop};
 use ottla_tools::failure::exit_code;
 use ottla_tools::generated::STORAGE;

@@ -1,23 +1,8 @@
-//! Everything that decides, without waiting: logs, partitions, metadata, the controller, coordinators.
-//!
-//! Pure and synchronous: an input and `Now` go in, effects come out. No tokio, no clock, no randomness but from the
-//! `Rng` that is handed in; only ordered or insertion-ordered maps are iterated.
+//! The pure crates under one name, for code that imports them by it. Ottla itself imports each crate directly.
 
-pub mod acl;
-pub mod broker_lifecycle;
-pub mod controller;
-pub mod coordinator;
-pub mod errors;
-pub mod fetch_session;
-pub mod invariant;
-pub mod log;
-pub mod log_dirs;
-pub mod log_manager;
-pub mod metadata;
-pub mod partition;
-pub mod progress;
-pub mod quota;
-pub mod raft;
-pub mod remote_log;
-pub mod share_partition;
-pub mod storage_tool;
+pub use ottla_base::{errors, invariant};
+pub use ottla_controller::{self as controller, raft, storage_tool};
+pub use ottla_coordinator::{self as coordinator, state_batches};
+pub use ottla_metadata::{self as metadata, acl, quota};
+pub use ottla_replication::{broker_lifecycle, fetch_session, partition, progress, share_partition};
+pub use ottla_storage::{log, log_dirs, log_manager, remote_log};

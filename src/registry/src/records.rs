@@ -155,7 +155,7 @@ impl Record {
     }
 }
 
-impl ottla_core::coordinator::entries::Record for Record {
+impl ottla_coordinator::entries::Record for Record {
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
         let (key, value) = self.written().unwrap_or_else(|| (json!({ "keytype": "NOOP", "magic": 0 }), None));
         Ok((key.to_string().into(), value.map(|value| value.to_string().into())))

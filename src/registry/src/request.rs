@@ -6,7 +6,7 @@ use crate::names::{self, DEFAULT};
 use crate::parameters::{Parameters, decoded};
 use bytes::Bytes;
 use ottla_base::json::values_in;
-use ottla_core::acl::{Operation, Resource};
+use ottla_metadata::acl::{Operation, Resource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 

@@ -9,11 +9,11 @@ use crate::request::Request;
 use crate::settings::Level;
 use bytes::Bytes;
 use ottla_base::clock::Now;
+use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
-use ottla_core::coordinator::entries::Record as _;
-use ottla_core::coordinator::loading::replay_encoded;
-use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
-use ottla_core::errors::KafkaError;
+use ottla_coordinator::entries::Record as _;
+use ottla_coordinator::loading::replay_encoded;
+use ottla_coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

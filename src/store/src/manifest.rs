@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Buf;
 use ottla_base::ids::uuid_to_text;
-use ottla_core::remote_log::RemoteSegment;
+use ottla_storage::remote_log::RemoteSegment;
 use serde_json::{Map, Value, json};
 use std::ops::Range;
 

@@ -8,7 +8,7 @@ use object_store::path::Path;
 use ottla_base::config::ConfigError;
 use ottla_base::ids::uuid_to_text;
 use ottla_base::wire::{FLEXIBLE, Reader, Sink, Source, Tags};
-use ottla_core::remote_log::RemoteSegment;
+use ottla_storage::remote_log::RemoteSegment;
 
 pub(crate) const LOG: &str = "log";
 pub(crate) const INDEXES: &str = "indexes";

@@ -22,10 +22,10 @@ use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, ObjectStore, ObjectStoreExt, PutPayload,
 };
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
-use ottla_core::log::SegmentData;
-use ottla_core::remote_log::RemoteSegment;
 use ottla_record::batch::{BatchHeader, COMPRESSION_CODEC_MASK, RECORD_BATCH_OVERHEAD};
 use ottla_security::http::Client;
+use ottla_storage::log::SegmentData;
+use ottla_storage::remote_log::RemoteSegment;
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::PathBuf;

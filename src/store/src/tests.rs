@@ -10,8 +10,8 @@ use ottla_base::config::{BrokerConfig, Settings};
 use ottla_base::ids::Uuid;
 use ottla_base::storage::sim::SimStorage;
 use ottla_base::storage::{OpenMode, Storage};
-use ottla_core::log::{EpochEntry, SegmentData};
-use ottla_core::remote_log::{RemoteSegment, SegmentKey, State};
+use ottla_storage::log::{EpochEntry, SegmentData};
+use ottla_storage::remote_log::{RemoteSegment, SegmentKey, State};
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

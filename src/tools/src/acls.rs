@@ -9,7 +9,7 @@ use crate::operations::principals;
 use crate::{connect, java, properties};
 use ottla_client::Client;
 use ottla_client::admin::acls::Binding;
-use ottla_core::acl::{Acl, CLUSTER_NAME, Filter, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use ottla_metadata::acl::{Acl, CLUSTER_NAME, Filter, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Pattern = (ResourceType, String, PatternType);

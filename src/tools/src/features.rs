@@ -7,9 +7,11 @@ use crate::operations::with_bootstrap;
 use crate::{connect, java, properties};
 use ottla_client::Client;
 use ottla_client::admin::features::{FeatureUpdates, UpgradeType};
-use ottla_core::metadata::MetadataVersion;
-use ottla_core::metadata::features::{FEATURES, Feature, METADATA_VERSION};
-use ottla_core::storage_tool::features::{feature_dependencies, from_version_string, name_and_level, version_mapping};
+use ottla_controller::storage_tool::features::{
+    feature_dependencies, from_version_string, name_and_level, version_mapping,
+};
+use ottla_metadata::MetadataVersion;
+use ottla_metadata::features::{FEATURES, Feature, METADATA_VERSION};
 
 pub(crate) async fn main(args: Vec<String>) -> Outcome {
     let given = argparse::parse(&SYNTAX, &args).map_err(|stop| match stop {

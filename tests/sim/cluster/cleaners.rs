@@ -5,8 +5,8 @@ use super::network::Key;
 use super::world::World;
 use super::{Run, Stop, ensure};
 use ottla_base::clock::Now;
-use ottla_core::log::cleaner::{Candidate, CleanError, CleanerConfig, Cleaning};
-use ottla_core::log_manager::Checkpoint;
+use ottla_storage::log::cleaner::{Candidate, CleanError, CleanerConfig, Cleaning};
+use ottla_storage::log_manager::Checkpoint;
 
 /// `delete.retention.ms`. No replica is away for so long, and no clock jumps so far.
 pub const DELETE_RETENTION_MS: i64 = 10 * 86_400_000;

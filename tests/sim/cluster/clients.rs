@@ -8,12 +8,12 @@ use super::world::{CLIENTS, Event, Task, World};
 use super::{Run, Stop, TOPICS, ensure};
 use crate::sim::model::{key_of, read_batches};
 use bytes::Bytes;
-use ottla_core::controller::requests::*;
-use ottla_core::errors::ApiError;
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::MetadataImage;
-use ottla_core::partition::Acks;
+use ottla_base::errors::ApiError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::requests::*;
 use ottla_record::batch::BatchBuilder;
+use ottla_replication::partition::Acks;
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -11,10 +11,10 @@ use super::shards::{Coordinator, Kind};
 use super::world::{CLIENTS, Event, World};
 use super::{Run, TOPICS, Topic, ensure};
 use ottla_base::ids::{Uuid, ZERO_UUID};
-use ottla_core::coordinator::group::api::*;
-use ottla_core::coordinator::group::{GroupConfig, GroupCoordinator};
-use ottla_core::coordinator::runtime::{RequestToken, StateMachine};
-use ottla_core::metadata::Changes;
+use ottla_coordinator::group::api::*;
+use ottla_coordinator::group::{GroupConfig, GroupCoordinator};
+use ottla_coordinator::runtime::{RequestToken, StateMachine};
+use ottla_metadata::Changes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where groups keep their offsets.

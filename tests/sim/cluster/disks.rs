@@ -8,10 +8,10 @@ use super::world::{Event, Task, World};
 use super::{Run, Stop, ensure};
 use ottla_base::storage::SimStorage;
 use ottla_base::storage::sim::Bounds;
-use ottla_core::broker_lifecycle::Directories;
-use ottla_core::log::StorageError;
-use ottla_core::log_dirs::{Outcome, has_room};
-use ottla_core::log_manager::{ByDirectory, FailedLog, unopened};
+use ottla_replication::broker_lifecycle::Directories;
+use ottla_storage::log::StorageError;
+use ottla_storage::log_dirs::{Outcome, has_room};
+use ottla_storage::log_manager::{ByDirectory, FailedLog, unopened};
 use std::path::Path;
 
 /// How often a broker looks whether there is room again, or what its process lacked.

@@ -42,7 +42,7 @@ mod world;
 
 use super::{Outcome, Run, Stop, ensure, explore, planted};
 use bugs::Bug;
-use ottla_core::partition::Acks;
+use ottla_replication::partition::Acks;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::World;
 

@@ -8,15 +8,15 @@ use super::transactions::{self, Asked, Asker};
 use super::world::{CLIENTS, Event, World};
 use super::{Load, Run};
 use bytes::Bytes;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
-use ottla_core::controller::requests::{Request, Response};
-use ottla_core::coordinator::transaction::api::TransactionResponse;
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::log::AppendInfo;
-use ottla_core::partition::{Acks, FetchPosition, Fetched, IsrProposal};
-use ottla_core::raft::checkpoint::SnapshotId;
-use ottla_core::raft::following::FetchedMetadata;
-use ottla_core::raft::served_log::ObserverFetch;
+use ottla_controller::raft::checkpoint::SnapshotId;
+use ottla_controller::raft::following::FetchedMetadata;
+use ottla_controller::raft::served_log::ObserverFetch;
+use ottla_coordinator::transaction::api::TransactionResponse;
+use ottla_metadata::requests::{Request, Response};
+use ottla_replication::partition::{Acks, FetchPosition, Fetched, IsrProposal};
+use ottla_storage::log::AppendInfo;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition by its topic's id.

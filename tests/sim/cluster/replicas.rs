@@ -10,18 +10,18 @@ use super::transactions::STATE;
 use super::world::{Task, World};
 use super::{Load, Run, Stop, TOPICS, damage};
 use crate::sim::node::{Place, settle_gone};
+use ottla_base::errors::ApiError;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
 use ottla_base::storage::Storage;
-use ottla_core::controller::requests::*;
-use ottla_core::errors::ApiError;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{LogConfig, OpenParams, StorageError};
-use ottla_core::log_dirs::checkpoints::write_clean_shutdown;
-use ottla_core::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
-use ottla_core::log_manager::{Checkpoint, FailedLog, KnownLog, put_away};
-use ottla_core::metadata::MetadataImage;
-use ottla_core::metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
-use ottla_core::partition::{Leadership, Partition};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
+use ottla_metadata::requests::*;
+use ottla_replication::partition::{Leadership, Partition};
+use ottla_storage::log::{LogConfig, OpenParams, StorageError};
+use ottla_storage::log_dirs::checkpoints::write_clean_shutdown;
+use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
+use ottla_storage::log_manager::{Checkpoint, FailedLog, KnownLog, put_away};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// What is in force for a topic.
 pub fn min_isr(image: &MetadataImage, topic: &str) -> usize {
-    let of = |configs: Option<&ottla_core::metadata::Configs>| configs?.get(MIN_INSYNC_REPLICAS)?.parse().ok();
+    let of = |configs: Option<&ottla_metadata::Configs>| configs?.get(MIN_INSYNC_REPLICAS)?.parse().ok();
     of(image.topic_configs(topic)).or_else(|| of(image.cluster_configs())).unwrap_or(1)
 }
 
@@ -419,8 +419,8 @@ impl World {
     }
 }
 
-impl From<ottla_core::partition::FollowError> for Stop {
-    fn from(error: ottla_core::partition::FollowError) -> Stop {
+impl From<ottla_replication::partition::FollowError> for Stop {
+    fn from(error: ottla_replication::partition::FollowError) -> Stop {
         match error.storage() {
             Some(storage) => storage.duplicate().into(),
             None => Stop::Violation(format!("a follower cannot go on: {error}")),

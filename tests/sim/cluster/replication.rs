@@ -10,17 +10,17 @@ use crate::sim::model::{Promise, key_of};
 use crate::sim::node::{Wait, begin_truncation};
 use bytes::Bytes;
 use ottla_base::clock::Now;
-use ottla_core::controller::requests::*;
-use ottla_core::errors::ApiError;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::cleaner::Cleaning;
-use ottla_core::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, Scrub, ScrubScope, TxnCheck};
-use ottla_core::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
-use ottla_core::partition::report::LogReport;
-use ottla_core::partition::{
+use ottla_base::errors::ApiError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::*;
+use ottla_replication::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
+use ottla_replication::partition::report::LogReport;
+use ottla_replication::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
     Partition, PartitionAppend, ProposalFate, ReadBound,
 };
+use ottla_storage::log::cleaner::Cleaning;
+use ottla_storage::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, Scrub, ScrubScope, TxnCheck};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a fetch may wait at a leader.

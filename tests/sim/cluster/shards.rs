@@ -8,15 +8,15 @@ use super::replication::{Token, code_of};
 use super::world::World;
 use super::{Run, Stop};
 use ottla_base::clock::Now;
-use ottla_core::coordinator::entries::{Entries, Record};
-use ottla_core::coordinator::group::GroupCoordinator;
-use ottla_core::coordinator::loading::Loading;
-use ottla_core::coordinator::runtime::{Appended, Outcome, RequestToken, Shard, StateMachine};
-use ottla_core::coordinator::transaction::TransactionCoordinator;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::AppendOrigin;
-use ottla_core::partition::{Acks, PartitionAppend};
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::entries::{Entries, Record};
+use ottla_coordinator::group::GroupCoordinator;
+use ottla_coordinator::loading::Loading;
+use ottla_coordinator::runtime::{Appended, Outcome, RequestToken, Shard, StateMachine};
+use ottla_coordinator::transaction::TransactionCoordinator;
 use ottla_record::compression::Compression;
+use ottla_replication::partition::{Acks, PartitionAppend};
+use ottla_storage::log::AppendOrigin;
 
 /// `offsets.commit.timeout.ms`.
 const WRITE_TIMEOUT_MS: u64 = 600;

@@ -1,13 +1,13 @@
-//! Leaders that make no progress, at the end of one seed of ten (`ottla_core::progress`, `boot::watchdog`). The cluster
+//! Leaders that make no progress, at the end of one seed of ten (`ottla_replication::progress`, `boot::watchdog`). The cluster
 //! is whole before each stall, so that nothing else explains what follows.
 
 use super::bugs::Bug;
 use super::network::{Call, Key, Message};
 use super::world::{HEALING_MS, World};
 use super::{LAG_MS, Run, SESSION_MS, ensure};
-use ottla_core::errors::KafkaError;
-use ottla_core::partition::Acks;
-use ottla_core::progress::{LOOK_MS, Lasting, Look, Standing, Watchdog, patience_ms};
+use ottla_base::errors::KafkaError;
+use ottla_replication::partition::Acks;
+use ottla_replication::progress::{LOOK_MS, Lasting, Look, Standing, Watchdog, patience_ms};
 
 /// For a heartbeat, an election, and their records.
 const NOTICED_MS: u64 = 3_000;

@@ -6,12 +6,12 @@ use super::replicas::min_isr;
 use super::world::{CLIENTS, Event, Task, World};
 use crate::sim::node::dir_of;
 use ottla_base::storage::{SimStorage, Storage};
-use ottla_core::controller::Request;
-use ottla_core::controller::requests::{DeleteTopics, FeatureUpdate, UpdateFeatures, UpgradeType};
-use ottla_core::log::topic_id::parse_partition_metadata;
-use ottla_core::metadata::MetadataVersion;
-use ottla_core::metadata::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION};
-use ottla_core::partition::FollowerFetch;
+use ottla_controller::Request;
+use ottla_metadata::MetadataVersion;
+use ottla_metadata::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION};
+use ottla_metadata::requests::{DeleteTopics, FeatureUpdate, UpdateFeatures, UpgradeType};
+use ottla_replication::partition::FollowerFetch;
+use ottla_storage::log::topic_id::parse_partition_metadata;
 
 /// Longer than a broker that is to stop may lead on, shorter than followers may lag.
 const HANDOVER_MS: u64 = 700;

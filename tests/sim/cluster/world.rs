@@ -13,12 +13,12 @@ use super::{Load, Run, Stop, TOPICS, Topic, ensure};
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
 use ottla_base::storage::sim::Bounds;
-use ottla_core::controller::ControllerCore;
-use ottla_core::log::ReadError;
-use ottla_core::metadata::MetadataImage;
-use ottla_core::partition::FollowerFetch;
-use ottla_core::raft::node::NodeSync;
-use ottla_core::raft::served_log::ObserverFetch;
+use ottla_controller::ControllerCore;
+use ottla_controller::raft::node::NodeSync;
+use ottla_controller::raft::served_log::ObserverFetch;
+use ottla_metadata::MetadataImage;
+use ottla_replication::partition::FollowerFetch;
+use ottla_storage::log::ReadError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

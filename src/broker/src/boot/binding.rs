@@ -5,7 +5,7 @@ use super::error::{StartError, failed};
 use crate::node::config::NodeConfig;
 use crate::server::listeners::Bound;
 use ottla_base::config::Endpoint;
-use ottla_core::metadata::registration::Endpoint as MetadataEndpoint;
+use ottla_metadata::registration::Endpoint as MetadataEndpoint;
 use ottla_os::host;
 use ottla_os::socket::SocketOptions;
 

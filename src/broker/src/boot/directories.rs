@@ -11,11 +11,11 @@ use ottla_base::ids::{CLUSTER_METADATA_TOPIC, random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use ottla_base::storage::lock::{DirLock, LockError};
-use ottla_core::log_dirs::checkpoints::CleanShutdown;
-use ottla_core::log_dirs::meta_properties::MetaState;
-use ottla_core::log_dirs::names::log_dir_name;
-use ottla_core::log_dirs::{LogDirScan, MetaPropertiesEnsemble, ScanError, scan_log_dir, settle_replaced};
-use ottla_core::log_manager::previous_broker_epoch;
+use ottla_storage::log_dirs::checkpoints::CleanShutdown;
+use ottla_storage::log_dirs::meta_properties::MetaState;
+use ottla_storage::log_dirs::names::log_dir_name;
+use ottla_storage::log_dirs::{LogDirScan, MetaPropertiesEnsemble, ScanError, scan_log_dir, settle_replaced};
+use ottla_storage::log_manager::previous_broker_epoch;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl Directories {
     ) -> Result<Directories, StartError> {
         let paths: Vec<PathBuf> = config.log_dirs.iter().map(PathBuf::from).collect();
         let metadata_dir = PathBuf::from(&config.metadata_log_dir);
-        ottla_core::log_dirs::meta_properties::check_duplicates(&paths).map_err(failed)?;
+        ottla_storage::log_dirs::meta_properties::check_duplicates(&paths).map_err(failed)?;
         let mut all = paths.clone();
         all.extend((!paths.contains(&metadata_dir)).then(|| metadata_dir.clone()));
         let (locks, mut unusable) = lock_all(&**storage, &all)?;
@@ -204,7 +204,7 @@ fn scan_all(
     }
     let mut scans: Vec<_> = dirs.iter().map(|d| d.scan.clone()).collect();
     settle_replaced(storage, &mut scans, rng).map_err(failed)?;
-    ottla_core::log_dirs::scan::check_duplicate_logs(&scans).map_err(failed)?;
+    ottla_storage::log_dirs::scan::check_duplicate_logs(&scans).map_err(failed)?;
     for (dir, scan) in dirs.iter_mut().zip(scans) {
         dir.scan = scan;
     }

@@ -1,5 +1,5 @@
 //! Registration, heartbeats and controlled shutdown of a broker (Kafka's `BrokerLifecycleManager`).
-//! [`BrokerLifecycle`](ottla_core::broker_lifecycle::BrokerLifecycle) decides; this file sends its requests and tells
+//! [`BrokerLifecycle`](ottla_replication::broker_lifecycle::BrokerLifecycle) decides; this file sends its requests and tells
 //! it what happens.
 //!
 //! Runs on the control runtime.
@@ -11,10 +11,10 @@ use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::server::listeners::Bound;
 use crate::time;
-use ottla_core::broker_lifecycle::{Directories, End, Limits, Phase, Question, Step};
-use ottla_core::controller::requests::{Request, Response};
-use ottla_core::controller::wire::Decided;
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::wire::Decided;
+use ottla_metadata::requests::{Request, Response};
+use ottla_replication::broker_lifecycle::{Directories, End, Limits, Phase, Question, Step};
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;

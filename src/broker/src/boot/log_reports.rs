@@ -9,7 +9,7 @@
 use crate::node::Node;
 use crate::time;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
-use ottla_core::partition::report::LogReports;
+use ottla_replication::partition::report::LogReports;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::replica::Replica;
 use crate::time;
 use bytes::Bytes;
-use ottla_core::partition::{FetchPosition, Fetched, Follow};
+use ottla_replication::partition::{FetchPosition, Fetched, Follow};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use crate::controller::handle::OwnController;
 use crate::controller::observer::ObserverThread;
 use crate::controller::thread::ControllerThread;
-use ottla_core::controller::wire::QuorumLeader;
+use ottla_controller::wire::QuorumLeader;
 use tokio::sync::watch;
 
 /// Where a node's metadata comes from.

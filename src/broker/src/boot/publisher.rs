@@ -19,10 +19,10 @@ use crate::telemetry::metrics::Metrics;
 use ottla_base::config::dynamic::{self, BrokerResource};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::ids::Uuid;
-use ottla_core::coordinator::group::api::DeletedTopic;
-use ottla_core::metadata::changes::{Changes, LocalReplicaChanges};
-use ottla_core::metadata::image::{ConfigResource, MetadataImage};
-use ottla_core::metadata::partition::LeaderRecoveryState;
+use ottla_coordinator::group::api::DeletedTopic;
+use ottla_metadata::changes::{Changes, LocalReplicaChanges};
+use ottla_metadata::image::{ConfigResource, MetadataImage};
+use ottla_metadata::partition::LeaderRecoveryState;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 

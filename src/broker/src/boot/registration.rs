@@ -6,9 +6,9 @@
 
 use crate::node::Node;
 use crate::time;
-use ottla_core::controller::requests::{RegisterBroker, RegisterController, Request};
-use ottla_core::metadata::features::{MetadataVersion, supported_features};
-use ottla_core::metadata::{Endpoint, MetadataImage};
+use ottla_metadata::features::{MetadataVersion, supported_features};
+use ottla_metadata::requests::{RegisterBroker, RegisterController, Request};
+use ottla_metadata::{Endpoint, MetadataImage};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};

@@ -4,7 +4,7 @@
 //! A running node releases a third of the reserve. It keeps the rest for its next start, because the other program may
 //! take whatever is released.
 
-use ottla_core::log_dirs::space::resume_bytes;
+use ottla_storage::log_dirs::space::resume_bytes;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 

@@ -14,7 +14,7 @@ use crate::replica::blocking::SpareWorker;
 use crate::server::listeners::Listeners;
 use ottla_base::config::keys;
 use ottla_base::storage::lock::DirLock;
-use ottla_core::metadata::features::KAFKA_VERSION;
+use ottla_metadata::features::KAFKA_VERSION;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use crate::controller::Notice;
 use crate::node::Node;
 use crate::replica::blocking::regular_workers;
 use crate::time;
-use ottla_core::progress::{LOOK_MS, Look, Pace, Verdict, Watchdog};
+use ottla_replication::progress::{LOOK_MS, Look, Pace, Verdict, Watchdog};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;

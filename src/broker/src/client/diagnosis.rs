@@ -3,8 +3,8 @@
 
 use super::{Connection, fetched};
 use crate::time::Instant;
+use ottla_base::errors::KafkaError;
 use ottla_client::{Node, Session, text};
-use ottla_core::errors::KafkaError;
 use ottla_protocol::messages::{ApiVersionsResponse, DescribeClusterRequest, FetchRequest};
 use ottla_security::Credentials;
 use std::time::Duration;

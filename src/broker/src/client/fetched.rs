@@ -7,9 +7,9 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
-use ottla_core::log::OffsetAndEpoch;
-use ottla_core::raft::checkpoint::SnapshotId;
+use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_protocol::messages::FetchRequest;
+use ottla_storage::log::OffsetAndEpoch;
 use std::io;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use super::deleted_topics::DeletedTopics;
 use crate::time;
 use arc_swap::{ArcSwap, Guard};
-use ottla_core::metadata::image::MetadataImage;
+use ottla_metadata::image::MetadataImage;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, Ordering};
 use std::time::Duration;
@@ -93,7 +93,7 @@ impl MetadataCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_core::metadata::loader::MetadataLoader;
+    use ottla_metadata::loader::MetadataLoader;
 
     #[tokio::test]
     async fn whoever_waits_for_the_latest_image_goes_on_when_it_is_in_force() {

@@ -12,7 +12,7 @@ use crate::client::{Connection, Dialer, diagnosis, is_hang_up};
 use crate::time::Instant;
 use bytes::Bytes;
 use ottla_client::text;
-use ottla_core::controller::wire::{Answer, OwnFields, Question};
+use ottla_controller::wire::{Answer, OwnFields, Question};
 use ottla_protocol::api::PEER;
 use ottla_protocol::audit::Side;
 use ottla_protocol::messages::api_versions_response::ApiVersion;

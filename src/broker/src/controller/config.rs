@@ -2,12 +2,12 @@
 
 use ottla_base::config::BrokerConfig;
 use ottla_base::ids::Uuid;
-use ottla_core::controller::configs::ConfigSchema;
-use ottla_core::controller::core::SnapshotConfig;
-use ottla_core::controller::decide::ControllerConfig;
-use ottla_core::raft::metadata_log::MetadataLogConfig;
-use ottla_core::raft::node::RaftParams;
-use ottla_core::raft::voters::{Voter, VoterSet};
+use ottla_controller::configs::ConfigSchema;
+use ottla_controller::core::SnapshotConfig;
+use ottla_controller::decide::ControllerConfig;
+use ottla_controller::raft::metadata_log::MetadataLogConfig;
+use ottla_controller::raft::node::RaftParams;
+use ottla_controller::raft::voters::{Voter, VoterSet};
 
 /// What the controller's decisions depend on.
 pub(super) fn controller_config(config: &BrokerConfig, cluster_id: &str) -> ControllerConfig {

@@ -4,8 +4,8 @@
 //! error as proof of a deletion, so they still get it for these names.
 
 use ottla_base::ids::is_internal_topic;
-use ottla_core::metadata::changes::Changes;
-use ottla_core::metadata::image::MetadataImage;
+use ottla_metadata::changes::Changes;
+use ottla_metadata::image::MetadataImage;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,7 +5,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::wire::{CLASSIC, FLEXIBLE, Reader, Sink, Source, WireError};
-use ottla_core::acl::Principal;
+use ottla_metadata::acl::Principal;
 use ottla_protocol::api::Api;
 use ottla_protocol::messages::EnvelopeRequest;
 use std::net::IpAddr;

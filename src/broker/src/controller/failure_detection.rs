@@ -9,7 +9,7 @@
 use super::{ControllerHandle, MetadataCache};
 use crate::client::connection::reach;
 use crate::time;
-use ottla_core::controller::requests::Request;
+use ottla_metadata::requests::Request;
 use std::io;
 use std::time::Duration;
 

@@ -13,9 +13,9 @@ use super::observers::Observers;
 use crate::client::{Dialer, is_hang_up};
 use crate::time::{self, Instant};
 use bytes::Bytes;
-use ottla_core::controller::requests::{Request, Response};
-use ottla_core::controller::wire::{Answer, Decided, Question, QuorumDescription, QuorumLeader, VoterRequest};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::wire::{Answer, Decided, Question, QuorumDescription, QuorumLeader, VoterRequest};
+use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::api_versions_response::ApiVersion;
 use std::io;
 use std::sync::Arc;
@@ -321,7 +321,7 @@ fn limit_of(timeout_ms: i32) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_core::controller::requests::BrokerHeartbeat;
+    use ottla_metadata::requests::BrokerHeartbeat;
     use tokio::net::TcpListener;
 
     #[test]

@@ -3,15 +3,13 @@
 //! Any thread sends. Only `event_loop` receives.
 
 use crate::client::{Dialer, kraft_versions_of};
-use ottla_core::controller::requests::Request;
-use ottla_core::controller::snapshot_job::EncodedSnapshot;
-use ottla_core::controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, VoterVersions};
-use ottla_core::controller::wire::{
-    Answer, Decided, Greeting, Question, QuorumDescription, QuorumLeader, VoterRequest,
-};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::raft::node::NodeSync;
-use ottla_core::raft::wire::PeerMessage;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::raft::node::NodeSync;
+use ottla_controller::raft::wire::PeerMessage;
+use ottla_controller::snapshot_job::EncodedSnapshot;
+use ottla_controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, VoterVersions};
+use ottla_controller::wire::{Answer, Decided, Greeting, Question, QuorumDescription, QuorumLeader, VoterRequest};
+use ottla_metadata::requests::Request;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};

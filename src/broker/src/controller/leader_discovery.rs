@@ -7,7 +7,7 @@
 use super::channel::Channel;
 use super::inbox::ControllerInbox;
 use crate::time::{self, Instant};
-use ottla_core::controller::wire::{Answer, Greeting, Question, QuorumLeader};
+use ottla_controller::wire::{Answer, Greeting, Question, QuorumLeader};
 use std::time::Duration;
 use tokio::sync::watch;
 

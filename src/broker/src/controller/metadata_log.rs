@@ -3,8 +3,8 @@
 //!
 //! Written by the controller thread after each step; read by connections.
 
-use ottla_core::controller::wire::QuorumLeader;
-use ottla_core::raft::served_log::ServedLog;
+use ottla_controller::raft::served_log::ServedLog;
+use ottla_controller::wire::QuorumLeader;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;

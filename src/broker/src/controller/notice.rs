@@ -1,7 +1,7 @@
 //! What the controller's thread, or the observer's, tells the rest of the node.
 
-use ottla_core::metadata::MetadataImage;
-use ottla_core::metadata::changes::Changes;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::changes::Changes;
 use std::sync::Arc;
 
 /// Committed metadata with what it changed.

@@ -5,8 +5,8 @@
 
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_core::controller::wire::QuorumReplica;
-use ottla_core::raft::node::ReplicaState;
+use ottla_controller::raft::node::ReplicaState;
+use ottla_controller::wire::QuorumReplica;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@
 //! Owned by the controller's thread. Deliberately different: a period without decisions is not logged, so that an idle
 //! node stays silent.
 
-use ottla_core::controller::requests::Request;
+use ottla_metadata::requests::Request;
 use std::time::Duration;
 
 /// The durations of the controller's events in the present period.

@@ -6,8 +6,8 @@
 
 use super::ControllerHandle;
 use crate::time;
-use ottla_core::controller::requests::{Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::{Request, Response};
 use std::time::Duration;
 use tokio::sync::Mutex;
 

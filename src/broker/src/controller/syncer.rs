@@ -2,8 +2,8 @@
 //! controller that did this itself would send no heartbeats, and they would elect another leader.
 
 use super::inbox::ControllerInbox;
-use ottla_core::controller::snapshot_job::SnapshotJob;
-use ottla_core::raft::node::NodeSync;
+use ottla_controller::raft::node::NodeSync;
+use ottla_controller::snapshot_job::SnapshotJob;
 use std::io;
 use std::sync::mpsc::{Sender, channel};
 

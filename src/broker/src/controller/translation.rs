@@ -5,11 +5,11 @@
 use super::envelope::Body;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, StrBytes};
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_client::text;
-use ottla_core::controller::requests::*;
-use ottla_core::controller::wire::OwnFields;
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::ConfigResource;
+use ottla_controller::wire::OwnFields;
+use ottla_metadata::ConfigResource;
+use ottla_metadata::requests::*;
 use ottla_protocol::audit::audit_response;
 use ottla_protocol::messages::api_versions_response::ApiVersion;
 use ottla_protocol::messages::{self as m, BrokerId, TopicName};

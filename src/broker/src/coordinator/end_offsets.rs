@@ -1,8 +1,8 @@
 //! The high watermarks of partitions, wherever their leaders are (`NetworkPartitionMetadataClient`).
 
 use super::GroupCoordinators;
+use ottla_base::errors::KafkaError;
 use ottla_client::text;
-use ottla_core::errors::KafkaError;
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use std::collections::BTreeMap;
 use std::sync::Arc;

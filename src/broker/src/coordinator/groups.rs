@@ -3,23 +3,23 @@
 use super::brokers::Brokers;
 use super::shards::{Host, Kind, LogUse, Shards};
 use ottla_base::config::{BrokerConfig, group, keys};
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_core::coordinator::group::api::{
+use ottla_coordinator::group::api::{
     DeletedTopic, DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
-use ottla_core::coordinator::group::consumer::ConsumerConfig;
-use ottla_core::coordinator::group::consumer::api::ResolvedRegexes;
-use ottla_core::coordinator::group::consumer::assignor::Assignor;
-use ottla_core::coordinator::group::meters::{Census, GroupMeters, Progress};
-use ottla_core::coordinator::group::modern::{Bounded, MembershipConfig, Partitions, Undescribed};
-use ottla_core::coordinator::group::share::ShareConfig;
-use ottla_core::coordinator::group::streams::{StreamsConfig, StreamsGroup};
-use ottla_core::coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
-use ottla_core::coordinator::runtime::{STEPS_LARGE, StateMachine};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::MetadataImage;
-use ottla_core::metadata::features::{GROUP_VERSION, STREAMS_VERSION};
+use ottla_coordinator::group::consumer::ConsumerConfig;
+use ottla_coordinator::group::consumer::api::ResolvedRegexes;
+use ottla_coordinator::group::consumer::assignor::Assignor;
+use ottla_coordinator::group::meters::{Census, GroupMeters, Progress};
+use ottla_coordinator::group::modern::{Bounded, MembershipConfig, Partitions, Undescribed};
+use ottla_coordinator::group::share::ShareConfig;
+use ottla_coordinator::group::streams::{StreamsConfig, StreamsGroup};
+use ottla_coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
+use ottla_coordinator::runtime::{STEPS_LARGE, StateMachine};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::features::{GROUP_VERSION, STREAMS_VERSION};
 use ottla_record::compression::{Compression, CompressionType};
 use std::convert::Infallible;
 use std::sync::Arc;

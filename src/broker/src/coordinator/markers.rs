@@ -6,17 +6,17 @@ use crate::errors;
 use crate::replica::Replica;
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
-use ottla_core::coordinator::entries::Marker;
-use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
-use ottla_core::coordinator::runtime::TransactionResult;
-use ottla_core::coordinator::transaction::api::MarkerCall;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::AppendOrigin;
-use ottla_core::partition::{Acks, AppendResult, PartitionAppend};
+use ottla_coordinator::entries::Marker;
+use ottla_coordinator::group::{GroupRequest, GroupResponse};
+use ottla_coordinator::runtime::TransactionResult;
+use ottla_coordinator::transaction::api::MarkerCall;
 use ottla_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
+use ottla_replication::partition::{Acks, AppendResult, PartitionAppend};
+use ottla_storage::log::AppendOrigin;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 

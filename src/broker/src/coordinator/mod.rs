@@ -1,4 +1,4 @@
-//! Shells of the coordinators. The machines are in `ottla_core::coordinator`; here is what they may not do: append, read the log, ask
+//! Shells of the coordinators. The machines are in `ottla_coordinator`; here is what they may not do: append, read the log, ask
 //! other brokers, wait, keep the time.
 //!
 //! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag), [`transactions`], `verification` (what a leader asks

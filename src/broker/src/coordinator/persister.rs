@@ -5,14 +5,14 @@
 
 use super::ShareCoordinators;
 use crate::time::{self, Instant};
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::SHARE_GROUP_STATE_TOPIC;
 use ottla_client::{StrBytes, text};
-use ottla_core::coordinator::share_state::{
+use ottla_coordinator::share_state::{
     Answer, Operation, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse, StateBatch, StateSummary,
     StateUpdate,
 };
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::state_batches;
+use ottla_coordinator::state_batches;
 use ottla_protocol::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,

@@ -8,12 +8,12 @@ use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time;
 use bytes::Bytes;
 use ottla_base::clock::Now;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
-use ottla_core::metadata::TopicImage;
-use ottla_core::partition::{Acks, PartitionAppend};
+use ottla_base::errors::KafkaError;
+use ottla_metadata::TopicImage;
 use ottla_protocol::messages::ProduceRequest;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ottla_replication::partition::{Acks, PartitionAppend};
+use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
 use std::time::Duration;
 use tokio::sync::oneshot;
 

@@ -5,10 +5,10 @@
 
 use super::shards::{Host, Kind, LogUse, Shards};
 use crate::replica::Replica;
+use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
-use ottla_core::coordinator::runtime::Shard;
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::MetadataImage;
+use ottla_coordinator::runtime::Shard;
+use ottla_metadata::MetadataImage;
 use ottla_record::compression::Compression;
 use ottla_registry::call::Reply;
 use ottla_registry::machine::{Registry, RegistryConfig};

@@ -6,11 +6,11 @@ use crate::replica::ReplicaManager;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::ids::{SHARE_GROUP_STATE_TOPIC, Uuid};
 use ottla_base::rng::Rng;
-use ottla_core::coordinator::share_state::{
+use ottla_coordinator::share_state::{
     Operation, Prune, ShareCoordinator, ShareCoordinatorConfig, SharePartitionKey, ShareStateRequest,
     ShareStateResponse,
 };
-use ottla_core::metadata::MetadataImage;
+use ottla_metadata::MetadataImage;
 use ottla_record::compression::{Compression, CompressionType};
 use std::sync::Arc;
 

@@ -8,17 +8,15 @@ use crate::controller::ControllerHandle;
 use crate::controller::producer_ids::ProducerIds;
 use crate::replica::ReplicaManager;
 use ottla_base::config::{BrokerConfig, keys};
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::TRANSACTION_STATE_TOPIC;
 use ottla_base::java;
 use ottla_base::rng::Rng;
 use ottla_client::{Request, StrBytes, text};
-use ottla_core::coordinator::runtime::STEPS_LARGE;
-use ottla_core::coordinator::transaction::api::{
-    Call, Operation, TopicPartition, TransactionRequest, TransactionResponse,
-};
-use ottla_core::coordinator::transaction::{Transaction, TransactionConfig, TransactionCoordinator, TransactionState};
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::MetadataImage;
+use ottla_coordinator::runtime::STEPS_LARGE;
+use ottla_coordinator::transaction::api::{Call, Operation, TopicPartition, TransactionRequest, TransactionResponse};
+use ottla_coordinator::transaction::{Transaction, TransactionConfig, TransactionCoordinator, TransactionState};
+use ottla_metadata::MetadataImage;
 use ottla_protocol::messages::WriteTxnMarkersRequest;
 use ottla_record::compression::Compression;
 use std::collections::BTreeMap;

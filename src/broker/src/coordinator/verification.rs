@@ -4,12 +4,12 @@ use super::transactions::{Transactions, by_topic, errors_of};
 use crate::errors;
 use crate::replica::Replica;
 use crate::time::{self, Instant};
+use ottla_base::errors::KafkaError;
 use ottla_client::text;
-use ottla_core::coordinator::transaction::api::{EPOCH_BUMP_VERSION, Operation, TopicPartition, partition_errors};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{Producer, TxnCheck};
+use ottla_coordinator::transaction::api::{EPOCH_BUMP_VERSION, Operation, TopicPartition, partition_errors};
 use ottla_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use ottla_protocol::messages::{AddPartitionsToTxnRequest, ProducerId, TopicName, TransactionalId};
+use ottla_storage::log::{Producer, TxnCheck};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -7,9 +7,9 @@
 
 use crate::time::Instant;
 use ottla_base::config::{BrokerConfig, keys};
-use ottla_core::controller::client_quotas::{CONNECTION_CREATION_RATE, IP};
-use ottla_core::metadata::MetadataImage;
-use ottla_core::quota;
+use ottla_controller::client_quotas::{CONNECTION_CREATION_RATE, IP};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::quota;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, ToSocketAddrs};

@@ -1,4 +1,4 @@
-//! Client quotas on this node: what is counted where, and who waits. The arithmetic is `ottla_core::quota`.
+//! Client quotas on this node: what is counted where, and who waits. The arithmetic is `ottla_metadata::quota`.
 //!
 //! Owner: the node; handlers ask on the data workers, the metadata publisher takes over what is set. One short lock for each kind;
 //! while nobody is limited it is one read of a flag.
@@ -7,11 +7,11 @@
 
 use ottla_base::clock::Clock;
 use ottla_base::config::{Key, Values, keys};
-use ottla_core::controller::client_quotas::{
+use ottla_controller::client_quotas::{
     CLIENT_ID, CONSUMER_BYTE_RATE, CONTROLLER_MUTATION_RATE, IP, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE, USER,
 };
-use ottla_core::metadata::MetadataImage;
-use ottla_core::quota::{ClientQuotas, Entity, Kind, Windows};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::quota::{ClientQuotas, Entity, Kind, Windows};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! `--as-version`: the older release of Kafka to whose APIs and versions a node keeps toward clients.
 
-use ottla_core::metadata::features::KAFKA_VERSION;
+use ottla_metadata::features::KAFKA_VERSION;
 use ottla_protocol::generated::releases::RELEASES;
 pub use ottla_protocol::generated::releases::Release;
 

@@ -5,8 +5,8 @@ use crate::telemetry::loggers::{Level, PROCESS};
 use ottla_base::config::ConfigError;
 use ottla_base::config::describe::{self, ConfigSource, DescribedConfig};
 use ottla_base::config::dynamic::DynamicConfigs;
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::image::{ConfigResource, Configs, MetadataImage};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::image::{ConfigResource, Configs, MetadataImage};
 use std::collections::BTreeMap;
 
 type Map = BTreeMap<String, String>;
@@ -45,7 +45,7 @@ fn with_dynamic<R>(config: &NodeConfig, image: &MetadataImage, f: impl FnOnce(Dy
 /// Every key of a topic.
 pub fn topic(config: &NodeConfig, image: &MetadataImage, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     let mut overrides = map(image.topic_configs(name));
-    ottla_core::remote_log::metadata_topic::pin(name, &mut overrides);
+    ottla_storage::remote_log::metadata_topic::pin(name, &mut overrides);
     with_dynamic(config, image, |dynamic| describe::topic(&config.broker, dynamic, &overrides)).map_err(invalid)
 }
 

@@ -5,8 +5,8 @@
 
 use crate::time::{self, Instant};
 use arc_swap::ArcSwap;
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::MetadataImage;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::MetadataImage;
 use ottla_record::batch::BatchHeader;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! The broker's lifecycle, shared between tasks. One task drives it (`boot::lifecycle`); others change it, look at it,
 //! or wait for a phase.
 
-use ottla_core::broker_lifecycle::{BrokerLifecycle, Phase};
+use ottla_replication::broker_lifecycle::{BrokerLifecycle, Phase};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 

@@ -1,4 +1,4 @@
-//! Whether this node makes progress, for requests, probes and metrics. [`ottla_core::progress`] has the rule, and
+//! Whether this node makes progress, for requests, probes and metrics. [`ottla_replication::progress`] has the rule, and
 //! `boot::watchdog` applies it.
 //!
 //! Invariant: while all is well, a request reads a few flags here and takes no lock.
@@ -6,10 +6,10 @@
 use super::Node;
 use crate::replica::Replica;
 use crate::replica::watched::Disks;
-use ottla_core::errors::KafkaError;
-use ottla_core::partition::Acks;
-use ottla_core::progress::{Pace, Stale, Standing, Verdict, patience_ms};
+use ottla_base::errors::KafkaError;
 use ottla_os::socket::Remembered;
+use ottla_replication::partition::Acks;
+use ottla_replication::progress::{Pace, Stale, Standing, Verdict, patience_ms};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::path::Path;

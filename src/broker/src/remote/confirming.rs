@@ -6,7 +6,7 @@ use super::manager::{RemoteLogManager, key_of};
 use super::recognising::WITNESSES_MAX;
 use crate::replica::{Replica, log_config};
 use ottla_base::ids::Uuid;
-use ottla_core::remote_log::{Confirmation, RemoteSegment, SegmentIds, TieredLog};
+use ottla_storage::remote_log::{Confirmation, RemoteSegment, SegmentIds, TieredLog};
 use ottla_store::{Error, Presence, Result};
 use std::sync::Arc;
 

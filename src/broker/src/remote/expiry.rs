@@ -6,7 +6,7 @@
 use super::manager::RemoteLogManager;
 use crate::replica::{Replica, log_config};
 use crate::telemetry::metrics::TopicMeter;
-use ottla_core::remote_log::{Event, RemoteSegment, State};
+use ottla_storage::remote_log::{Event, RemoteSegment, State};
 use ottla_store::Result;
 use std::sync::Arc;
 

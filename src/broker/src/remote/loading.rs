@@ -7,8 +7,8 @@ use crate::telemetry::metrics::TopicMeter;
 use bytes::Bytes;
 use indexmap::IndexMap;
 use ottla_base::ids::Uuid;
-use ottla_core::log::{AbortedTxn, LogSnapshot};
-use ottla_core::remote_log::{
+use ottla_storage::log::{AbortedTxn, LogSnapshot};
+use ottla_storage::remote_log::{
     AbortSearch, Continuation, Cut, Loaded, Part, Place, RemoteSegment, RemoteSegments, Span, TieredLog, Window,
     loading_bytes,
 };

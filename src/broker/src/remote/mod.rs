@@ -1,4 +1,4 @@
-//! Tiered storage on a broker (Kafka's `RemoteLogManager`). What is to be done is decided in `ottla_core::remote_log`.
+//! Tiered storage on a broker (Kafka's `RemoteLogManager`). What is to be done is decided in `ottla_storage::remote_log`.
 //!
 //! In reading order: `manager` (what all parts share), `metadata` (`__remote_log_metadata`), `rounds` (when tasks run),
 //! `copying`, `confirming` (before a local segment goes), `expiry` (retention), `sweeping` (deleted topics), `loading`

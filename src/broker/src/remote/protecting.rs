@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::time;
 use ottla_base::config::keys;
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC as TOPIC;
-use ottla_core::metadata::ConfigResource;
+use ottla_metadata::ConfigResource;
 use std::sync::Arc;
 use std::time::Duration;
 

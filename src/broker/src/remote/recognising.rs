@@ -8,7 +8,7 @@
 
 use super::manager::RemoteLogManager;
 use crate::replica::manager::Key;
-use ottla_core::remote_log::{RemoteSegment, State};
+use ottla_storage::remote_log::{RemoteSegment, State};
 use ottla_store::{Error, Result};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

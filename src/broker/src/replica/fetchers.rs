@@ -2,7 +2,7 @@
 //!
 //! Owner: the node. A task for each leader, on the data runtime (`num.replica.fetchers` of them), holds one connection and one
 //! fetch session. The metadata publisher says which replicas follow whom; what a follower makes of an answer, and
-//! when it asks again, is `ottla_core::partition`'s.
+//! when it asks again, is `ottla_replication::partition`'s.
 //!
 //! Invariants
 //! - A replica is fetched by one task at a time: it is taken from the one before it is given to the next.
@@ -21,11 +21,11 @@ use crate::client::fetched::{self, FetchedPartition};
 use crate::controller::{ControllerHandle, MetadataCache, failure_detection};
 use crate::time::{self, Instant};
 use ottla_base::config::{BrokerConfig, keys};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::OffsetAndEpoch;
-use ottla_core::metadata::changes::LocalReplicaChanges;
-use ottla_core::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
-use ottla_core::partition::{FetchPosition, Fetched, Follow, FollowError};
+use ottla_base::errors::KafkaError;
+use ottla_metadata::changes::LocalReplicaChanges;
+use ottla_replication::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
+use ottla_replication::partition::{FetchPosition, Fetched, Follow, FollowError};
+use ottla_storage::log::OffsetAndEpoch;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;

@@ -40,7 +40,7 @@ pub use manager::ReplicaManager;
 pub use replica::Replica;
 
 use ottla_base::config::TopicSettings;
-use ottla_core::log::LogConfig;
+use ottla_storage::log::LogConfig;
 
 /// A topic's settings as its log obeys them.
 pub fn log_config(settings: &TopicSettings) -> LogConfig {

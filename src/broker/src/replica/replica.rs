@@ -14,22 +14,22 @@ use crate::telemetry::metrics::{BatchSize, TopicMeter, TopicMeters};
 use arc_swap::ArcSwap;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::config::TopicSettings;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, is_internal_topic};
-use ottla_core::controller::requests::AlteredPartition;
-use ottla_core::errors::KafkaError;
-use ottla_core::fetch_session::{Slot, Watch};
-use ottla_core::log::moving::MoveError;
-use ottla_core::log::{
-    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, OffsetAndEpoch, Producer,
-    ReadError, StorageError, TxnCheck,
-};
-use ottla_core::log_dirs::space::may_use_margin;
-use ottla_core::metadata::partition::PartitionRegistration;
-use ottla_core::partition::report::LogReport;
-use ottla_core::partition::{
+use ottla_metadata::partition::PartitionRegistration;
+use ottla_metadata::requests::AlteredPartition;
+use ottla_replication::fetch_session::{Slot, Watch};
+use ottla_replication::partition::report::LogReport;
+use ottla_replication::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
     Leadership, Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
 };
+use ottla_storage::log::moving::MoveError;
+use ottla_storage::log::{
+    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, OffsetAndEpoch, Producer,
+    ReadError, StorageError, TxnCheck,
+};
+use ottla_storage::log_dirs::space::may_use_margin;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! The background pass over all local logs, and the checks that readers ask for ([`ottla_core::log::Scrub`]).
+//! The background pass over all local logs, and the checks that readers ask for ([`ottla_storage::log::Scrub`]).
 //!
 //! One task on the control runtime keeps the pace; each step runs on the blocking pool. The first pass reads what this
 //! process has not written. Later ones read everything, for bits that have rotted since.
@@ -8,7 +8,7 @@
 use super::manager::{Key, ReplicaManager};
 use super::replica::Replica;
 use crate::time;
-use ottla_core::log::{Damage, ReadError, Scrub, ScrubScope};
+use ottla_storage::log::{Damage, ReadError, Scrub, ScrubScope};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! The free space of one log directory, as its writers see it. [`ottla_core::log_dirs::space`] decides.
+//! The free space of one log directory, as its writers see it. [`ottla_storage::log_dirs::space`] decides.
 //!
 //! Shared by the partitions that lie in the directory. An append takes its bytes from a credit, and measures the volume
 //! only when that is used up or old. Nothing is measured while nothing is written, unless the directory is short or
@@ -6,8 +6,8 @@
 
 use super::blocking::DiskMutex;
 use ottla_base::storage::{Space, Storage};
-use ottla_core::log_dirs::Outcome;
-use ottla_core::log_dirs::space::{self, Admission, MEASUREMENT_MS_MAX};
+use ottla_storage::log_dirs::Outcome;
+use ottla_storage::log_dirs::space::{self, Admission, MEASUREMENT_MS_MAX};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};

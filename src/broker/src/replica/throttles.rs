@@ -1,5 +1,5 @@
 //! Replication quotas of this node, as a leader and as a follower (`QuotaManagers.leader`, `QuotaManagers.follower`). The arithmetic is
-//! `ottla_core::quota`.
+//! `ottla_metadata::quota`.
 //!
 //! Owner: the replica manager. The metadata publisher takes over what is set; fetchers and the handler of Fetch ask. While no replica is
 //! throttled that is one read of a flag.
@@ -8,8 +8,8 @@ use super::Replica;
 use crate::limits::quotas::windows;
 use ottla_base::clock::Clock;
 use ottla_base::config::{BrokerConfig, keys};
-use ottla_core::metadata::MetadataImage;
-use ottla_core::quota::{ReplicationQuota, ThrottledReplicas};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::quota::{ReplicationQuota, ThrottledReplicas};
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -4,12 +4,12 @@ use super::Replica;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::config::topic::{TopicCompression, TopicSettings};
-use ottla_core::log::AppendOrigin;
 use ottla_record::batch::validate::{
     ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, validate_for_produce,
 };
 use ottla_record::batch::{BatchError, MAX_DECOMPRESSED_BYTES};
 use ottla_record::compression::Compression;
+use ottla_storage::log::AppendOrigin;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 

@@ -1,6 +1,6 @@
 //! A ShareFetch that waits for more bytes (`DelayedShareFetch`): a counter that its partitions decrement.
 
-use ottla_core::partition::FetchWait;
+use ottla_replication::partition::FetchWait;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::Notify;

@@ -10,7 +10,7 @@
 
 use super::blocking::off_worker;
 use ottla_base::storage::{DirEntry, File, OpenMode, Space, Storage};
-use ottla_core::progress::Lasting;
+use ottla_replication::progress::Lasting;
 use std::cell::Cell;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};

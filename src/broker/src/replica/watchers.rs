@@ -4,8 +4,8 @@
 //! - A fetcher is listed before it looks at the view, and marked after the next view is published: it misses no change.
 //! - A fetcher is listed once. It leaves the list with the change that wakes it, so an abandoned session costs nothing.
 
-use ottla_core::fetch_session::{Change, Slot, Watch};
-use ottla_core::partition::{PartitionView, ReadBound};
+use ottla_replication::fetch_session::{Change, Slot, Watch};
+use ottla_replication::partition::{PartitionView, ReadBound};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::sync::{Arc, Weak};

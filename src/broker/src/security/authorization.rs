@@ -7,10 +7,10 @@
 //! An empty log does not show that there are no ACLs, so `allow.everyone.if.no.acl.found` does not count then.
 
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
-use ottla_core::acl::host::java_text;
-use ottla_core::acl::{Authorizer, Operation, Principal, Resource, Rule};
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::MetadataImage;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::acl::host::java_text;
+use ottla_metadata::acl::{Authorizer, Operation, Principal, Resource, Rule};
 use ottla_protocol::api::{Api, PEER};
 use parking_lot::RwLock;
 use std::fmt::{self, Write};

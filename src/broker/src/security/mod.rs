@@ -15,7 +15,7 @@ use arc_swap::ArcSwap;
 use authorization::Authorization;
 use listeners::{Fault, Guard, Guards, Moment, Outcome};
 use ottla_base::config::{BrokerConfig, ConfigError, Origin, dynamic, providers};
-use ottla_core::metadata::MetadataImage;
+use ottla_metadata::MetadataImage;
 use ottla_security::JavaOptions;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -64,7 +64,7 @@ struct Backlog {
 impl Security {
     /// Equal on two nodes that would allow a client the same. `None` without an authorizer.
     pub fn authorizer_settings(&self) -> Option<String> {
-        self.authorization.as_ref().map(|all| all.with(ottla_core::acl::Authorizer::settings))
+        self.authorization.as_ref().map(|all| all.with(ottla_metadata::acl::Authorizer::settings))
     }
 
     /// Reads all that the configuration names. It blocks.

@@ -9,7 +9,7 @@ use super::connection::{self, Closed};
 use super::context::ConnectionInfo;
 use crate::limits::unauthenticated::Unauthenticated;
 use crate::security::authorization::{Caller, OneLine};
-use ottla_core::acl::Principal;
+use ottla_metadata::acl::Principal;
 use ottla_net::transport::{Transport, is_refusal};
 use ottla_security::tls;
 use std::pin::Pin;

@@ -14,13 +14,13 @@ use crate::telemetry::metrics::ErrorCounts;
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_base::clock::Now;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::log::{Producer, TxnCheck};
-use ottla_core::partition::PartitionAppend;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::header::{RequestHeader, put_response_header};
+use ottla_replication::partition::PartitionAppend;
+use ottla_storage::log::{Producer, TxnCheck};
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicUsize, Ordering};
@@ -379,8 +379,8 @@ impl RequestContext {
     }
 
     /// What a group coordinator needs to know about the sender.
-    pub fn group_context(&self) -> ottla_core::coordinator::group::api::Requester {
-        ottla_core::coordinator::group::api::Requester {
+    pub fn group_context(&self) -> ottla_coordinator::group::api::Requester {
+        ottla_coordinator::group::api::Requester {
             api_version: self.version(),
             client_id: self.client_id().to_owned(),
             client_host: self.client_host(),

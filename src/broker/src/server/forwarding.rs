@@ -14,7 +14,7 @@ use super::request_time::throttle_time_in;
 use crate::controller::envelope::Body;
 use bytes::Bytes;
 use kafka_protocol::protocol::Decodable;
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_protocol::messages::*;
 use std::time::Duration;
 

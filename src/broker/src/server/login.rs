@@ -13,8 +13,8 @@ use crate::security::authorization::Caller;
 use crate::time::Instant;
 use bytes::{BufMut, Bytes};
 use kafka_protocol::protocol::{Message, Request, StrBytes};
-use ottla_core::acl::Principal;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::Principal;
 use ottla_protocol::header::parse_header;
 use ottla_protocol::messages::find_coordinator_response::Coordinator;
 use ottla_protocol::messages::{

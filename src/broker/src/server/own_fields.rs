@@ -5,7 +5,7 @@
 use super::registry::Reply;
 use super::request_time::body_position;
 use bytes::BytesMut;
-use ottla_core::controller::wire::OwnFields;
+use ottla_controller::wire::OwnFields;
 use ottla_protocol::audit::Side;
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::header::RequestHeader;

@@ -10,8 +10,8 @@ use super::{forwarding, handlers};
 use crate::node::as_version::{self, Release};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable};
-use ottla_core::acl::{Operation, Resource, ResourceType};
-use ottla_core::errors::ApiError;
+use ottla_base::errors::ApiError;
+use ottla_metadata::acl::{Operation, Resource, ResourceType};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::header::RequestHeader;
@@ -228,7 +228,7 @@ pub static APIS: &[Api] = &[
 ];
 
 /// What is said to whom lacks a right on the cluster.
-pub fn lacks(api: &str, operation: Operation, error: ottla_core::errors::KafkaError) -> ApiError {
+pub fn lacks(api: &str, operation: Operation, error: ottla_base::errors::KafkaError) -> ApiError {
     ApiError::new(error, format!("Request {api} needs {operation} permission."))
 }
 
@@ -329,7 +329,7 @@ pub fn refused<Req: Decodable, Resp: Encodable>(
 /// The table of docs/reference/apis.md: every API of Kafka, where it is served, and what of it is served here.
 #[cfg(test)]
 fn compatibility_table() -> String {
-    use ottla_core::metadata::features::KAFKA_VERSION;
+    use ottla_metadata::features::KAFKA_VERSION;
     use ottla_protocol::api::APIS as KAFKA;
     use std::fmt::Write;
     let mut page = format!(

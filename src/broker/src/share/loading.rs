@@ -8,10 +8,10 @@ use crate::node::Node;
 use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
 use crate::time::Instant;
-use ottla_core::coordinator::share_state::ShareState;
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::partition::PartitionView;
-use ottla_core::share_partition::Reset;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_coordinator::share_state::ShareState;
+use ottla_replication::partition::PartitionView;
+use ottla_replication::share_partition::Reset;
 use std::sync::Arc;
 
 /// The state, with a start offset, as the coordinator has it afterwards. `began` is the view in which loading began.

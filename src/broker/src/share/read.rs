@@ -5,11 +5,11 @@ use crate::node::Node;
 use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::remote::Source;
 use crate::replica::Replica;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{FetchPlan, ReadError};
-use ottla_core::partition::{PartitionView, ReadBound};
-use ottla_core::share_partition::{AcquireRequest, Acquired, LogBatch, Settings, SharePartition, Span};
+use ottla_base::errors::KafkaError;
 use ottla_record::batch::BatchHeader;
+use ottla_replication::partition::{PartitionView, ReadBound};
+use ottla_replication::share_partition::{AcquireRequest, Acquired, LogBatch, Settings, SharePartition, Span};
+use ottla_storage::log::{FetchPlan, ReadError};
 use std::sync::Arc;
 
 /// What is loaded from remote storage at a time.

@@ -8,7 +8,7 @@
 //! process. Whoever writes the log asks [`Loggers::is_enabled`]; called from any thread.
 //! Deliberately absent: appenders, and loggers that come into being by being named.
 
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use parking_lot::RwLock;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,15 +116,34 @@ const LOGGERS: &[(&str, &str)] = &[
     ("state.change.logger", "ottla_core::partition"),
 ];
 
+/// Modules that have moved, each with its former path; the first match holds. Operators set levels by these names, so
+/// [`LOGGERS`] and the log keep the former paths.
+const FORMER_PATHS: &[(&str, &str)] = &[
+    ("ottla_controller::raft", "ottla_core::raft"),
+    ("ottla_controller::storage_tool", "ottla_core::storage_tool"),
+    ("ottla_controller", "ottla_core::controller"),
+    ("ottla_coordinator", "ottla_core::coordinator"),
+    ("ottla_metadata::acl", "ottla_core::acl"),
+    ("ottla_metadata::quota", "ottla_core::quota"),
+    ("ottla_metadata", "ottla_core::metadata"),
+    ("ottla_replication", "ottla_core"),
+    ("ottla_storage", "ottla_core"),
+];
+
+/// The rest of `path` if it is `module` or lies within it.
+fn within<'a>(path: &'a str, module: &str) -> Option<&'a str> {
+    path.strip_prefix(module).filter(|rest| !module.is_empty() && (rest.is_empty() || rest.starts_with("::")))
+}
+
 /// The logger that an event with this target belongs to.
 pub fn logger_of(target: &str) -> Cow<'_, str> {
-    let within = |module: &str| {
-        target.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::")) && !module.is_empty()
-    };
-    match LOGGERS.iter().filter(|(_, module)| within(module)).max_by_key(|(_, module)| module.len()) {
+    let former = FORMER_PATHS.iter().find_map(|(now, former)| Some(format!("{former}{}", within(target, now)?)));
+    let path = former.map_or(Cow::Borrowed(target), Cow::Owned);
+    let loggers = LOGGERS.iter().filter(|(_, module)| within(&path, module).is_some());
+    match loggers.max_by_key(|(_, module)| module.len()) {
         Some((name, _)) => Cow::Borrowed(name),
-        None if target.contains("::") => Cow::Owned(target.replace("::", ".")),
-        None => Cow::Borrowed(target),
+        None if path.contains("::") => Cow::Owned(path.replace("::", ".")),
+        None => path,
     }
 }
 
@@ -301,6 +320,9 @@ mod tests {
     fn events_of_our_modules_belong_to_kafkas_loggers() {
         for (target, logger) in [
             ("ottla_core::log::roll", "org.apache.kafka.storage.internals.log.UnifiedLog"),
+            ("ottla_storage::log::roll", "org.apache.kafka.storage.internals.log.UnifiedLog"),
+            ("ottla_storage::log_manager::stop", "ottla_core.log_manager.stop"),
+            ("ottla_controller::raft::node", "org.apache.kafka.raft.KafkaRaftClient"),
             ("ottla_core::log_dirs::scan", "kafka.log.LogManager"),
             ("ottla_broker::replica::manager", "kafka.server.ReplicaManager"),
             ("ottla_broker::replica::directories", "kafka.server.LogDirFailureChannel"),

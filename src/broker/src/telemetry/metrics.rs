@@ -4,12 +4,12 @@
 //!
 //! Invariant: it grows with the node's topics and APIs, not with anything that a client names.
 
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
-pub use ottla_core::coordinator::meter::Meter;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::AppendBatch;
-use ottla_core::share_partition::Acknowledgement;
+pub use ottla_coordinator::meter::Meter;
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;
+use ottla_replication::share_partition::Acknowledgement;
+use ottla_storage::log::AppendBatch;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, VecDeque};

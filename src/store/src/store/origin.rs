@@ -6,7 +6,7 @@ use super::Store;
 use crate::Result;
 use object_store::path::Path;
 use ottla_base::ids::Uuid;
-use ottla_core::remote_log::RemoteSegment;
+use ottla_storage::remote_log::RemoteSegment;
 
 /// The object by which an operator says that this is the right store, although it lacks segments.
 const ACCEPTANCE: &str = "ottla-accepted";

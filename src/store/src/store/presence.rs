@@ -9,7 +9,7 @@ use crate::names::{INDEXES, LOG, MANIFEST};
 use crate::{Result, directory};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
-use ottla_core::remote_log::RemoteSegment;
+use ottla_storage::remote_log::RemoteSegment;
 
 /// What the store shows of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use ottla_client::admin::configs::{Kind, Resource};
 use ottla_client::{Client, Error, codes};
-use ottla_core::controller::topics::validate_topic_name;
+use ottla_controller::topics::validate_topic_name;
 
 use super::changes::Changes;
 use super::entities::Entities;

@@ -9,7 +9,7 @@ use crate::operations::{command_failed, duplicates, live_nodes, operation_failed
 use crate::{java, json};
 use ottla_base::rng::Rng;
 use ottla_client::{Client, Node};
-use ottla_core::controller::placement::{UsableBroker, place};
+use ottla_controller::placement::{UsableBroker, place};
 use std::fmt::Display;
 
 pub async fn run(client: &Client, options: &Options) -> Outcome {

@@ -12,9 +12,9 @@ use super::super::{Load, Run, ensure};
 use super::files;
 use crate::sim::model::Batch;
 use ottla_base::storage::SimStorage;
-use ottla_core::log::LogSnapshot;
-use ottla_core::partition::FetchPosition;
 use ottla_record::batch::BatchHeader;
+use ottla_replication::partition::FetchPosition;
+use ottla_storage::log::LogSnapshot;
 
 /// More answers without progress than this, for one position within [`FRUITLESS_MS`], are a spin. Waits that double allow six.
 const FRUITLESS_MAX: usize = 10;

@@ -15,7 +15,7 @@ use super::network::Key;
 use super::world::{HEALING_MS, World};
 use super::{Run, Topic};
 use harm::Harm;
-use ottla_core::partition::{Acks, FetchPosition};
+use ottla_replication::partition::{Acks, FetchPosition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `retention.ms`. Nothing gets so old, except by a wrong clock.

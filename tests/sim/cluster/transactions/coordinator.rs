@@ -8,16 +8,16 @@ use super::super::shards::{Coordinator, Kind};
 use super::super::world::{Task, World};
 use super::producers::TIMEOUT_MS;
 use super::{Asked, Asker, IDS, Request};
-use ottla_core::coordinator::entries::Entries;
-use ottla_core::coordinator::runtime::{NO_PRODUCER_ID, RequestToken, TransactionResult};
-use ottla_core::coordinator::transaction::TransactionState::{self, Complete, Empty, Ongoing, Prepare};
-use ottla_core::coordinator::transaction::api::{Call, MarkerCall, Operation, TransactionRequest, TransactionResponse};
-use ottla_core::coordinator::transaction::{
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::entries::Entries;
+use ottla_coordinator::runtime::{NO_PRODUCER_ID, RequestToken, TransactionResult};
+use ottla_coordinator::transaction::TransactionState::{self, Complete, Empty, Ongoing, Prepare};
+use ottla_coordinator::transaction::api::{Call, MarkerCall, Operation, TransactionRequest, TransactionResponse};
+use ottla_coordinator::transaction::{
     LAST_EPOCH, Transaction, TransactionConfig, TransactionCoordinator, TransactionRecord,
 };
-use ottla_core::errors::KafkaError;
-use ottla_core::log::Producer;
-use ottla_core::metadata::MetadataImage;
+use ottla_metadata::MetadataImage;
+use ottla_storage::log::Producer;
 use std::sync::Arc;
 
 /// Above those of producers without transactions.

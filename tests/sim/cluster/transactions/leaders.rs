@@ -11,16 +11,16 @@ use super::super::world::World;
 use super::ledger::{Attempt, label};
 use super::{Asked, Asker, OFFSETS, Request, SOURCE, STATE};
 use crate::sim::model::{Batch, Promise, key_of};
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
-use ottla_core::coordinator::entries::Marker;
-use ottla_core::coordinator::group::{GroupCoordinator, GroupRequest, GroupResponse};
-use ottla_core::coordinator::runtime::{RequestToken, TransactionResult};
-use ottla_core::coordinator::transaction::api::{
+use ottla_coordinator::entries::Marker;
+use ottla_coordinator::group::{GroupCoordinator, GroupRequest, GroupResponse};
+use ottla_coordinator::runtime::{RequestToken, TransactionResult};
+use ottla_coordinator::transaction::api::{
     Answer, EPOCH_BUMP_VERSION, Operation, TransactionResponse, partition_errors,
 };
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{AppendBatch, AppendOrigin, ProducerStateEntry, TxnCheck};
-use ottla_core::partition::{Acks, PartitionAppend};
+use ottla_replication::partition::{Acks, PartitionAppend};
+use ottla_storage::log::{AppendBatch, AppendOrigin, ProducerStateEntry, TxnCheck};
 
 impl World {
     /// The partition of a topic, if this machine believes that it leads it.

@@ -7,7 +7,7 @@ use super::super::network::Key;
 use super::super::world::World;
 use super::ledger::Attempt;
 use super::{OFFSETS, Request};
-use ottla_core::coordinator::transaction::api::{EPOCH_BUMP_VERSION, MarkerCall, Operation};
+use ottla_coordinator::transaction::api::{EPOCH_BUMP_VERSION, MarkerCall, Operation};
 
 impl World {
     /// Which limit it is, if the request is not to be carried out now.

@@ -20,13 +20,13 @@ use super::world::{CLIENTS, Event, HEALING_MS, World};
 use super::{Run, Topic};
 use bytes::Bytes;
 use ledger::Ledger;
-use ottla_core::controller::requests::{self, FeatureUpdate, RegisterController, UpdateFeatures, UpgradeType};
-use ottla_core::coordinator::runtime::RequestToken;
-use ottla_core::coordinator::transaction::api::{Answer, MarkerCall, Operation, TransactionResponse};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::TxnCheck;
-use ottla_core::metadata::features::{TRANSACTION_VERSION, supported_features};
-use ottla_core::partition::Acks;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::runtime::RequestToken;
+use ottla_coordinator::transaction::api::{Answer, MarkerCall, Operation, TransactionResponse};
+use ottla_metadata::features::{TRANSACTION_VERSION, supported_features};
+use ottla_metadata::requests::{self, FeatureUpdate, RegisterController, UpdateFeatures, UpgradeType};
+use ottla_replication::partition::Acks;
+use ottla_storage::log::TxnCheck;
 use std::collections::BTreeMap;
 
 /// How long things go wrong.

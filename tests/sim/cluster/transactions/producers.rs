@@ -11,12 +11,12 @@ use super::super::network::Reply;
 use super::super::world::{CLIENTS, Event, World};
 use super::ledger::{Attempt, label};
 use super::{Act, Asker, COPIER, JOURNAL, OFFSETS, QUITTER, Request, SOURCE, TABLE, response_of};
-use ottla_core::coordinator::runtime::TransactionResult::{self, Abort, Commit};
-use ottla_core::coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::Producer;
-use ottla_core::metadata::features::TRANSACTION_VERSION;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::runtime::TransactionResult::{self, Abort, Commit};
+use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
+use ottla_metadata::features::TRANSACTION_VERSION;
 use ottla_record::batch::BatchBuilder;
+use ottla_storage::log::Producer;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 

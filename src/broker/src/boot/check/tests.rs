@@ -3,11 +3,11 @@
 use super::*;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::lock::DirLock;
-use ottla_core::controller::activation::bootstrap_records;
-use ottla_core::metadata::VersionedRecord;
-use ottla_core::raft::batches;
-use ottla_core::raft::checkpoint::{self, NewCheckpoint, SnapshotId};
-use ottla_core::raft::voters::{ControlState, VoterSet};
+use ottla_controller::activation::bootstrap_records;
+use ottla_controller::raft::batches;
+use ottla_controller::raft::checkpoint::{self, NewCheckpoint, SnapshotId};
+use ottla_controller::raft::voters::{ControlState, VoterSet};
+use ottla_metadata::VersionedRecord;
 use ottla_record::generated::metadata::*;
 use std::fs;
 use std::io::Write;

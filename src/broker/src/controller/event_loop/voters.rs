@@ -5,14 +5,14 @@ use super::{EventLoop, QuorumParams};
 use crate::controller::inbox::{VoterChange, VoterChanged};
 use crate::controller::leader_discovery::DiscoveryState;
 use ottla_base::clock::Now;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
-use ottla_core::controller::core::ControllerError;
-use ottla_core::controller::voters::{Quorum, Readiness, ReplicaKey};
-use ottla_core::controller::wire::{Greeting, QuorumDescription, QuorumReplica};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::raft::node::{RaftNode, VoterDescription};
-use ottla_core::raft::voters::VoterSet;
-use ottla_core::raft::wire::Standing;
+use ottla_controller::core::ControllerError;
+use ottla_controller::raft::node::{RaftNode, VoterDescription};
+use ottla_controller::raft::voters::VoterSet;
+use ottla_controller::raft::wire::Standing;
+use ottla_controller::voters::{Quorum, Readiness, ReplicaKey};
+use ottla_controller::wire::{Greeting, QuorumDescription, QuorumReplica};
 use tokio::sync::oneshot;
 
 impl EventLoop {

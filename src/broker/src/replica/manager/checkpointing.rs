@@ -1,15 +1,15 @@
 //! Writes the checkpoints of log directories: while the node runs, before logs are truncated, and at a clean stop.
 //!
-//! `ottla_core::log_manager` decides the order; this file has the locks, and the threads that truncate and close many
+//! `ottla_storage::log_manager` decides the order; this file has the locks, and the threads that truncate and close many
 //! logs in parallel. Runs on the blocking pool, and on the thread that stops the node.
 
 use super::ReplicaManager;
 use crate::replica::Replica;
 use ottla_base::clock::Now;
-use ottla_core::log::{Damage, Log, StorageError};
-use ottla_core::log_dirs::checkpoints::Offsets;
-use ottla_core::log_manager::{ByDirectory, Checkpoint, KnownLog, Logs};
-use ottla_core::partition::FetchPosition;
+use ottla_replication::partition::FetchPosition;
+use ottla_storage::log::{Damage, Log, StorageError};
+use ottla_storage::log_dirs::checkpoints::Offsets;
+use ottla_storage::log_manager::{ByDirectory, Checkpoint, KnownLog, Logs};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -5,9 +5,9 @@
 
 use super::ReplicaManager;
 use ottla_base::ids::Uuid;
-use ottla_core::log::StorageError;
-use ottla_core::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
-use ottla_core::log_manager::{ByDirectory, put_away};
+use ottla_storage::log::StorageError;
+use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
+use ottla_storage::log_manager::{ByDirectory, put_away};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;

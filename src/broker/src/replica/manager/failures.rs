@@ -7,10 +7,10 @@ use super::ReplicaManager;
 use crate::errors;
 use crate::replica::directories::Outcome;
 use crate::replica::replica::Replica;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{Damage, ReadError, StorageError};
-use ottla_core::log_manager::FailedLog;
+use ottla_storage::log::{Damage, ReadError, StorageError};
+use ottla_storage::log_manager::FailedLog;
 use std::sync::Arc;
 
 impl ReplicaManager {

@@ -6,8 +6,8 @@
 //! Invariant: such a replica serves nobody until it has been told its present role.
 
 use super::ReplicaManager;
-use ottla_core::metadata::changes::{LocalPartition, LocalReplicaChanges};
-use ottla_core::metadata::image::MetadataImage;
+use ottla_metadata::changes::{LocalPartition, LocalReplicaChanges};
+use ottla_metadata::image::MetadataImage;
 use std::borrow::Cow;
 use std::sync::Arc;
 

@@ -3,8 +3,8 @@
 
 use super::{Key, ReplicaManager};
 use ottla_base::ids::Uuid;
-use ottla_core::log::StorageError;
-use ottla_core::metadata::changes::LocalPartition;
+use ottla_metadata::changes::LocalPartition;
+use ottla_storage::log::StorageError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 

@@ -3,12 +3,12 @@
 use super::ReplicaManager;
 use ottla_base::config::keys;
 use ottla_base::ids::Uuid;
-use ottla_core::log::LogError;
-use ottla_core::log::topic_id::read_topic_id;
-use ottla_core::log_dirs::names::log_dir_name;
-use ottla_core::log_manager::{self, KnownLog};
-use ottla_core::metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
-use ottla_core::metadata::image::{ConfigResource, MetadataImage};
+use ottla_metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
+use ottla_metadata::image::{ConfigResource, MetadataImage};
+use ottla_storage::log::LogError;
+use ottla_storage::log::topic_id::read_topic_id;
+use ottla_storage::log_dirs::names::log_dir_name;
+use ottla_storage::log_manager::{self, KnownLog};
 use std::collections::BTreeSet;
 
 impl ReplicaManager {

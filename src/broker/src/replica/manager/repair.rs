@@ -1,12 +1,12 @@
-//! Puts in place what a follower has fetched for its lost offsets. `ottla_core::partition` decides what that is.
+//! Puts in place what a follower has fetched for its lost offsets. `ottla_replication::partition` decides what that is.
 //!
 //! Runs on the blocking pool. The partition is locked to begin and to finish, not while the segments are written.
 
 use super::ReplicaManager;
 use crate::replica::Replica;
-use ottla_core::log::LogError;
-use ottla_core::log_dirs::space::may_use_margin;
-use ottla_core::partition::FetchPosition;
+use ottla_replication::partition::FetchPosition;
+use ottla_storage::log::LogError;
+use ottla_storage::log_dirs::space::may_use_margin;
 use std::sync::Arc;
 
 impl ReplicaManager {

@@ -4,7 +4,7 @@
 
 use super::ReplicaManager;
 use crate::replica::replica::Replica;
-use ottla_core::log::LogError;
+use ottla_storage::log::LogError;
 use std::sync::Arc;
 
 impl ReplicaManager {

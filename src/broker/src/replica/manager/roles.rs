@@ -3,10 +3,10 @@
 //! Runs on the `metadata` thread, and on the threads that it starts to open many logs.
 
 use super::ReplicaManager;
-use ottla_core::log_manager;
-use ottla_core::metadata::changes::{LocalPartition, LocalReplicaChanges};
-use ottla_core::metadata::image::MetadataImage;
-use ottla_core::partition::Leadership;
+use ottla_metadata::changes::{LocalPartition, LocalReplicaChanges};
+use ottla_metadata::image::MetadataImage;
+use ottla_replication::partition::Leadership;
+use ottla_storage::log_manager;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -4,8 +4,8 @@ use super::ReplicaManager;
 use ottla_base::config::topic::{self, TopicOverrides};
 use ottla_base::config::{BrokerConfig, TopicSettings, keys};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
-use ottla_core::metadata::image::MetadataImage;
-use ottla_core::remote_log::metadata_topic;
+use ottla_metadata::image::MetadataImage;
+use ottla_storage::remote_log::metadata_topic;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 

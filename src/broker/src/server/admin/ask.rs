@@ -14,7 +14,7 @@ use crate::time;
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use ottla_base::config::SecurityProtocol;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use ottla_protocol::header::RequestHeader;
 use std::io;
 use std::net::Ipv4Addr;

@@ -2,7 +2,7 @@
 //! waits for no partition.
 
 use crate::node::Node;
-use ottla_core::log::LostOffsets;
+use ottla_storage::log::LostOffsets;
 use std::sync::Arc;
 
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use super::ask::{ask_each, checked};
 use crate::node::Node;
+use ottla_base::errors::KafkaError;
 use ottla_client::text;
-use ottla_core::errors::KafkaError;
 use ottla_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;

@@ -3,8 +3,8 @@
 use super::damage::damaged_replicas;
 use crate::node::Node;
 use hyper::StatusCode;
-use ottla_core::broker_lifecycle::Phase;
-use ottla_core::progress::Pace;
+use ottla_replication::broker_lifecycle::Phase;
+use ottla_replication::progress::Pace;
 use std::sync::atomic::Ordering;
 
 pub const PATHS: [&str; 3] = ["/health", "/ready", "/in-sync"];

@@ -7,12 +7,12 @@
 
 use super::{producer_code, typed_api};
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, coordinator_partition};
-use ottla_core::acl::{self, Resource};
-use ottla_core::coordinator::transaction::api::Operation;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::Producer;
+use ottla_coordinator::transaction::api::Operation;
+use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use ottla_storage::log::Producer;
 
 typed_api!("AddOffsetsToTxn", 25, 0..=4, AddOffsetsToTxnRequest, handle; Write TransactionalId, Read Group);
 

@@ -11,18 +11,18 @@ use super::{producer_code, typed_api};
 use crate::coordinator::VERIFIER_CLIENT_ID;
 use crate::coordinator::shards::Submitted;
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
-use ottla_core::acl::{self, Resource};
-use ottla_core::coordinator::transaction::api::{
+use ottla_coordinator::transaction::api::{
     EPOCH_BUMP_VERSION, Operation, TopicPartition, TransactionResponse, partition_errors,
 };
-use ottla_core::errors::KafkaError;
-use ottla_core::log::Producer;
+use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use ottla_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use ottla_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
+use ottla_storage::log::Producer;
 use std::sync::Arc;
 
 typed_api!("AddPartitionsToTxn", 24, 0..=5, AddPartitionsToTxnRequest, handle; Write TransactionalId, Write Topic, ClusterAction Cluster);

@@ -12,8 +12,8 @@
 use super::typed_api;
 use super::{change_voters, text};
 use crate::server::context::RequestContext;
-use ottla_core::controller::voters::AddVoter;
-use ottla_core::controller::wire::VoterRequest;
+use ottla_controller::voters::AddVoter;
+use ottla_controller::wire::VoterRequest;
 use ottla_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
 typed_api!("AddRaftVoter", 80, 0..=1, AddRaftVoterRequest, handle; Alter Cluster else add_raft_voter);

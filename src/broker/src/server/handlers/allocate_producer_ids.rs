@@ -2,8 +2,8 @@
 
 use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ProducerId};
 
 typed_api!("AllocateProducerIds", 67, 0..=0, AllocateProducerIdsRequest, handle; ClusterAction Cluster else allocate_producer_ids);

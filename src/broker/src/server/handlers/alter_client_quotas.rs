@@ -9,9 +9,9 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::client_quotas::{Entity, IP};
-use ottla_core::controller::requests::{AlterClientQuotas, ClientQuotaAlteration, Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::client_quotas::{Entity, IP};
+use ottla_metadata::requests::{AlterClientQuotas, ClientQuotaAlteration, Request, Response};
 use ottla_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use ottla_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use std::collections::BTreeSet;

@@ -9,7 +9,7 @@
 use super::altering_configs::{Alteration, Form, RequestedChange, alter};
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::metadata::image::ConfigResource;
+use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use ottla_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 

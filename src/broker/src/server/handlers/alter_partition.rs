@@ -5,8 +5,8 @@
 
 use super::{broker_ids, decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{AlterPartition, AlterPartitionData, Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::{AlterPartition, AlterPartitionData, Request, Response};
 use ottla_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use ottla_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
 

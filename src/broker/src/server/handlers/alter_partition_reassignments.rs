@@ -7,8 +7,8 @@
 
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{AlterPartitionReassignments, Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::requests::{AlterPartitionReassignments, Request, Response};
 use ottla_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };

@@ -11,7 +11,7 @@
 
 use super::{topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };

@@ -6,10 +6,10 @@
 
 use super::{RESPONSE_TOO_LARGE, ResponseBudget, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::ZERO_UUID;
-use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::coordinator::group::share::api::{Operation, OperationResult, Start};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::share::api::{Operation, OperationResult, Start};
+use ottla_metadata::acl::{Operation as Right, Resource};
 use ottla_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
 };

@@ -6,8 +6,8 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{AlterUserScramCredentials, Request, Response, ScramUpsertion};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::requests::{AlterUserScramCredentials, Request, Response, ScramUpsertion};
 use ottla_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use ottla_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use std::collections::BTreeSet;

@@ -12,12 +12,10 @@ use crate::server::context::RequestContext;
 use crate::telemetry::loggers::{PROCESS, Refused};
 use ottla_base::config::BrokerConfig;
 use ottla_base::config::dynamic::{self, BrokerResource, Change};
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::requests::{
-    AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Request, Response, Via,
-};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::image::ConfigResource;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::image::ConfigResource;
+use ottla_metadata::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Request, Response, Via};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

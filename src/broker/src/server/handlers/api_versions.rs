@@ -17,9 +17,9 @@ use crate::node::as_version;
 use crate::server::context::RequestContext;
 use crate::server::forwarding::FORWARDABLE_KEYS;
 use crate::server::registry;
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::VersionRange;
-use ottla_core::metadata::features::{KRAFT_VERSION, supported_features};
+use ottla_base::errors::KafkaError;
+use ottla_metadata::VersionRange;
+use ottla_metadata::features::{KRAFT_VERSION, supported_features};
 use ottla_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 

@@ -2,8 +2,8 @@
 
 use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{AssignReplicasToDirs, Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::{AssignReplicasToDirs, Request, Response};
 use ottla_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
 use ottla_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 

@@ -5,8 +5,8 @@
 
 use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{BrokerHeartbeat, Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::{BrokerHeartbeat, Request, Response};
 use ottla_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
 typed_api!("BrokerHeartbeat", 63, 0..=2, BrokerHeartbeatRequest, handle; ClusterAction Cluster else broker_heartbeat);

@@ -7,9 +7,9 @@
 
 use super::{decide_for_broker, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{RegisterBroker, Request, Response};
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::{Endpoint, VersionRange};
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::{RegisterBroker, Request, Response};
+use ottla_metadata::{Endpoint, VersionRange};
 use ottla_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
 typed_api!("BrokerRegistration", 62, 0..=4, BrokerRegistrationRequest, handle; ClusterAction Cluster else broker_registration);

@@ -8,9 +8,9 @@
 use super::described_groups::DescribedGroups;
 use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use ottla_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 

@@ -1,7 +1,7 @@
 //! ConsumerGroupHeartbeat (key 68), versions 0–1.
 //!
 //! Behaviour
-//! - See `ottla_core::coordinator::group::consumer`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
+//! - See `ottla_coordinator::group::consumer`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
 //!   cluster runs a release without it.
 //! - A group's patterns are matched after the answer, with the rights of the member that was answered, as in Kafka.
 //! Versions
@@ -11,11 +11,11 @@ use super::{check_api_support, text, typed_api};
 use crate::coordinator::re2;
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
-use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::features::GROUP_VERSION;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
+use ottla_coordinator::group::{GroupRequest, GroupResponse};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::features::GROUP_VERSION;
 use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{RegisterController, Request};
-use ottla_core::metadata::{Endpoint, VersionRange};
+use ottla_metadata::requests::{RegisterController, Request};
+use ottla_metadata::{Endpoint, VersionRange};
 use ottla_protocol::messages::{ControllerRegistrationRequest, ControllerRegistrationResponse};
 
 typed_api!("ControllerRegistration", 70, 0..=0, ControllerRegistrationRequest, handle; ClusterAction Cluster else controller_registration);

@@ -5,9 +5,9 @@
 
 use super::{refusals, text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Acl, Operation, PatternType, Permission, ResourceType};
-use ottla_core::controller::{Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::{Request, Response};
+use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ottla_protocol::messages::create_acls_response::AclCreationResult;
 use ottla_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 

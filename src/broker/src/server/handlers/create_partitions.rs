@@ -6,10 +6,10 @@
 use super::mutations::Mutations;
 use super::{take_denied, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::duplicates;
-use ottla_core::controller::requests::{CreatePartitions, CreatePartitionsTopic, Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::duplicates;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::requests::{CreatePartitions, CreatePartitionsTopic, Request, Response};
 use ottla_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use ottla_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 

@@ -1,7 +1,7 @@
 //! CreateTopics (key 19), versions 2–7.
 //!
 //! Behaviour
-//! - Decided by the controller (`ottla_core::controller::topics`); the answer waits until this node leads what it was
+//! - Decided by the controller (`ottla_controller::topics`); the answer waits until this node leads what it was
 //!   given, so that a client can produce at once.
 //! Versions
 //! - 4: −1 means the broker's defaults. 5: counts and effective configurations in the response. 7: topic id.
@@ -11,11 +11,11 @@ use super::{refusals, take_denied, text, topic_name, typed_api};
 use crate::node::configs::topic_entries;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::duplicates;
-use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_controller::duplicates;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use ottla_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use std::collections::BTreeMap;

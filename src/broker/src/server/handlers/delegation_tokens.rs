@@ -13,9 +13,9 @@ use crate::server::context::RequestContext;
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::config::SecurityProtocol;
-use ottla_core::acl::{Operation, Principal, Resource};
-use ottla_core::controller::requests::{ChangeToken, CreateToken, Hmac, Request, Response, TokenChange};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Principal, Resource};
+use ottla_metadata::requests::{ChangeToken, CreateToken, Hmac, Request, Response, TokenChange};
 use ottla_protocol::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };

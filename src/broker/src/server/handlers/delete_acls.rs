@@ -5,9 +5,9 @@
 
 use super::{create_acls, refusals, text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Acl, Filter};
-use ottla_core::controller::{Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::{Request, Response};
+use ottla_metadata::acl::{Acl, Filter};
 use ottla_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use ottla_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 

@@ -8,9 +8,9 @@
 
 use super::{share_groups, text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::api::{GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{GroupRequest, GroupResponse};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::delete_groups_response::DeletableGroupResult;
 use ottla_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 

@@ -6,10 +6,10 @@
 
 use super::{share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{Uuid, ZERO_UUID};
-use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::coordinator::group::share::api::Operation;
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::share::api::Operation;
+use ottla_metadata::acl::{Operation as Right, Resource};
 use ottla_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
 use ottla_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use std::collections::BTreeSet;

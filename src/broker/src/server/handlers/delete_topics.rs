@@ -14,10 +14,10 @@ use super::{text, topic_name, typed_api};
 use crate::remote::metadata_refusal;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID};
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::requests::{DeleteTopics, Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::requests::{DeleteTopics, Request, Response};
 use ottla_protocol::messages::delete_topics_response::DeletableTopicResult;
 use ottla_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 

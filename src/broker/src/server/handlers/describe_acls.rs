@@ -5,8 +5,8 @@
 
 use super::{refusals, text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Acl, Filter};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::acl::{Acl, Filter};
 use ottla_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use ottla_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
 use ottla_base::java::{hash_order, hash_order_sized, string_hash};
-use ottla_core::controller::client_quotas::{FilterComponent, describe};
+use ottla_controller::client_quotas::{FilterComponent, describe};
 use ottla_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use ottla_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 

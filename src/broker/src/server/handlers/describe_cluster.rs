@@ -10,9 +10,9 @@
 
 use super::{OPERATIONS_NOT_ASKED, any_controller, cluster_operations, text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::Endpoint;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::Endpoint;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use ottla_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 

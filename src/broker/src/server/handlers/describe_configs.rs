@@ -14,10 +14,10 @@ use crate::node::configs;
 use crate::server::context::RequestContext;
 use ottla_base::config::describe::DescribedConfig;
 use ottla_base::config::{Scope, documentation};
-use ottla_core::acl::Operation;
-use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::image::ConfigResource;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::topics::validate_topic_name;
+use ottla_metadata::acl::Operation;
+use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };

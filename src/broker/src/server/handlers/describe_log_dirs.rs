@@ -11,7 +11,7 @@ use super::text;
 use super::typed_api;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };

@@ -7,10 +7,10 @@
 
 use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::java;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::KafkaError;
+use ottla_controller::topics::validate_topic_name;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use ottla_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 

@@ -8,9 +8,9 @@
 
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, ZERO_UUID};
-use ottla_core::controller::wire::QuorumReplica;
-use ottla_core::errors::KafkaError;
+use ottla_controller::wire::QuorumReplica;
 use ottla_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use ottla_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 

@@ -10,10 +10,10 @@
 use super::share_groups::{self, PersisterRequest};
 use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{Uuid, ZERO_UUID};
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::modern::NamedPartitions;
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::modern::NamedPartitions;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Asked;
 use ottla_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,

@@ -8,10 +8,10 @@
 use super::metadata::offline_replicas;
 use super::{OPERATIONS_NOT_ASKED, broker_ids, topic_name, typed_api};
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::KafkaError;
+use ottla_controller::topics::validate_topic_name;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };

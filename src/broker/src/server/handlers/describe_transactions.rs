@@ -5,8 +5,8 @@
 
 use super::{ResponseBudget, text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use ottla_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId};
 

@@ -10,8 +10,8 @@
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
-use ottla_core::controller::scram::{Described, describe};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::scram::{Described, describe};
 use ottla_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };

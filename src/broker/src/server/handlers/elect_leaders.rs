@@ -8,8 +8,8 @@
 
 use super::{text, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{ElectLeaders, Request, Response};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::requests::{ElectLeaders, Request, Response};
 use ottla_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use ottla_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 

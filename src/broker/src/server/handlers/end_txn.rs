@@ -7,11 +7,11 @@
 
 use super::{producer_code, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{self, Resource};
-use ottla_core::coordinator::runtime::TransactionResult;
-use ottla_core::coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
-use ottla_core::log::Producer;
+use ottla_coordinator::runtime::TransactionResult;
+use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
+use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
+use ottla_storage::log::Producer;
 
 typed_api!("EndTxn", 26, 0..=5, EndTxnRequest, handle; Write TransactionalId);
 

@@ -3,7 +3,7 @@
 //! Behaviour
 //! - At least one batch of the first non-empty partition is returned, whatever the size limits say.
 //! - Waits up to `max_wait_ms` for `min_bytes`; an error in any partition is answered at once.
-//! - Only partitions that have records or have changed are read ([`ottla_core::fetch_session`]).
+//! - Only partitions that have records or have changed are read ([`ottla_replication::fetch_session`]).
 //! - Records are empty, never null.
 //! - Records in remote storage are waited for up to `remote.fetch.max.wait.ms`, unless other partitions have enough. What has not come by
 //!   then is answered empty, without an error. A follower is told OFFSET_MOVED_TO_TIERED_STORAGE.
@@ -36,11 +36,13 @@ use encode::{Partition, Response, Topic};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchTopic;
 use kafka_protocol::protocol::Decodable;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
-use ottla_core::errors::KafkaError;
-use ottla_core::fetch_session::{FetchContext, FetchPartition, Moment, PartitionRequest, Reader, SessionRequest};
-use ottla_core::metadata::MetadataImage;
-use ottla_core::partition::ReadBound;
+use ottla_metadata::MetadataImage;
+use ottla_replication::fetch_session::{
+    FetchContext, FetchPartition, Moment, PartitionRequest, Reader, SessionRequest,
+};
+use ottla_replication::partition::ReadBound;
 use read::Reads;
 use respond::{encoded, respond};
 use std::sync::{Arc, Weak};

@@ -10,10 +10,10 @@
 
 use super::{text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::share_state::SharePartitionKey;
-use ottla_core::errors::KafkaError;
+use ottla_coordinator::share_state::SharePartitionKey;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::find_coordinator_response::Coordinator;
 use ottla_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 

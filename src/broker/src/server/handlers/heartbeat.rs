@@ -8,8 +8,8 @@
 use super::as_member;
 use super::typed_api;
 use crate::server::context::RequestContext;
-use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
 typed_api!("Heartbeat", 12, 0..=4, HeartbeatRequest, handle; Read Group);

@@ -11,11 +11,11 @@ use super::{producer_code, typed_api};
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
 use ottla_base::config::keys;
-use ottla_core::acl::{self, Resource};
-use ottla_core::coordinator::transaction::api::{Answer, Operation};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::Producer;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::transaction::api::{Answer, Operation};
+use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
+use ottla_storage::log::Producer;
 
 typed_api!("InitProducerId", 22, 0..=5, InitProducerIdRequest, handle; Write TransactionalId, IdempotentWrite Cluster, Write Topic);
 

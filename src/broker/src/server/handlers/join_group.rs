@@ -1,7 +1,7 @@
 //! JoinGroup (key 11), versions 0–9.
 //!
 //! Behaviour
-//! - Waits in the coordinator until the join phase completes; see `ottla_core::coordinator::group`.
+//! - Waits in the coordinator until the join phase completes; see `ottla_coordinator::group`.
 //! Versions
 //! - 0: no rebalance timeout (the session timeout serves). 4: MEMBER_ID_REQUIRED. 5: static members. 7: protocol type
 //!   in the response, whose protocol name may be null. 8: reason. 9: skip_assignment.
@@ -9,8 +9,8 @@
 use super::as_member;
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::join_group_response::JoinGroupResponseMember;
 use ottla_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 

@@ -6,8 +6,8 @@
 use super::as_member;
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::leave_group_response::MemberResponse;
 use ottla_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 

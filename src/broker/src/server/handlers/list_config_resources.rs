@@ -8,8 +8,8 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::image::ConfigResource;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::list_config_resources_response::ConfigResource as Listed;
 use ottla_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 

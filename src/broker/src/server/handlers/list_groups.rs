@@ -7,7 +7,7 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_groups_response::ListedGroup;
 use ottla_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 

@@ -15,14 +15,14 @@ use crate::remote::Search;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
 use crate::time::Instant;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::TimestampAndOffset;
-use ottla_core::partition::ReadBound;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use ottla_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
+use ottla_replication::partition::ReadBound;
+use ottla_storage::log::TimestampAndOffset;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

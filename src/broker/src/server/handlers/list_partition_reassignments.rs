@@ -5,7 +5,7 @@
 
 use super::{broker_ids, topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::metadata::image::TopicImage;
+use ottla_metadata::image::TopicImage;
 use ottla_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };

@@ -8,9 +8,9 @@
 use super::{text, typed_api};
 use crate::coordinator::re2;
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::transaction::records::STATE_NAMES;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::transaction::records::STATE_NAMES;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_transactions_response::TransactionState;
 use ottla_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
 use std::collections::BTreeSet;

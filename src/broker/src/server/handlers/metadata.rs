@@ -19,12 +19,12 @@ use super::{
     wait_for_latest_metadata,
 };
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::image::{MetadataImage, TopicImage};
-use ottla_core::metadata::partition::PartitionRegistration;
+use ottla_controller::topics::validate_topic_name;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::image::{MetadataImage, TopicImage};
+use ottla_metadata::partition::PartitionRegistration;
 use ottla_protocol::messages::metadata_request::MetadataRequestTopic;
 use ottla_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,

@@ -5,10 +5,10 @@
 //! being used count for who uses them. A request that a broker forwards is counted where it arrives, at the active controller.
 
 use crate::server::context::RequestContext;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
-use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
-use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_controller::topics::validate_topic_name;
+use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use std::collections::BTreeSet;
 
 /// How long a request waits for what the quota leaves of it.

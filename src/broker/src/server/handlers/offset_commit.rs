@@ -8,9 +8,9 @@
 use super::typed_api;
 use crate::server::context::RequestContext;
 use crate::server::tap::Met;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_commit_request::OffsetCommitRequest;
 use ottla_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,

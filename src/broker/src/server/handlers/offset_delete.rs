@@ -6,9 +6,9 @@
 
 use super::{topic_name, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::api::{GroupRequest, GroupResponse, OffsetDeleteRequest as Deletion};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetDeleteRequest as Deletion};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use ottla_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 

@@ -12,10 +12,10 @@ use super::ResponseBudget;
 use super::typed_api;
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::api::{self, FetchedTopic, GroupRequest, GroupResponse, INVALID_OFFSET};
-use ottla_core::errors::KafkaError;
+use ottla_coordinator::group::api::{self, FetchedTopic, GroupRequest, GroupResponse, INVALID_OFFSET};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use ottla_protocol::messages::offset_fetch_response::{
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,

@@ -9,8 +9,8 @@ use crate::controller::peers::FromPeer;
 use crate::server::context::RequestContext;
 use crate::server::registry::{Api, HandlerFuture, Reply, Rights};
 use bytes::Bytes;
-use ottla_core::acl::Operation;
-use ottla_core::controller::wire::Answer;
+use ottla_controller::wire::Answer;
+use ottla_metadata::acl::Operation;
 use ottla_protocol::api::PEER;
 
 /// Not in the registry: what is there is advertised.

@@ -35,15 +35,15 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::Decodable;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{AppendBatch, AppendOrigin, TxnCheck};
-use ottla_core::metadata::image::{MetadataImage, TopicImage};
-use ottla_core::partition::{Acks, AppendResult, PartitionAppend};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_record::batch::validate::{
     MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, ValidatedBatch, check_request, peek_transactional,
 };
+use ottla_replication::partition::{Acks, AppendResult, PartitionAppend};
+use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
 use smallvec::SmallVec;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -614,7 +614,7 @@ fn strip(mut response: PartitionProduceResponse, version: i16) -> PartitionProdu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_core::partition::AppendFailure;
+    use ottla_replication::partition::AppendFailure;
 
     #[tokio::test]
     async fn only_the_wait_for_other_replicas_times_out() {

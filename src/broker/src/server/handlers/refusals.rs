@@ -6,7 +6,7 @@
 use super::{text, with_own_text};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
-use ottla_core::errors::ApiError;
+use ottla_base::errors::ApiError;
 use ottla_protocol::messages::*;
 use std::collections::BTreeSet;
 
@@ -136,7 +136,7 @@ pub fn describe_user_scram_credentials(
 ) -> DescribeUserScramCredentialsResponse {
     use describe_user_scram_credentials_response::DescribeUserScramCredentialsResult as Each;
     let error =
-        if context.connection.is_controller { ottla_core::errors::KafkaError::UnknownServerError } else { error.error };
+        if context.connection.is_controller { ottla_base::errors::KafkaError::UnknownServerError } else { error.error };
     let each = Each::default().with_error_code(error.code()).with_error_message(None);
     let response =
         DescribeUserScramCredentialsResponse::default().with_error_code(each.error_code).with_error_message(None);

@@ -9,8 +9,8 @@
 
 use super::{change_voters, text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::voters::RemoveVoter;
-use ottla_core::controller::wire::VoterRequest;
+use ottla_controller::voters::RemoveVoter;
+use ottla_controller::wire::VoterRequest;
 use ottla_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
 typed_api!("RemoveRaftVoter", 81, 0..=0, RemoveRaftVoterRequest, handle; Alter Cluster else remove_raft_voter);

@@ -7,7 +7,7 @@
 use super::text;
 use super::typed_api;
 use crate::server::context::RequestContext;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };

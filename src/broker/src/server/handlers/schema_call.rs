@@ -10,7 +10,7 @@ use crate::server::context::RequestContext;
 use crate::server::registry::{Api, HandlerFuture, Reply};
 use crate::server::schema_registry::calls;
 use bytes::Bytes;
-use ottla_core::acl::{Operation, Resource};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::api::PEER;
 use ottla_registry::TOPIC;
 use ottla_registry::call::Call;

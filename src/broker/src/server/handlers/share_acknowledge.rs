@@ -11,16 +11,16 @@ use crate::server::context::RequestContext;
 use crate::share::partitions::{self, Acknowledged};
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::features::SHARE_VERSION;
-use ottla_core::share_partition::sessions::{CLOSE_EPOCH, MemberKey, PartitionId};
-use ottla_core::share_partition::{Acknowledgement, Settings, Span, are_well_formed};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::features::SHARE_VERSION;
 use ottla_protocol::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
 };
 use ottla_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use ottla_replication::share_partition::sessions::{CLOSE_EPOCH, MemberKey, PartitionId};
+use ottla_replication::share_partition::{Acknowledgement, Settings, Span, are_well_formed};
 use std::sync::Arc;
 
 typed_api!("ShareAcknowledge", 79, 1..=2, ShareAcknowledgeRequest, handle; Read Group, Read Topic);

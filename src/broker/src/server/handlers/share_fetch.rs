@@ -19,10 +19,10 @@ use crate::time::{self, Instant};
 use bytes::Bytes;
 use encode::{Partition, Response};
 use gather::{Asked, gather};
-use ottla_core::errors::KafkaError;
-use ottla_core::share_partition::AcquireRequest;
-use ottla_core::share_partition::sessions::{CLOSE_EPOCH, OPEN_EPOCH, PartitionId};
+use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::ShareFetchRequest;
+use ottla_replication::share_partition::AcquireRequest;
+use ottla_replication::share_partition::sessions::{CLOSE_EPOCH, OPEN_EPOCH, PartitionId};
 use std::sync::Arc;
 use std::time::Duration;
 

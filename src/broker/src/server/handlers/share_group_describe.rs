@@ -7,9 +7,9 @@ use super::consumer_group_describe::describe;
 use super::described_groups::DescribedGroups;
 use super::{RESPONSE_TOO_LARGE, ResponseBudget, share_groups, text, topic_name, typed_api, with_own_text};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::modern::{Described, DescribedMember, Undescribed};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::modern::{Described, DescribedMember, Undescribed};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
 use ottla_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 

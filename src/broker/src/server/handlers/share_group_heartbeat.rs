@@ -1,7 +1,7 @@
 //! ShareGroupHeartbeat (key 76), version 1.
 //!
 //! Behaviour
-//! - See `ottla_core::coordinator::group::share`. UNSUPPORTED_VERSION where `share.version` is 0, and while a broker of the cluster runs a
+//! - See `ottla_coordinator::group::share`. UNSUPPORTED_VERSION where `share.version` is 0, and while a broker of the cluster runs a
 //!   release without share groups.
 //! - The states of new partitions are initialized after the answer, as in Kafka. A later heartbeat has them assigned.
 //! - Now and then a heartbeat has the group's states checked, and those that were lost begin anew. Kafka does not.
@@ -11,11 +11,11 @@ use super::{text, typed_api};
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use crate::time;
-use ottla_core::acl::{Operation as Right, Resource};
-use ottla_core::coordinator::group::modern::Assigned;
-use ottla_core::coordinator::group::share::api::{Heartbeat, HeartbeatResult, Operation, OperationResult, Start};
-use ottla_core::coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::modern::Assigned;
+use ottla_coordinator::group::share::api::{Heartbeat, HeartbeatResult, Operation, OperationResult, Start};
+use ottla_coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
+use ottla_metadata::acl::{Operation as Right, Resource};
 use ottla_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::sync::Arc;

@@ -10,14 +10,14 @@
 
 use super::{text, typed_api, with_own_text};
 use crate::server::context::RequestContext;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_base::java;
-use ottla_core::acl::{self, Resource};
-use ottla_core::coordinator::share_state::{
+use ottla_coordinator::share_state::{
     Answer, Operation, SharePartitionKey, ShareStateResponse, StateBatch, StateUpdate,
 };
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::state_batches;
+use ottla_coordinator::state_batches;
+use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;

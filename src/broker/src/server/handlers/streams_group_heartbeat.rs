@@ -1,7 +1,7 @@
 //! StreamsGroupHeartbeat (key 88), versions 0–1.
 //!
 //! Behaviour
-//! - See `ottla_core::coordinator::group::streams`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
+//! - See `ottla_coordinator::group::streams`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
 //!   cluster runs a release without it.
 //! - Missing internal topics are made after the answer, with the rights and within the quota of the member that was answered.
 //! Versions
@@ -11,18 +11,18 @@ use super::mutations::{EXCEEDED, Mutations};
 use super::{check_api_support, text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::controller::requests::{CreatableTopic, CreateTopics, Request, Response};
-use ottla_core::controller::topics::validate_topic_name;
-use ottla_core::coordinator::group::streams::api::{
+use ottla_controller::topics::validate_topic_name;
+use ottla_coordinator::group::streams::api::{
     Endpoint, EndpointToPartitions, Heartbeat, HeartbeatResult, KeyValue, StatusCode, TaskOffset,
 };
-use ottla_core::coordinator::group::streams::topology::{
+use ottla_coordinator::group::streams::topology::{
     CopartitionGroup, InternalTopic, Subtopology, TopicConfig, Topology, topic_names,
 };
-use ottla_core::coordinator::group::{GroupRequest, GroupResponse};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::{GroupRequest, GroupResponse};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_protocol::messages::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat_request as said,
     streams_group_heartbeat_response as told,

@@ -5,8 +5,8 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest as Update, StreamsGroupTopologyDescriptionUpdateResponse as Answer,
 };

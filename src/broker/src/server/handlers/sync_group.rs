@@ -1,15 +1,15 @@
 //! SyncGroup (key 14), versions 0–5.
 //!
 //! Behaviour
-//! - A follower waits until the leader has synced; see `ottla_core::coordinator::group`.
+//! - A follower waits until the leader has synced; see `ottla_coordinator::group`.
 //! Versions
 //! - 3: static members. 5: protocol type and name, which must then both be given (INCONSISTENT_GROUP_PROTOCOL).
 
 use super::as_member;
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::coordinator::group::api::{self, GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 
 typed_api!("SyncGroup", 14, 0..=5, SyncGroupRequest, handle; Read Group);

@@ -9,12 +9,11 @@ use super::offset_commit::commit;
 use super::typed_api;
 use crate::coordinator::ClientProtocol;
 use crate::server::context::RequestContext;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::api::{self, DEFAULT_RETENTION_TIME_MS, GroupRequest, GroupResponse};
-use ottla_core::coordinator::runtime::operation_error;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::Producer;
+use ottla_coordinator::group::api::{self, DEFAULT_RETENTION_TIME_MS, GroupRequest, GroupResponse};
+use ottla_coordinator::runtime::operation_error;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -23,6 +22,7 @@ use ottla_protocol::messages::txn_offset_commit_response::{
 };
 use ottla_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use ottla_record::batch::NO_SEQUENCE;
+use ottla_storage::log::Producer;
 
 typed_api!("TxnOffsetCommit", 28, 0..=6, TxnOffsetCommitRequest, handle; Write TransactionalId, Read Group, Read Topic);
 

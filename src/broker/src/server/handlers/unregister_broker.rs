@@ -2,7 +2,7 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::Request;
+use ottla_metadata::requests::Request;
 use ottla_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 typed_api!("UnregisterBroker", 64, 0..=0, UnregisterBrokerRequest, handle; Alter Cluster else unregister_broker);

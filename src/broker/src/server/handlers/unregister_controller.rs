@@ -7,10 +7,10 @@ use super::unregister_broker::TIMEOUT_MS;
 use super::{text, typed_api};
 use crate::node::Node;
 use crate::server::context::RequestContext;
-use ottla_core::controller::check_controller_unregistration;
-use ottla_core::controller::requests::Request;
-use ottla_core::errors::ApiError;
-use ottla_core::metadata::features::{METADATA_VERSION, MetadataVersion};
+use ottla_base::errors::ApiError;
+use ottla_controller::check_controller_unregistration;
+use ottla_metadata::features::{METADATA_VERSION, MetadataVersion};
+use ottla_metadata::requests::Request;
 use ottla_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
 typed_api!("UnregisterController", 94, 0..=0, UnregisterControllerRequest, handle; Alter Cluster else unregister_controller);

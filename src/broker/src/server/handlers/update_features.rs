@@ -9,8 +9,8 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{FeatureUpdate, Request, UpdateFeatures, UpgradeType};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::{FeatureUpdate, Request, UpdateFeatures, UpgradeType};
 use ottla_protocol::messages::update_features_response::UpdatableFeatureResult;
 use ottla_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 

@@ -8,8 +8,8 @@
 
 use super::{text, typed_api};
 use crate::server::context::RequestContext;
-use ottla_core::controller::voters::UpdateVoter;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
+use ottla_controller::voters::UpdateVoter;
 use ottla_protocol::messages::update_raft_voter_response::CurrentLeader;
 use ottla_protocol::messages::{BrokerId, UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 

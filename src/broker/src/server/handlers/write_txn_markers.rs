@@ -7,14 +7,14 @@
 
 use super::typed_api;
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::entries::Marker;
-use ottla_core::coordinator::runtime::TransactionResult;
-use ottla_core::log::Producer;
+use ottla_coordinator::entries::Marker;
+use ottla_coordinator::runtime::TransactionResult;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
 use ottla_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use ottla_storage::log::Producer;
 use std::collections::BTreeMap;
 
 typed_api!("WriteTxnMarkers", 27, 1..=2, WriteTxnMarkersRequest, handle; Alter Cluster, ClusterAction Cluster);

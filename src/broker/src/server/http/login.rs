@@ -13,7 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
-use ottla_core::acl::{Operation, Principal, Resource};
+use ottla_metadata::acl::{Operation, Principal, Resource};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;

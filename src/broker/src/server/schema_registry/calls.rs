@@ -11,7 +11,7 @@
 use crate::node::Node;
 use crate::server::admin::offsets;
 use crate::time::{self, Instant};
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use ottla_protocol::api::PEER;
 use ottla_registry::TOPIC;
 use ottla_registry::call::{Call, REPLY_BYTES_MAX, Reply, Sender};

@@ -15,7 +15,7 @@ use super::http::{self, Bound};
 use crate::node::Node;
 use crate::security::listeners::Guard;
 use hyper::HeaderMap;
-use ottla_core::acl::{Operation, Resource};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::call::{Call, Reply};
 use ottla_registry::errors::{Code, Error};
 use ottla_registry::request::Request;

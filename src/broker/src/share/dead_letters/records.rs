@@ -1,13 +1,13 @@
 //! The records of a dead-letter topic: headers that say what was given up and why, and perhaps a copy of its key and value.
 
 use bytes::Bytes;
-use ottla_core::coordinator::share_state::SharePartitionKey;
-use ottla_core::log::LogSnapshot;
-use ottla_core::remote_log::Window;
-use ottla_core::share_partition::DlqRange;
+use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_record::batch::builder::Record;
 use ottla_record::batch::stream::for_each_record;
 use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORD_BATCH_OVERHEAD};
+use ottla_replication::share_partition::DlqRange;
+use ottla_storage::log::LogSnapshot;
+use ottla_storage::remote_log::Window;
 use std::sync::Arc;
 
 /// The size limit of a batch with several records, even if the topic allows more.

@@ -7,7 +7,7 @@ use crate::server::admin::fields::{Fields, unknown};
 use crate::server::http::{Answer, Refusal};
 use crate::server::registry::APIS;
 use crate::time::Instant;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use ottla_protocol::api::Listener;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

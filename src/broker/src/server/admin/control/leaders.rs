@@ -5,9 +5,9 @@ use super::nodes::Nodes;
 use super::{decide, refused};
 use crate::server::admin::fields::{Fields, left_out};
 use crate::server::http::{Answer, Refusal};
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
-use ottla_core::controller::requests::{AlterPartitionReassignments, ElectLeaders, Request, Response};
-use ottla_core::errors::KafkaError;
+use ottla_metadata::requests::{AlterPartitionReassignments, ElectLeaders, Request, Response};
 use serde_json::{Value, json};
 
 const PREFERRED: i8 = 0;

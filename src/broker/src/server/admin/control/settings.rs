@@ -3,13 +3,13 @@
 use super::{decide, refused};
 use crate::node::Node;
 use crate::server::http::Answer;
-use ottla_core::acl::Acl;
-use ottla_core::controller::requests::{
+use ottla_base::errors::ApiError;
+use ottla_metadata::acl::Acl;
+use ottla_metadata::requests::{
     AlterClientQuotas, AlterConfigOp, AlterUserScramCredentials, ClientQuotaAlteration, IncrementalAlterConfigs,
     OpType, Request, Response, ScramUpsertion,
 };
-use ottla_core::errors::ApiError;
-use ottla_core::metadata::{ConfigResource, MetadataImage};
+use ottla_metadata::{ConfigResource, MetadataImage};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The controller writes at most 10,000 records for one request.

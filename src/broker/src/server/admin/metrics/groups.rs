@@ -5,7 +5,7 @@
 use super::page::{Counter, Gauge, Page};
 use crate::node::Node;
 use crate::node::shares::Phase;
-use ottla_core::coordinator::group::GroupType;
+use ottla_coordinator::group::GroupType;
 use std::fmt;
 
 const GROUPS: &str = "kafka.server:group-coordinator-metrics";

@@ -4,7 +4,7 @@ use super::ROWS_MAX;
 use crate::node::Node;
 use crate::server::admin::damage::damaged_replicas;
 use crate::server::http::login::User;
-use ottla_core::acl::{Operation, Resource};
+use ottla_metadata::acl::{Operation, Resource};
 use serde_json::{Value, json};
 
 const RANGES_MAX: usize = 8;

@@ -8,9 +8,9 @@ use crate::server::admin::fields::Fields;
 use crate::server::admin::offsets::{self, Group};
 use crate::server::http::login::User;
 use crate::server::http::{Answer, Refusal};
+use ottla_base::errors::KafkaError;
 use ottla_client::text;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
 };

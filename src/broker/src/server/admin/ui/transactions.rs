@@ -6,7 +6,7 @@ use crate::server::admin::ask::ask_each;
 use crate::server::admin::fields::Fields;
 use crate::server::http::Answer;
 use crate::server::http::login::User;
-use ottla_core::acl::{Operation, Resource};
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@
 use super::read::{Found, Reads};
 use super::{Opened, Params};
 use crate::server::context::RequestContext;
-use ottla_core::partition::ReadBound;
+use ottla_replication::partition::ReadBound;
 use std::sync::Arc;
 
 /// A pass may meet other unchecked records than the one before. After so many, the response has what is ready.

@@ -21,10 +21,10 @@ use crate::server::registry::Reply;
 use crate::time;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, METADATA_TOPIC_ID};
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::errors::KafkaError;
-use ottla_core::raft::served_log::{ObserverFetch, ObserverFetchResult};
+use ottla_controller::raft::served_log::{ObserverFetch, ObserverFetchResult};
+use ottla_metadata::acl::{Operation, Resource};
 use std::time::Duration;
 
 pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {

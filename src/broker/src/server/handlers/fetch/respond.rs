@@ -7,8 +7,8 @@ use crate::server::context::RequestContext;
 use crate::server::output::Part;
 use crate::server::registry::Reply;
 use crate::telemetry::metrics::TopicMeter;
-use ottla_core::errors::KafkaError;
-use ottla_core::fetch_session::{FetchPartition, PartitionOutcome, SessionReply};
+use ottla_base::errors::KafkaError;
+use ottla_replication::fetch_session::{FetchPartition, PartitionOutcome, SessionReply};
 
 pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened, mut reads: Reads) -> Reply {
     let node = context.node();

@@ -6,7 +6,7 @@ use crate::replica::Replica;
 use crate::server::output::Part;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::File;
-use ottla_core::log::{FetchPlan, PlanPart, ReadError, StorageError};
+use ottla_storage::log::{FetchPlan, PlanPart, ReadError, StorageError};
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 

@@ -8,7 +8,7 @@ use super::{Opened, Params, moment};
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use crate::time::{self, Instant};
-use ottla_core::fetch_session::Change;
+use ottla_replication::fetch_session::Change;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::future::poll_fn;

@@ -11,7 +11,7 @@ use crate::server::schema_registry::lookup;
 use crate::telemetry::metrics::TopicMeter;
 use crate::time::Instant;
 use ottla_base::config::schema_validation::SchemaValidation;
-use ottla_core::errors::KafkaError;
+use ottla_base::errors::KafkaError;
 use ottla_record::batch::validate::MAX_RECORD_ERRORS;
 use ottla_record::batch::{BatchError, ProduceError, ValidatedBatch};
 use ottla_registry::TOPIC;

@@ -5,10 +5,10 @@ use crate::coordinator::ClientProtocol;
 use crate::server::context::RequestContext;
 use crate::server::handlers::wait_for_latest_metadata;
 use kafka_protocol::messages::ProduceRequest;
-use ottla_core::errors::KafkaError;
-use ottla_core::log::{Producer, TxnCheck};
+use ottla_base::errors::KafkaError;
 use ottla_record::batch::BatchHeader;
 use ottla_record::batch::validate::check_request;
+use ottla_storage::log::{Producer, TxnCheck};
 
 /// What a batch is appended with, or why it is not.
 pub type Verdict = Result<TxnCheck, KafkaError>;

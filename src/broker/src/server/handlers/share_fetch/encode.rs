@@ -3,12 +3,12 @@
 use crate::server::output::{FrameBuilder, Part};
 use bytes::BufMut;
 use indexmap::IndexMap;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::share_partition::Acquired;
-use ottla_core::share_partition::sessions::PartitionId;
 use ottla_protocol::messages::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint};
+use ottla_replication::share_partition::Acquired;
+use ottla_replication::share_partition::sessions::PartitionId;
 
 const NO_TAGS: u8 = 0;
 

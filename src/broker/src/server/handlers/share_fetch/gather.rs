@@ -12,10 +12,10 @@ use crate::share::partitions;
 use crate::share::read::{Reading, Taken};
 use crate::telemetry::metrics::TopicMeter;
 use crate::time::{self, Instant};
-use ottla_core::errors::KafkaError;
-use ottla_core::partition::{PartitionView, ReadBound};
-use ottla_core::share_partition::sessions::{MemberKey, PartitionId};
-use ottla_core::share_partition::{AcquireRequest, Settings};
+use ottla_base::errors::KafkaError;
+use ottla_replication::partition::{PartitionView, ReadBound};
+use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
+use ottla_replication::share_partition::{AcquireRequest, Settings};
 use std::sync::Arc;
 
 /// What the request says.

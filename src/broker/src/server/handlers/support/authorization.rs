@@ -1,10 +1,10 @@
 //! Rights that several handlers ask for in the same way.
 
 use crate::server::context::RequestContext;
-use ottla_core::acl::{Operation, Resource};
-use ottla_core::coordinator::group::api::{GroupRequest, GroupResponse};
-use ottla_core::errors::KafkaError;
-use ottla_core::metadata::ConfigResource;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{GroupRequest, GroupResponse};
+use ottla_metadata::ConfigResource;
+use ottla_metadata::acl::{Operation, Resource};
 
 /// The value of an "authorized operations" field that the request did not ask for.
 pub const OPERATIONS_NOT_ASKED: i32 = i32::MIN;

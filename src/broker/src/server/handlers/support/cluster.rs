@@ -3,10 +3,10 @@
 use crate::coordinator::Unsupported;
 use crate::node::Node;
 use crate::server::context::RequestContext;
-use ottla_core::controller::requests::{Request, Response};
-use ottla_core::controller::wire::{Answer, Question, VoterRequest};
-use ottla_core::errors::{ApiError, KafkaError};
-use ottla_core::metadata::MetadataImage;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::wire::{Answer, Question, VoterRequest};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::BrokerId;
 use std::time::Duration;
 

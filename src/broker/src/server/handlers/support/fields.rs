@@ -2,7 +2,7 @@
 
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_protocol::messages::{BrokerId, TopicName};
 
 /// `Errors.INVALID_REQUEST.message()`, for requests that Kafka refuses as a whole.

@@ -7,13 +7,13 @@ macro_rules! rights {
         $crate::server::registry::Rights::Everybody
     };
     ($operation:ident Cluster else $refusal:ident) => {
-        $crate::server::registry::Rights::Cluster(ottla_core::acl::Operation::$operation, |context, body, error| {
+        $crate::server::registry::Rights::Cluster(ottla_metadata::acl::Operation::$operation, |context, body, error| {
             $crate::server::registry::refused(context, body, |request| super::refusals::$refusal(context, request, error))
         })
     };
     ($($operation:ident $resource:ident),+) => {
         $crate::server::registry::Rights::Asked(&[
-            $((ottla_core::acl::Operation::$operation, ottla_core::acl::ResourceType::$resource)),+
+            $((ottla_metadata::acl::Operation::$operation, ottla_metadata::acl::ResourceType::$resource)),+
         ])
     };
 }

@@ -6,10 +6,10 @@ use crate::server::admin::ask::{ask, checked};
 use crate::server::admin::control::{patiently, refused};
 use crate::server::admin::offsets::{self, Group, Partition, Position};
 use crate::server::http::Answer;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, is_internal_topic};
 use ottla_client::text;
-use ottla_core::coordinator::share_state::{SharePartitionKey, ShareState};
-use ottla_core::errors::{ApiError, KafkaError};
+use ottla_coordinator::share_state::{SharePartitionKey, ShareState};
 use ottla_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };

@@ -1,0 +1,26 @@
+//! The kinds of partition directories. Both the metadata and the log directories name them.
+
+/// What the suffix of a partition directory's name says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum DirKind {
+    /// No suffix.
+    Live,
+    /// To be removed.
+    Delete,
+    /// A replica that moves here from another log directory.
+    Future,
+    /// Of a partition that the metadata does not know, or not here.
+    Stray,
+}
+
+impl DirKind {
+    /// The end of such a directory's name.
+    pub fn suffix(self) -> &'static str {
+        match self {
+            DirKind::Live => "",
+            DirKind::Delete => "-delete",
+            DirKind::Future => "-future",
+            DirKind::Stray => "-stray",
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! What a new leader writes first (`ActivationRecordsGenerator`): the bootstrap records into an empty log, the abort of a
+//! transaction that its predecessor left open.
+
+use crate::configs::{MIN_INSYNC_REPLICAS, config_record};
+use ottla_metadata::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION};
+use ottla_metadata::snapshot::feature_level;
+use ottla_metadata::{ConfigResource, MetadataImage, MetadataVersion, VersionedRecord};
+use ottla_record::generated::metadata::*;
+
+/// The bootstrap records of a new cluster of this release.
+pub fn bootstrap_records() -> Vec<VersionedRecord> {
+    bootstrap_records_of(MetadataVersion::LATEST_PRODUCTION)
+}
+
+/// The bootstrap records of a new cluster with the default levels of `release`.
+pub fn bootstrap_records_of(release: MetadataVersion) -> Vec<VersionedRecord> {
+    level_records(release, FEATURES.iter().map(|feature| (feature.name, feature.default_level(release))))
+}
+
+/// `BootstrapMetadata.fromVersions`: `metadata.version` first, then by name the features that are on and have such records.
+pub(crate) fn level_records<'a>(
+    release: MetadataVersion,
+    levels: impl Iterator<Item = (&'a str, i16)>,
+) -> Vec<VersionedRecord> {
+    let mut others: Vec<_> =
+        levels.filter(|(name, level)| *level > 0 && ![METADATA_VERSION, KRAFT_VERSION].contains(name)).collect();
+    others.sort_unstable();
+    let all = [(METADATA_VERSION, release.0)].into_iter().chain(others);
+    all.map(|(name, level)| VersionedRecord::new(feature_level(name, level), 0)).collect()
+}
+
+/// The `metadata.version` that bootstrap records begin a cluster with.
+pub(crate) fn release_of(records: &[VersionedRecord]) -> MetadataVersion {
+    MetadataVersion(level_of(records, METADATA_VERSION))
+}
+
+fn level_of(records: &[VersionedRecord], feature: &str) -> i16 {
+    let levels = records.iter().filter_map(|r| match &r.record {
+        MetadataRecord::FeatureLevel(f) if f.name == feature => Some(f.feature_level),
+        _ => None,
+    });
+    levels.last().unwrap_or(0)
+}
+
+fn begin() -> VersionedRecord {
+    let name = Some("Bootstrap records".to_owned());
+    VersionedRecord::new(MetadataRecord::BeginTransaction(BeginTransactionRecord { name }), 0)
+}
+
+fn abort() -> VersionedRecord {
+    let reason = Some("Controller failover".to_owned());
+    VersionedRecord::new(MetadataRecord::AbortTransaction(AbortTransactionRecord { reason }), 0)
+}
+
+/// Records to append on becoming active, one atomic batch; empty when there is nothing to do.
+///
+/// `open_transaction` says whether replay ended inside a metadata transaction; `min_insync_replicas` is the node's static
+/// value.
+pub fn activation_records(
+    image: &MetadataImage,
+    open_transaction: bool,
+    bootstrap: &[VersionedRecord],
+    min_insync_replicas: &str,
+) -> Vec<VersionedRecord> {
+    let mut records = Vec::new();
+    if image.metadata_version().is_some() {
+        if open_transaction {
+            records.push(abort());
+        }
+        return records;
+    }
+    let transactions = release_of(bootstrap).is_metadata_transaction_supported();
+    if open_transaction {
+        records.push(abort());
+    }
+    if transactions {
+        records.push(begin());
+    }
+    records.extend_from_slice(bootstrap);
+    if level_of(bootstrap, ELIGIBLE_LEADER_REPLICAS_VERSION) > 0 {
+        let value = Some(min_insync_replicas.to_owned());
+        records.push(config_record(&ConfigResource::cluster(), MIN_INSYNC_REPLICAS.to_owned(), value));
+    }
+    if transactions {
+        records.push(VersionedRecord::new(MetadataRecord::EndTransaction(EndTransactionRecord {}), 0));
+    }
+    records
+}

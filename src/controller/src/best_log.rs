@@ -1,0 +1,226 @@
+//! Which log leads when no replica is known to be complete (KIP-966's unclean recovery).
+//!
+//! The highest last leader epoch wins, then the highest end offset, then the fewest lost offsets. Damage comes last,
+//! because followers cut off what the winner lacks at its end, while it gets back from them what it lacks before.
+//! Every replica is waited for: any other may have come back from an older copy of its disk, and cannot know that.
+
+use ottla_metadata::log_report::{LogEnd, LogReport};
+use std::cmp::Reverse;
+
+/// What the controller knows of one replica's log.
+#[derive(Clone, Copy, Debug)]
+pub enum Knowledge<'a> {
+    /// Its broker has been unregistered.
+    Gone,
+    /// Nothing yet.
+    Awaited,
+    /// Its broker is Apache Kafka or an earlier release, and reports no logs.
+    Silent,
+    Reported(&'a LogReport, &'a LogEnd),
+}
+
+/// The replicas of a partition that has no leader, in the order of its assignment.
+pub(super) struct Candidates<'a> {
+    pub replicas: Vec<(i32, Knowledge<'a>)>,
+    /// Whom Kafka would elect: the last leader, or the others if that has lost its log.
+    pub last_known: &'a [i32],
+    pub leader_epoch: i32,
+    pub is_acceptable: &'a dyn Fn(i32) -> bool,
+}
+
+struct Candidate {
+    id: i32,
+    lost: i64,
+    end: LogEnd,
+    /// The offset from which the log's leader epoch is damaged.
+    unknown_from: Option<i64>,
+    was_leader: bool,
+}
+
+impl Candidates<'_> {
+    /// The replica with the best log of all; `None` as long as that is not known, or cannot lead.
+    pub fn best(&self) -> Option<i32> {
+        if let [(only, _)] = self.replicas.as_slice() {
+            return Some(*only).filter(|id| (self.is_acceptable)(*id));
+        }
+        let is_silent = |id: &i32| self.silent().any(|silent| silent == *id);
+        if let Some(last_known) = self.last_known.iter().copied().find(is_silent) {
+            return Some(last_known);
+        }
+        if self.unreported().next().is_some() {
+            return None;
+        }
+        match self.best_of(|_| true) {
+            Some(best) => Some(best).filter(|id| (self.is_acceptable)(*id)),
+            None => self.silent().next(),
+        }
+    }
+
+    /// The best of the replicas that have reported and can lead now.
+    pub fn best_at_hand(&self) -> Option<i32> {
+        self.best_of(self.is_acceptable)
+    }
+
+    /// The replicas that may hold more than those that have reported; if there is none, the one that does.
+    pub fn awaited(&self) -> Vec<i32> {
+        let unreported: Vec<i32> = self.unreported().collect();
+        if unreported.is_empty() { Vec::from_iter(self.best_of(|_| true)) } else { unreported }
+    }
+
+    fn unreported(&self) -> impl Iterator<Item = i32> {
+        let is_awaited = |(id, known): &&(i32, Knowledge<'_>)| match known {
+            Knowledge::Awaited => true,
+            Knowledge::Silent => !(self.is_acceptable)(*id),
+            Knowledge::Gone | Knowledge::Reported(..) => false,
+        };
+        self.replicas.iter().filter(is_awaited).map(|(id, _)| *id)
+    }
+
+    fn silent(&self) -> impl Iterator<Item = i32> {
+        let silent = self.replicas.iter().filter(|(_, known)| matches!(known, Knowledge::Silent));
+        silent.map(|(id, _)| *id).filter(|id| (self.is_acceptable)(*id))
+    }
+
+    fn best_of(&self, counts: impl Fn(i32) -> bool) -> Option<i32> {
+        let candidate = |(id, known): &(i32, Knowledge<'_>)| match known {
+            Knowledge::Reported(report, end) if counts(*id) => Some(Candidate {
+                id: *id,
+                lost: report.lost,
+                end: without_impossible_epochs(end, self.leader_epoch),
+                unknown_from: end
+                    .epochs
+                    .last()
+                    .filter(|(epoch, _)| *epoch > self.leader_epoch)
+                    .map(|(_, start)| *start),
+                was_leader: self.last_known == [*id],
+            }),
+            _ => None,
+        };
+        let all: Vec<Candidate> = self.replicas.iter().filter_map(candidate).collect();
+        let rank = |it: &&Candidate| {
+            let is_outdone = all.iter().any(|other| other.outdoes(it));
+            let last_epoch = it.end.epochs.last().map(|(epoch, _)| *epoch);
+            Reverse((
+                !is_outdone,
+                last_epoch,
+                it.end.offset,
+                (self.is_acceptable)(it.id),
+                Reverse(it.lost),
+                it.was_leader,
+            ))
+        };
+        // Of equals, `min_by_key` takes the first, which the assignment prefers.
+        all.iter().min_by_key(rank).map(|best| best.id)
+    }
+}
+
+impl Candidate {
+    /// Whether this log has committed records that `other` lacks, and `other` has none in their place. Epochs do not show
+    /// that where a leader has committed its predecessor's records without writing any, or where all records are deleted.
+    fn outdoes(&self, other: &Candidate) -> bool {
+        let common = common_end(&self.end, &other.end);
+        if self.unknown_from.is_some_and(|start| start <= common) && self.end.offset <= other.end.offset {
+            // The other may have the same records with their true epoch.
+            return false;
+        }
+        // What the last leader holds is the partition's history, even if a damaged epoch makes another log look newer.
+        if self.was_leader {
+            self.end.uncommitted > common
+        } else {
+            self.end.committed > common && other.end.committed <= common
+        }
+    }
+}
+
+/// No CRC covers a batch's leader epoch, so a damaged one may be higher than any that the partition has had.
+fn without_impossible_epochs(end: &LogEnd, leader_epoch: i32) -> LogEnd {
+    let mut end = end.clone();
+    end.epochs.retain(|(epoch, _)| *epoch <= leader_epoch);
+    end
+}
+
+/// Up to where two logs are the same, as far as their reports show: two logs with the same epoch at an offset agree up to it.
+fn common_end(a: &LogEnd, b: &LogEnd) -> i64 {
+    let mut end = a.offset.min(b.offset);
+    loop {
+        let last = |log: &LogEnd| log.epochs.iter().copied().rfind(|(_, start)| *start < end);
+        match (last(a), last(b)) {
+            (Some(a), Some(b)) if a.0 != b.0 => end = a.max(b).1,
+            _ => return end,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A log's epochs, end, high watermark and lost offsets.
+    type Told = (&'static [(i32, i64)], i64, i64, i64);
+
+    /// The best of replicas 1, 2, … of which `last` led last. `None` stands for one that has not reported.
+    fn best(last: i32, logs: &[Option<Told>]) -> Option<i32> {
+        let report = |(epochs, offset, committed, lost): Told| {
+            let end = LogEnd { offset, epochs: epochs.to_vec(), committed, uncommitted: offset };
+            (LogReport { lost, ..LogReport::default() }, end)
+        };
+        let reports: Vec<_> = logs.iter().map(|log| log.map(report)).collect();
+        let known =
+            reports.iter().map(|it| it.as_ref().map_or(Knowledge::Awaited, |it| Knowledge::Reported(&it.0, &it.1)));
+        Candidates {
+            replicas: (1..).zip(known).collect(),
+            last_known: &[last],
+            leader_epoch: 9,
+            is_acceptable: &|_| true,
+        }
+        .best()
+    }
+
+    #[test]
+    fn the_longest_log_of_the_last_epoch_leads_whoever_led_last() {
+        let (whole, short, empty): (Told, Told, Told) =
+            ((&[(0, 0)], 3000, 0, 0), (&[(0, 0)], 100, 0, 0), (&[], 0, 0, 0));
+        assert_eq!(best(3, &[Some(empty), Some(whole), Some(short)]), Some(2));
+        assert_eq!(best(3, &[Some(whole), Some(whole), Some(whole)]), Some(3));
+        assert_eq!(best(2, &[Some(whole), Some((&[(0, 0), (2, 50)], 60, 0, 0))]), Some(2));
+        // The last leader is back from a copy of its disk, with records that were never committed.
+        assert_eq!(best(1, &[Some(whole), Some((&[(0, 0), (2, 50)], 60, 60, 0))]), Some(2));
+    }
+
+    #[test]
+    fn a_replica_that_has_not_reported_is_waited_for() {
+        let short: Told = (&[(0, 0)], 100, 100, 0);
+        assert_eq!(best(3, &[None, Some(short), Some(short)]), None);
+    }
+
+    #[test]
+    fn damage_decides_between_logs_of_one_length_only() {
+        let damaged: Told = (&[(0, 0)], 3000, 3000, 20);
+        assert_eq!(best(1, &[Some(damaged), Some((&[(0, 0)], 3000, 3000, 0))]), Some(2));
+        assert_eq!(best(2, &[Some(damaged), Some((&[(0, 0)], 2000, 2000, 0))]), Some(1));
+    }
+
+    #[test]
+    fn a_higher_epoch_does_not_beat_records_that_a_later_leader_has_committed() {
+        let deposed: Told = (&[(6, 0), (7, 50)], 51, 50, 0);
+        assert_eq!(best(2, &[Some(deposed), Some((&[(6, 0)], 60, 50, 0))]), Some(2));
+        assert_eq!(best(3, &[Some(deposed), Some((&[(6, 0)], 60, 60, 0)), Some((&[], 0, 0, 0))]), Some(2));
+    }
+
+    #[test]
+    fn a_log_whose_records_are_all_deleted_beats_an_older_one() {
+        assert_eq!(best(1, &[Some((&[(3, 0)], 500, 500, 0)), Some((&[], 1000, 1000, 0))]), Some(2));
+    }
+
+    #[test]
+    fn a_damaged_epoch_in_a_short_log_does_not_beat_the_last_leader() {
+        assert_eq!(best(2, &[Some((&[(0, 0), (1, 100)], 101, 101, 0)), Some((&[(0, 0)], 3000, 3000, 0))]), Some(2));
+    }
+
+    #[test]
+    fn an_epoch_that_the_partition_never_had_counts_for_nothing() {
+        assert_eq!(best(1, &[Some((&[(0, 0), (65_536, 90)], 100, 0, 0)), Some((&[(0, 0)], 3000, 0, 0))]), Some(2));
+        let damaged: Told = (&[(0, 0), (1025, 6)], 7, 7, 0);
+        assert_eq!(best(1, &[Some(damaged), Some((&[(0, 0), (1, 6)], 7, 6, 0))]), Some(2));
+    }
+}

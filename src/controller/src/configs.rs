@@ -1,0 +1,431 @@
+//! Configurations: what a change makes of a resource, and whether the result is allowed (`ConfigurationControlManager`,
+//! `ControllerConfigurationValidator`).
+//!
+//! Deliberately not here: the checks that a broker makes before it forwards a request (`ConfigAdminManager`), and policies.
+
+use crate::decide::{Context, Decision};
+use crate::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Response, Via};
+use crate::topics::validate_topic_name;
+use ottla_base::config::group::{self, ClientMetricsError};
+use ottla_base::config::{
+    BrokerConfig, ConfigDef, Scope, TopicDefaults, Type, Values, keys, schema_validation, table, topic,
+};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::java;
+use ottla_metadata::{ConfigResource, Configs, MetadataImage, TopicImage, VersionedRecord};
+use ottla_record::generated::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
+use ottla_storage::remote_log::metadata_topic;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A topic's floor for acknowledged writes.
+pub const MIN_INSYNC_REPLICAS: &str = keys::MIN_INSYNC_REPLICAS.name;
+/// Whether a topic may lose data rather than wait.
+pub const UNCLEAN_LEADER_ELECTION_ENABLE: &str = keys::UNCLEAN_LEADER_ELECTION_ENABLE.name;
+const CORDONED_LOG_DIRS: &str = keys::CORDONED_LOG_DIRS.name;
+
+const VALUE_TOO_LONG: &str =
+    "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes.";
+
+/// Both blanks are Kafka's.
+const CORDONED_UNCHECKED: &str = "When updating cordoned.log.dirs via controllers,  the new value must be a subset of the current configuration value.";
+
+/// A configuration that the table refuses: the text goes with INVALID_CONFIG.
+pub type ConfigValidationError = ottla_base::config::ConfigError;
+
+/// What the controller knows of configurations: the tables, and the node's static values.
+#[derive(Clone, Debug)]
+pub struct ConfigSchema {
+    /// What this node's file gives to topics.
+    pub topic_defaults: TopicDefaults,
+    /// `remote.log.storage.system.enable`.
+    pub remote_storage_enabled: bool,
+    /// The node's own values: bounds and defaults of group configurations.
+    pub broker: Values,
+}
+
+impl ConfigSchema {
+    /// From a node's configuration.
+    pub fn of(config: &BrokerConfig) -> ConfigSchema {
+        ConfigSchema {
+            topic_defaults: config.topic_defaults.clone(),
+            remote_storage_enabled: config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE),
+            broker: config.values.clone(),
+        }
+    }
+
+    /// A key's definition, for the types whose definitions Kafka's controller has: lists of others neither grow nor shrink.
+    fn def(resource_type: i8, key: &str) -> Option<&'static ConfigDef> {
+        match resource_type {
+            ConfigResource::TOPIC => table::find(Scope::Topic, key),
+            ConfigResource::BROKER => table::find(Scope::Broker, key).or_else(|| table::find_dynamic_only(key)),
+            _ => None,
+        }
+    }
+
+    /// The value of a topic key that is in force (`KafkaConfigSchema.resolveEffectiveTopicConfig`): topic, this node,
+    /// cluster, file, default. Only for keys that brokers call by the same name.
+    pub fn effective_topic_config(
+        &self,
+        image: &MetadataImage,
+        node_id: i32,
+        topic: &str,
+        key: &str,
+    ) -> Option<String> {
+        let dynamic = [ConfigResource::topic(topic), ConfigResource::broker(node_id), ConfigResource::cluster()];
+        if let Some(value) = dynamic.iter().find_map(|resource| image.config(resource, key)) {
+            return Some(value.to_owned());
+        }
+        let default = || table::find(Scope::Topic, key).and_then(|d| d.default_text());
+        self.topic_defaults.get(key).or_else(default).map(str::to_owned)
+    }
+
+    /// `min.insync.replicas` from the node's file.
+    pub fn static_min_insync_replicas(&self) -> String {
+        self.topic_defaults.get(MIN_INSYNC_REPLICAS).unwrap_or("1").to_owned()
+    }
+
+    /// `ControllerConfigurationValidator.validate`.
+    fn validate(
+        &self,
+        resource: &ConfigResource,
+        new: &BTreeMap<String, String>,
+        old: &BTreeMap<String, String>,
+    ) -> Result<(), ApiError> {
+        let invalid = |error: ConfigValidationError| ApiError::new(KafkaError::InvalidConfig, error.to_string());
+        let bad = |text: &str| Err(ApiError::new(KafkaError::InvalidRequest, text));
+        match resource.resource_type {
+            ConfigResource::TOPIC => {
+                if resource.name.is_empty() {
+                    return bad("Default topic resources are not allowed.");
+                }
+                validate_topic_name(&resource.name)?;
+                topic::validate(old, new, &self.topic_defaults, self.remote_storage_enabled).map_err(invalid)
+            }
+            ConfigResource::BROKER => {
+                if resource.name.is_empty() {
+                    return Ok(());
+                }
+                match resource.name.parse::<i32>() {
+                    Err(_) => bad("Unable to parse broker name as a base 10 number."),
+                    Ok(id) if id < 0 => bad("Invalid negative broker ID."),
+                    Ok(_) => Ok(()),
+                }
+            }
+            ConfigResource::GROUP => {
+                if resource.name.is_empty() {
+                    return bad("Default group resources are not allowed.");
+                }
+                group::validate(new, &self.broker).map_err(invalid)
+            }
+            ConfigResource::CLIENT_METRICS => {
+                group::validate_client_metrics(&resource.name, new).map_err(|error| match error {
+                    ClientMetricsError::Request(text) => ApiError::new(KafkaError::InvalidRequest, text),
+                    ClientMetricsError::Config(error) => invalid(error),
+                })
+            }
+            ConfigResource::BROKER_LOGGER => bad("Unknown resource type BROKER_LOGGER"),
+            _ => bad("Unknown resource type UNKNOWN"),
+        }
+    }
+}
+
+/// IncrementalAlterConfigs: each resource stands or falls alone.
+pub(crate) fn incremental_alter_configs(
+    ctx: &Context<'_>,
+    request: &IncrementalAlterConfigs,
+) -> Result<Decision, ApiError> {
+    let known = [
+        ConfigResource::TOPIC,
+        ConfigResource::BROKER,
+        ConfigResource::BROKER_LOGGER,
+        ConfigResource::CLIENT_METRICS,
+        ConfigResource::GROUP,
+    ];
+    let (records, results) = each_resource(ctx, &known, &request.resources, |resource, ops| {
+        alter_resource(ctx, resource, ops, NewResource::No, request.via)
+    });
+    let records = if request.validate_only { Vec::new() } else { records };
+    Ok(Decision::atomic(records, Response::IncrementalAlterConfigs(results)))
+}
+
+/// AlterConfigs, the older form: what is not named goes back to its default.
+pub(crate) fn alter_configs(ctx: &Context<'_>, request: &AlterConfigs) -> Result<Decision, ApiError> {
+    let known = [ConfigResource::TOPIC, ConfigResource::BROKER, ConfigResource::CLIENT_METRICS, ConfigResource::GROUP];
+    let (records, results) = each_resource(ctx, &known, &request.resources, |resource, configs| {
+        replace_resource(ctx, resource, configs, request.via)
+    });
+    let records = if request.validate_only { Vec::new() } else { records };
+    Ok(Decision::atomic(records, Response::IncrementalAlterConfigs(results)))
+}
+
+/// Records and results of a request whose resources do not depend on each other.
+fn each_resource<C>(
+    ctx: &Context<'_>,
+    known: &[i8],
+    resources: &[(ConfigResource, C)],
+    alter: impl Fn(&ConfigResource, &C) -> Result<Vec<VersionedRecord>, ApiError>,
+) -> (Vec<VersionedRecord>, Vec<(ConfigResource, ApiError)>) {
+    let mut results = Vec::new();
+    let mut records = Vec::new();
+    let mut times: BTreeMap<&ConfigResource, usize> = BTreeMap::new();
+    for (resource, _) in resources {
+        *times.entry(resource).or_default() += 1;
+    }
+    let mut reported = BTreeSet::new();
+    for (resource, changes) in resources {
+        if !known.contains(&resource.resource_type) {
+            let text = format!("Unknown resource type {}.", resource.resource_type);
+            results.push((resource.clone(), ApiError::new(KafkaError::UnsupportedVersion, text)));
+            continue;
+        }
+        if times.get(resource).is_some_and(|n| *n > 1) {
+            if reported.insert(resource) {
+                results.push((resource.clone(), ApiError::new(KafkaError::InvalidRequest, "Duplicate resource.")));
+            }
+            continue;
+        }
+        match alter(resource, changes) {
+            Ok(new) => {
+                records.extend(new);
+                results.push((resource.clone(), ApiError::NONE));
+            }
+            Err(error) => results.push((resource.clone(), error)),
+        }
+    }
+    let clear = clear_elr_records_as_needed(ctx, &records);
+    records.extend(clear);
+    (records, results)
+}
+
+/// Records that leave one resource with `configs` and nothing else (`legacyAlterConfigResource`).
+fn replace_resource(
+    ctx: &Context<'_>,
+    resource: &ConfigResource,
+    configs: &BTreeMap<String, String>,
+    via: Via,
+) -> Result<Vec<VersionedRecord>, ApiError> {
+    let current = ctx.image.configs(resource);
+    let is_broker = resource.resource_type == ConfigResource::BROKER;
+    let mut altered: Vec<(String, Option<String>)> = configs
+        .iter()
+        .filter(|(key, value)| is_broker || current.and_then(|c| c.get(*key)) != Some(*value))
+        .map(|(key, value)| (key.clone(), Some(value.clone())))
+        .collect();
+    let dropped = current.into_iter().flatten().map(|(key, _)| key).filter(|key| !configs.contains_key(*key));
+    altered.extend(dropped.map(|key| (key.clone(), None)));
+    validate_alter(ctx, resource, &altered, current, NewResource::No, via)?;
+    Ok(altered.into_iter().map(|(key, value)| config_record(resource, key, value)).collect())
+}
+
+/// Whether the resource comes into being with these configurations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NewResource {
+    Yes,
+    No,
+}
+
+/// Records that carry out `ops` on one resource.
+pub(crate) fn alter_resource(
+    ctx: &Context<'_>,
+    resource: &ConfigResource,
+    ops: &[AlterConfigOp],
+    new_resource: NewResource,
+    via: Via,
+) -> Result<Vec<VersionedRecord>, ApiError> {
+    let current = ctx.image.configs(resource);
+    let mut altered = Vec::new();
+    for op in last_of_each_key(ops) {
+        let key = op.name.as_str();
+        let current_value = current.and_then(|c| c.get(key));
+        let new_value = match op.op {
+            OpType::Set => op.value.clone(),
+            OpType::Delete => None,
+            OpType::Append | OpType::Subtract => Some(alter_list(resource, op, current_value)?),
+        };
+        // Broker configurations are written again even if unchanged: brokers reload on it (KAFKA-14136).
+        // So are the keys of schema validation, which a node lacks if it replayed them in a release without them.
+        let is_rewritten = resource.resource_type == ConfigResource::BROKER
+            || resource.resource_type == ConfigResource::TOPIC && schema_validation::find(key).is_some();
+        if current_value != new_value.as_ref() || is_rewritten {
+            altered.push((key.to_owned(), new_value));
+        }
+    }
+    validate_alter(ctx, resource, &altered, current, new_resource, via)?;
+    Ok(altered.into_iter().map(|(key, value)| config_record(resource, key, value)).collect())
+}
+
+pub(crate) fn config_record(resource: &ConfigResource, name: String, value: Option<String>) -> VersionedRecord {
+    let record =
+        ConfigRecord { resource_type: resource.resource_type, resource_name: resource.name.clone(), name, value };
+    VersionedRecord::new(MetadataRecord::Config(record), 0)
+}
+
+/// A map by key, as the controller's request is in Kafka: the last one wins, in the order of first appearance.
+fn last_of_each_key(ops: &[AlterConfigOp]) -> Vec<&AlterConfigOp> {
+    let mut out: Vec<&AlterConfigOp> = Vec::with_capacity(ops.len());
+    let mut places: BTreeMap<&str, usize> = BTreeMap::new();
+    for op in ops {
+        match places.get(op.name.as_str()) {
+            Some(place) => out[*place] = op,
+            None => {
+                places.insert(&op.name, out.len());
+                out.push(op);
+            }
+        }
+    }
+    out
+}
+
+fn alter_list(resource: &ConfigResource, op: &AlterConfigOp, current: Option<&String>) -> Result<String, ApiError> {
+    let definition = ConfigSchema::def(resource.resource_type, &op.name);
+    if definition.is_none_or(|d| d.ty != Type::List) {
+        let text = format!("Can't {} to key {} because its type is not LIST.", op.op.name(), op.name);
+        return Err(ApiError::new(KafkaError::InvalidConfig, text));
+    }
+    let start = current.map(String::as_str).or_else(|| definition.and_then(|d| d.default_text())).unwrap_or("");
+    let mut parts: Vec<&str> = start.split(',').filter(|p| !p.is_empty()).collect();
+    let given = java::split(op.value.as_deref().unwrap_or(""), ',');
+    for part in given {
+        match op.op {
+            OpType::Append if !parts.contains(&part) => parts.push(part),
+            OpType::Subtract => {
+                if let Some(at) = parts.iter().position(|p| *p == part) {
+                    parts.remove(at);
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(parts.join(","))
+}
+
+fn validate_alter(
+    ctx: &Context<'_>,
+    resource: &ConfigResource,
+    altered: &[(String, Option<String>)],
+    current: Option<&Configs>,
+    new_resource: NewResource,
+    via: Via,
+) -> Result<(), ApiError> {
+    let invalid = |text: &str| Err(ApiError::new(KafkaError::InvalidConfig, text));
+    let old: BTreeMap<String, String> =
+        current.map(|c| c.iter().map(|(k, v)| (k.clone(), v.clone())).collect()).unwrap_or_default();
+    let mut all = old.clone();
+    let is_broker = resource.resource_type == ConfigResource::BROKER;
+    for (key, value) in altered {
+        if is_broker && key == MIN_INSYNC_REPLICAS && ctx.image.is_elr_enabled() {
+            if !resource.name.is_empty() {
+                return invalid("Broker-level min.insync.replicas cannot be altered while ELR is enabled.");
+            }
+            if value.is_none() {
+                return invalid("Cluster-level min.insync.replicas cannot be removed while ELR is enabled.");
+            }
+        }
+        if is_broker && key == CORDONED_LOG_DIRS && !ctx.version.is_cordoned_log_dirs_supported() {
+            return invalid(
+                "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0",
+            );
+        }
+        let unchecked = is_broker && key == CORDONED_LOG_DIRS && via == Via::ControllerListener;
+        if unchecked && !is_subset(value.as_deref(), old.get(key).map(String::as_str)) {
+            return invalid(CORDONED_UNCHECKED);
+        }
+        match value {
+            None => {
+                all.remove(key);
+            }
+            // Java counts UTF-16 units.
+            Some(value) if value.encode_utf16().count() > i16::MAX as usize => {
+                return invalid(VALUE_TOO_LONG);
+            }
+            Some(value) => {
+                all.insert(key.clone(), value.clone());
+            }
+        }
+    }
+    ctx.config.configs.validate(resource, &all, &old)?;
+    if new_resource == NewResource::No {
+        check_existence(ctx, resource)?;
+        // A new topic is not checked: Kafka and earlier releases may make this one with a retention, which brokers ignore.
+        let mut of_topic = altered.iter().filter(|_| resource.resource_type == ConfigResource::TOPIC);
+        if let Some(why) =
+            of_topic.find_map(|(key, value)| metadata_topic::refusal(&resource.name, key, value.as_ref()?))
+        {
+            return invalid(&why);
+        }
+    }
+    Ok(())
+}
+
+/// Whether `new` names only directories that `current` names: a controller knows no paths, and cannot tell what others are.
+fn is_subset(new: Option<&str>, current: Option<&str>) -> bool {
+    let parts = |text: &str| text.trim().split(',').map(|part| part.trim().to_owned()).collect::<BTreeSet<String>>();
+    let current = current.map(parts).unwrap_or_default();
+    new.is_none_or(|new| new.trim().is_empty() || parts(new).is_subset(&current))
+}
+
+/// `ConfigResourceExistenceChecker`.
+fn check_existence(ctx: &Context<'_>, resource: &ConfigResource) -> Result<(), ApiError> {
+    match resource.resource_type {
+        ConfigResource::TOPIC if ctx.image.topic_id(&resource.name).is_none() => Err(ApiError::new(
+            KafkaError::UnknownTopicOrPartition,
+            format!("The topic '{}' does not exist.", resource.name),
+        )),
+        ConfigResource::BROKER if !resource.name.is_empty() => {
+            let id: i32 = resource.name.parse().map_err(|_| {
+                ApiError::new(KafkaError::InvalidRequest, format!("Invalid broker name {}", resource.name))
+            })?;
+            let known = ctx.image.broker(id).is_some()
+                || ctx.image.controller(id).is_some()
+                || ctx.config.voter_ids.contains(&id);
+            if known {
+                return Ok(());
+            }
+            Err(ApiError::new(KafkaError::BrokerIdNotRegistered, format!("No node with id {id} found.")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A changed floor makes recorded eligible leaders meaningless (KIP-966).
+pub(crate) fn clear_elr_records_as_needed(ctx: &Context<'_>, records: &[VersionedRecord]) -> Vec<VersionedRecord> {
+    if !ctx.image.is_elr_enabled() {
+        return Vec::new();
+    }
+    let mut clearing = Vec::new();
+    for record in records {
+        if let MetadataRecord::Config(config) = &record.record
+            && config.name == MIN_INSYNC_REPLICAS
+        {
+            let of_topic = config.resource_type == ConfigResource::TOPIC;
+            let topic_name = if of_topic { config.resource_name.clone() } else { String::new() };
+            let is_meant = |topic: &&Arc<TopicImage>| topic_name.is_empty() || *topic.name == *topic_name;
+            let kept: Vec<_> = ctx.image.topics().filter(is_meant).flat_map(|t| still_eligible(ctx, t)).collect();
+            let clear = MetadataRecord::ClearElr(ClearElrRecord { topic_name });
+            clearing.push(VersionedRecord::new(clear, 0));
+            clearing.extend(kept);
+        }
+    }
+    clearing
+}
+
+/// Nothing can be committed where nobody leads, whatever the floor is: who had everything still has it. Without these records nobody could
+/// lead such a partition any more (in Kafka nobody can).
+fn still_eligible(ctx: &Context<'_>, topic: &TopicImage) -> impl Iterator<Item = VersionedRecord> {
+    let (topic_id, version) = (topic.id, ctx.version.partition_record_version());
+    let waiting = topic
+        .partitions
+        .iter()
+        .filter(|(_, p)| !p.has_leader() && p.isr.is_empty() && !(p.elr.is_empty() && p.last_known_elr.is_empty()));
+    waiting.map(move |(partition_id, partition)| {
+        let record = PartitionChangeRecord {
+            topic_id,
+            partition_id: *partition_id,
+            eligible_leader_replicas: Some(partition.elr.clone()),
+            last_known_elr: Some(partition.last_known_elr.clone()),
+            ..PartitionChangeRecord::default()
+        };
+        VersionedRecord::new(MetadataRecord::PartitionChange(record), version)
+    })
+}

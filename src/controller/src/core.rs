@@ -1,0 +1,666 @@
+//! One node's controller as a whole: quorum, decisions, images. Pure: the shell's thread calls it and carries nothing out
+//! but what [`Outputs`] says.
+//!
+//! Inputs: [`ControllerCore::request`], [`ControllerCore::step`], [`ControllerCore::tick`]. They decide and propose; then
+//! [`ControllerCore::drive`] writes once for all of them, and returns the answers that have become final, the new committed image, the
+//! messages for other voters, and a sync that is to be run meanwhile. A sole voter has synced.
+//!
+//! Invariants
+//! - The active controller decides on a speculative image: what is committed and everything proposed. It is thrown away
+//!   when leadership is lost; nobody else ever sees it.
+//! - An answer leaves only after every record that it depends on is committed and in the metadata log.
+//! - No image leaves while the metadata log is one of Apache Kafka's that the voters have not agreed on.
+//! - Committed and speculative image come out of the same replay, record by record.
+
+use crate::activation::activation_records;
+use crate::decide::{Basis, Controller, ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};
+use crate::raft::batches::{self, MetadataBatch, Payload};
+use crate::raft::checkpoint::{self, CheckpointError, SnapshotId, Sync};
+use crate::raft::entry_log::EntryLog;
+use crate::raft::format::{metadata_partition_dir, read_bootstrap};
+use crate::raft::inheritance;
+use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLogConfig, MetadataLogError};
+use crate::raft::node::{CommittedBatch, LeadershipChange, NodeSync, RaftError, RaftNode, RaftParams};
+use crate::raft::recovery::{self, Identity, RecoveryError, Replayed};
+use crate::raft::snapshot::Received;
+use crate::raft::voters::{Voter, VoterSet};
+use crate::raft::wire::{PeerMessage, PeerSnapshot};
+use crate::requests::{Request, Response};
+use crate::snapshot_job::{EncodedSnapshot, SnapshotJob};
+use bytes::Bytes;
+use ottla_base::clock::Now;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::Uuid;
+use ottla_base::rng::Rng;
+use ottla_base::storage::Storage;
+use ottla_metadata::features::KRAFT_VERSION;
+use ottla_metadata::{Changes, MetadataImage, MetadataLoader, VersionedRecord};
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use thiserror::Error;
+
+/// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`.
+const BATCH_SIZE_MAX: usize = 8 << 20;
+/// Behind the name of a snapshot that is kept for people only. Kafka ignores it too.
+const REPLACED_SUFFIX: &str = ".replaced";
+
+/// Why a controller cannot start or go on. Fatal for the node.
+#[derive(Debug, Error)]
+pub enum ControllerError {
+    /// The directory.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
+    /// The quorum.
+    #[error(transparent)]
+    Raft(#[from] RaftError),
+    /// The metadata log.
+    #[error(transparent)]
+    Log(#[from] MetadataLogError),
+    /// A snapshot that could not be written.
+    #[error("{name}: {error}")]
+    Checkpoint {
+        /// The file.
+        name: String,
+        error: CheckpointError,
+    },
+    /// The disk.
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    /// A committed record does not fit the state: this node's state is not to be trusted.
+    #[error("a record that was decided does not fit the state: {0}")]
+    Apply(#[from] ottla_metadata::ApplyError),
+}
+
+/// What a controller needs to start.
+#[derive(Debug)]
+pub struct CoreParams {
+    /// Where files are.
+    pub storage: Arc<dyn Storage>,
+    /// `metadata.log.dir`: the log directory that `__cluster_metadata-0` is in. It is formatted.
+    pub log_dir: PathBuf,
+    /// `directory.id` of that directory.
+    pub directory_id: Uuid,
+    /// Voters of the configuration (`controller.quorum.voters`); those in the log count first.
+    pub static_voters: VoterSet,
+    /// This node's controller listeners: (name, host, port).
+    pub controller_endpoints: Vec<(String, String, u16)>,
+    /// The controller's configuration.
+    pub config: ControllerConfig,
+    /// The metadata log's configuration.
+    pub log: MetadataLogConfig,
+    /// Raft's timing.
+    pub raft: RaftParams,
+    /// When to write snapshots.
+    pub snapshots: SnapshotConfig,
+}
+
+/// When to write snapshots.
+#[derive(Clone, Copy, Debug)]
+pub struct SnapshotConfig {
+    /// `metadata.log.max.record.bytes.between.snapshots`.
+    pub bytes_max: u64,
+    /// `metadata.log.max.snapshot.interval.ms`; 0: never because of time.
+    pub interval_ms: u64,
+}
+
+impl Default for SnapshotConfig {
+    fn default() -> SnapshotConfig {
+        SnapshotConfig { bytes_max: 20 << 20, interval_ms: 3_600_000 }
+    }
+}
+
+/// An answer to a request.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Completed {
+    /// What the request was given in with.
+    pub token: u64,
+    /// Answer, or the error for the whole request.
+    pub result: Result<Response, ApiError>,
+}
+
+/// What `drive` led to.
+#[derive(Debug, Default)]
+pub struct Outputs {
+    /// Answers, in no particular order.
+    pub completed: Vec<Completed>,
+    /// The new committed image and what changed since the last one. To be published before answers are sent. A new voter has
+    /// none before it hears of something committed.
+    pub image: Option<(Arc<MetadataImage>, Changes)>,
+    /// For other voters, in order for each of them. Whoever sends them tells what came of it: [`ControllerCore::unreachable`],
+    /// [`ControllerCore::snapshot_sent`].
+    pub messages: Vec<PeerMessage>,
+    /// Batches that were appended to the metadata log, for whoever serves observers. The log jumps when a snapshot of the
+    /// leader's takes the place of what was in it.
+    pub committed: Vec<CommittedBatch>,
+    /// That has happened.
+    pub is_replaced: bool,
+    /// To be run, wherever that keeps nobody waiting, and told to [`ControllerCore::synced`]. There is no other until then.
+    pub sync: Option<NodeSync>,
+    /// The same for the snapshot that a voter needs, and [`ControllerCore::snapshot_encoded`].
+    pub snapshot: Option<SnapshotJob>,
+}
+
+/// An answer that waits for its records.
+#[derive(Debug)]
+struct Waiting {
+    token: u64,
+    /// Everything up to here must be committed.
+    offset: i64,
+    response: Response,
+}
+
+/// State of the active controller.
+#[derive(Debug)]
+struct Active {
+    loader: MetadataLoader,
+    /// Proposed batches, oldest first, decoded: they are replayed again when committed.
+    proposed: VecDeque<MetadataBatch>,
+}
+
+/// One node's controller.
+#[derive(Debug)]
+pub struct ControllerCore {
+    storage: Arc<dyn Storage>,
+    dir: PathBuf,
+    node: RaftNode,
+    controller: Controller,
+    committed: Replayed,
+    active: Option<Active>,
+    waiting: VecDeque<Waiting>,
+    /// Answers that are ready, and were not yet handed out.
+    completed: Vec<Completed>,
+    bootstrap: Vec<VersionedRecord>,
+    rng: Rng,
+    snapshots: SnapshotConfig,
+    snapshot: Option<SnapshotId>,
+    /// While a [`SnapshotJob`] is under way: the term in which it began, and raft's index of its state.
+    encoding: Option<(u64, u64)>,
+    /// When the last record that `snapshot` contains was written; not known of one that was found at the start.
+    snapshot_last_ms: Option<i64>,
+    bytes_since_snapshot: u64,
+    next_snapshot_ms: u64,
+    /// The last image that was handed out; an empty one at first.
+    published: Arc<MetadataImage>,
+    /// The state did not come about by replaying records after `published`.
+    jumped: bool,
+}
+
+impl ControllerCore {
+    /// Opens the metadata directory and replays it. A sole voter has won its election when this returns; the first
+    /// `drive` makes it durable, together with whatever was requested before it.
+    pub fn open(params: CoreParams, now: Now, mut rng: Rng) -> Result<ControllerCore, ControllerError> {
+        let CoreParams { storage, log_dir, .. } = &params;
+        let dir = metadata_partition_dir(log_dir);
+        storage.create_dir_all(&dir)?;
+        let flushed_end = EntryLog::open(storage.clone(), &dir)?.map_or(0, |(_, found)| found.marker.end_offset);
+        // Whatever has become of what a snapshot covers, nobody needs it. Above, a batch that cannot be read ends the log.
+        let covered_end = checkpoint::list(&**storage, &dir)?.last().map_or(0, |id| id.end_offset);
+        let kept_end = flushed_end.min(covered_end);
+        let mut log = KafkaMetadataLog::open(storage.clone(), &dir, params.log.clone(), kept_end, now)?;
+        let identity = Identity { node_id: params.config.node_id, directory_id: params.directory_id };
+        let voters = &params.static_voters;
+        let mut recovery = recovery::recover(storage.clone(), &dir, &mut log, identity, voters, rng.next_u64(), now)?;
+        let committed = std::mem::take(&mut recovery.replayed);
+        let is_founded = committed.loader.image().metadata_version().is_some();
+        let bootstrap = if is_founded { Vec::new() } else { read_bootstrap(&**storage, log_dir)? };
+        let snapshot = recovery.snapshot;
+        let mut raft_params = params.raft.clone();
+        raft_params.seed = rng.next_u64();
+        let mut node = RaftNode::new(
+            storage.clone(),
+            dir.clone(),
+            Box::new(log),
+            identity,
+            params.controller_endpoints.clone(),
+            recovery,
+            raft_params,
+        )?;
+        if node.is_inheriting() {
+            tracing::info!(
+                "Taking over from Apache Kafka, with a metadata log that ends at offset {}. Nothing of it counts until a majority of the \
+                 voters runs Ottla and has elected a leader.",
+                node.log().end_offset()
+            );
+        }
+        node.tick(now)?;
+        if node.is_sole_voter() {
+            node.campaign()?;
+        }
+        Ok(ControllerCore {
+            storage: storage.clone(),
+            dir,
+            node,
+            controller: Controller::new(params.config.clone()),
+            committed,
+            active: None,
+            waiting: VecDeque::new(),
+            completed: Vec::new(),
+            bootstrap,
+            rng,
+            snapshots: params.snapshots,
+            snapshot,
+            encoding: None,
+            snapshot_last_ms: None,
+            bytes_since_snapshot: 0,
+            next_snapshot_ms: now.mono_ms.saturating_add(params.snapshots.interval_ms),
+            published: Arc::default(),
+            jumped: true,
+        })
+    }
+
+    /// Asks for something. The answer comes out of a later `drive` under `token`.
+    pub fn request(&mut self, token: u64, request: &Request, now: Now) -> Result<(), ControllerError> {
+        self.follow_leadership(now)?;
+        let Some(active) = self.active.as_ref().filter(|_| !self.node.is_stopping()) else {
+            let leader = self.node.leader_id().filter(|_| self.active.is_none());
+            self.completed.push(Completed { token, result: Err(not_controller(leader)) });
+            return Ok(());
+        };
+        let basis = Basis {
+            image: active.loader.image(),
+            kraft_version: self.node.proposed_kraft_version(),
+            voters: self.node.known_voters(),
+            next_offset: self.node.next_offset(),
+        };
+        match self.controller.decide(basis, request, now, &mut self.rng) {
+            Ok(decision) => self.carry_out(Some(token), decision, now),
+            Err(error) => {
+                self.completed.push(Completed { token, result: Err(error) });
+                Ok(())
+            }
+        }
+    }
+
+    /// Takes a message of another voter. One that does not fit is dropped.
+    pub fn step(&mut self, message: PeerMessage, now: Now) -> Result<(), ControllerError> {
+        let is_inherited =
+            |snapshot: &PeerSnapshot| inheritance::end_offset_of(snapshot.index, snapshot.term).is_some();
+        let is_of_other_history = |snapshot: &PeerSnapshot| {
+            self.node.is_inheriting() || is_inherited(snapshot) || self.node.is_behind_recovery(snapshot)
+        };
+        if message.snapshot.as_ref().is_some_and(is_of_other_history) {
+            self.keep_replaced_state(now)?;
+        }
+        self.node.step(message, now)?;
+        self.follow_leadership(now)
+    }
+
+    /// Keeps what this node's log adds up to, before a leader that has taken over from Apache Kafka, or from a
+    /// survivor, replaces it. If the other voters were started on the wrong directories, it may be the last copy.
+    fn keep_replaced_state(&mut self, now: Now) -> Result<(), ControllerError> {
+        let log = self.node.log();
+        if log.start_offset() == log.end_offset() {
+            return Ok(());
+        }
+        let (id, bytes) = checked(self.snapshot_job(now).run())?;
+        Ok(self.storage.write_atomically(&self.dir.join(format!("{}{REPLACED_SUFFIX}", id.file_name())), &bytes)?)
+    }
+
+    /// The connection to a voter was lost, or messages for it were dropped.
+    pub fn unreachable(&mut self, node_id: i32) {
+        self.node.unreachable(node_id);
+    }
+
+    /// The process of another controller has ended: if it led, nobody has to wait for its silence.
+    pub fn gone(&mut self, node_id: i32) {
+        self.node.gone(node_id);
+    }
+
+    /// A message with a snapshot has been written to a voter's connection, or could not be. To be told for each of them: until
+    /// then, or until [`Self::unreachable`], that voter gets nothing else.
+    pub fn snapshot_sent(&mut self, node_id: i32, ok: bool) {
+        self.node.snapshot_sent(node_id, ok);
+    }
+
+    /// Lets time pass: elections, and brokers whose sessions have ended.
+    pub fn tick(&mut self, now: Now) -> Result<(), ControllerError> {
+        self.node.tick(now)?;
+        self.follow_leadership(now)?;
+        while let Some(active) = self.active.as_ref().filter(|_| !self.node.is_stopping()) {
+            let basis = Basis {
+                image: active.loader.image(),
+                kraft_version: self.node.proposed_kraft_version(),
+                voters: self.node.known_voters(),
+                next_offset: self.node.next_offset(),
+            };
+            let Some(decision) = self.controller.on_time(basis, now) else { break };
+            self.carry_out(None, decision, now)?;
+        }
+        Ok(())
+    }
+
+    /// Tells, before [`Self::tick`], that this comes well after [`Self::next_deadline_ms`]: the machine or the process was held up, and
+    /// what brokers sent meanwhile has not been read. They are not fenced for it.
+    pub fn was_late(&mut self, now: Now) {
+        self.controller.was_late(now);
+    }
+
+    /// When `tick` has to be called again, on the monotonic clock.
+    pub fn next_deadline_ms(&self) -> Option<u64> {
+        let decides = self.active.is_some() && !self.node.is_stopping();
+        let sessions = if decides { self.controller.next_deadline_ms() } else { None };
+        let snapshot =
+            (self.snapshots.interval_ms > 0 && self.bytes_since_snapshot > 0).then_some(self.next_snapshot_ms);
+        [self.node.next_deadline_ms(), sessions, snapshot].into_iter().flatten().min()
+    }
+
+    /// A sync that was asked for has run. `drive` goes on with what waited for it.
+    pub fn synced(&mut self, sync: &NodeSync, now: Now) -> Result<(), ControllerError> {
+        Ok(self.node.synced(sync, now)?)
+    }
+
+    /// Writes everything that was proposed or received, and returns what became final.
+    pub fn drive(&mut self, now: Now) -> Result<Outputs, ControllerError> {
+        let mut outputs = Outputs::default();
+        loop {
+            self.follow_leadership(now)?;
+            let progress = self.node.process(now)?;
+            outputs.messages.extend(progress.messages);
+            let idle = progress.committed.is_empty() && progress.installed.is_none();
+            if let Some(received) = progress.installed {
+                self.install(received, now);
+                outputs.is_replaced = true;
+            }
+            for batch in progress.committed {
+                self.bytes_since_snapshot += batch.bytes.len() as u64;
+                self.apply_committed(&batch)?;
+                outputs.committed.push(batch);
+            }
+            self.follow_leadership(now)?;
+            if idle && !self.node.has_work() {
+                break;
+            }
+        }
+        self.complete_waiting();
+        outputs.completed = std::mem::take(&mut self.completed);
+        outputs.image = self.publish(!outputs.committed.is_empty());
+        self.maybe_snapshot(now)?;
+        outputs.snapshot = self.begin_encoding(now);
+        outputs.sync = self.node.begin_sync(now);
+        Ok(outputs)
+    }
+
+    fn publish(&mut self, has_changed: bool) -> Option<(Arc<MetadataImage>, Changes)> {
+        // A new voter that has heard of nothing yet has nothing to say.
+        if !(has_changed || self.jumped) || self.image().last_offset() < 0 || self.node.is_inheriting() {
+            return None;
+        }
+        let (image, mut changes) = self.committed.loader.publish()?;
+        if std::mem::take(&mut self.jumped) {
+            changes = Changes::between(&self.published, &image);
+        }
+        self.published = image.clone();
+        Some((image, changes))
+    }
+
+    /// The leader's state has taken the place of this node's.
+    fn install(&mut self, received: Received, now: Now) {
+        self.committed = received.replayed;
+        self.jumped = true;
+        self.snapshot = Some(received.id);
+        self.snapshot_last_ms = Some(self.image().provenance().last_contained_log_time_ms);
+        self.bytes_since_snapshot = 0;
+        self.next_snapshot_ms = now.mono_ms.saturating_add(self.snapshots.interval_ms);
+    }
+
+    /// For voters that are too far behind for entries.
+    fn begin_encoding(&mut self, now: Now) -> Option<SnapshotJob> {
+        if self.encoding.is_some() || self.committed.loader.transaction_start_offset().is_some() {
+            return None;
+        }
+        self.encoding = Some((self.node.term(), self.node.wanted_snapshot()?));
+        Some(self.snapshot_job(now))
+    }
+
+    /// A [`SnapshotJob`] that was asked for has run.
+    pub fn snapshot_encoded(&mut self, encoded: EncodedSnapshot) -> Result<(), ControllerError> {
+        let (id, bytes) = checked(encoded)?;
+        // In another term, an inherited log may have been replaced.
+        if let Some((_, index)) = self.encoding.take().filter(|(term, _)| *term == self.node.term()) {
+            self.node.offer_snapshot(index, id, &bytes);
+        }
+        Ok(())
+    }
+
+    /// The committed state, even inside a metadata transaction; while [`RaftNode::is_inheriting`], what this node's log adds up to.
+    pub fn image(&self) -> &MetadataImage {
+        self.committed.loader.image()
+    }
+
+    /// The same with the users that the directory was formatted with, until the log has them: voters log in at each other to begin it.
+    pub fn image_with_first_users(&self) -> MetadataImage {
+        let mut image = self.image().clone();
+        for record in &self.bootstrap {
+            if let ottla_record::generated::metadata::MetadataRecord::UserScramCredential(user) = &record.record {
+                image.set_scram_credential(user);
+            }
+        }
+        image
+    }
+
+    /// The quorum.
+    pub fn node(&mut self) -> &mut RaftNode {
+        &mut self.node
+    }
+
+    /// Whether this node's controller is the active one.
+    pub fn is_active(&self) -> bool {
+        self.active.is_some()
+    }
+
+    /// The last snapshot of the state.
+    pub fn snapshot_id(&self) -> Option<SnapshotId> {
+        self.snapshot
+    }
+
+    /// Leaves the directory as a clean stop does.
+    pub fn close(&mut self, now: Now) -> Result<(), ControllerError> {
+        Ok(self.node.close(now)?)
+    }
+
+    fn follow_leadership(&mut self, now: Now) -> Result<(), ControllerError> {
+        while let Some(change) = self.node.leadership_change(now)? {
+            match change {
+                LeadershipChange::Lost => self.deactivate(),
+                LeadershipChange::Gained { term } => self.activate(term, now)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn deactivate(&mut self) {
+        self.active = None;
+        for waiting in self.waiting.drain(..) {
+            self.completed.push(Completed { token: waiting.token, result: Err(not_controller(self.node.leader_id())) });
+        }
+    }
+
+    /// Everything that raft holds will be committed before anything that this leader proposes, so it counts already.
+    fn activate(&mut self, term: u64, now: Now) -> Result<(), ControllerError> {
+        let mut speculative = self.committed.clone();
+        let mut proposed = VecDeque::new();
+        for bytes in self.node.held()? {
+            let (batch, _) = batches::decode_batch(&bytes).map_err(RaftError::from)?;
+            speculative.batch(&batch)?;
+            proposed.push_back(batch);
+        }
+        let records = activation_records(
+            speculative.loader.image(),
+            speculative.loader.transaction_start_offset().is_some(),
+            &self.bootstrap,
+            &self.controller.config().configs.static_min_insync_replicas(),
+        );
+        tracing::info!(
+            "[QuorumController id={}] Becoming the active controller at epoch {term}, next write offset {}.",
+            self.controller.config().node_id,
+            self.node.next_offset()
+        );
+        self.controller.activate(speculative.loader.image(), now);
+        self.active = Some(Active { loader: speculative.loader, proposed });
+        if records.is_empty() {
+            return Ok(());
+        }
+        self.carry_out(None, Decision::atomic(records, Response::Done), now)
+    }
+
+    /// Proposes a decision's records and parks its answer.
+    fn carry_out(&mut self, token: Option<u64>, decision: Decision, now: Now) -> Result<(), ControllerError> {
+        if let (Some(level), Some(active)) = (decision.kraft_version, &self.active) {
+            let voters = registered_voters(self.node.known_voters(), active.loader.image());
+            self.node.upgrade_kraft_version(level, &voters, now)?;
+        }
+        let chunk = if decision.atomic { decision.records.len().max(1) } else { RECORDS_PER_USER_OP_MAX };
+        for records in decision.records.chunks(chunk) {
+            if let Err(error) = self.propose(records, now)? {
+                match token {
+                    Some(token) => self.completed.push(Completed { token, result: Err(error) }),
+                    None => {
+                        tracing::error!("{} records of the controller's own are not appended: {error}", records.len())
+                    }
+                }
+                return Ok(());
+            }
+        }
+        let offset = self.node.next_offset() - 1;
+        if let Some(broker) = decision.controlled_shutdown_of {
+            self.controller.note_shutdown_offset(broker, offset);
+        }
+        if let Some(token) = token {
+            self.waiting.push_back(Waiting { token, offset, response: decision.response });
+        }
+        Ok(())
+    }
+
+    /// Appends `records` as one batch; says why not otherwise.
+    fn propose(&mut self, records: &[VersionedRecord], now: Now) -> Result<Result<(), ApiError>, ControllerError> {
+        let leader = self.node.leader_id();
+        let Some(active) = &mut self.active else { return Ok(Err(not_controller(leader))) };
+        let (base_offset, epoch) = (self.node.next_offset(), self.node.epoch());
+        let bytes = batches::data_batch(base_offset, epoch, now.wall_ms, records).map_err(RaftError::from)?;
+        if bytes.len() > BATCH_SIZE_MAX {
+            // Kafka's controller stumbles over it, and gives up its leadership.
+            tracing::warn!(
+                "{} records are refused: their size of {} exceeds the maximum allowed batch size of {BATCH_SIZE_MAX}",
+                records.len(),
+                bytes.len()
+            );
+            return Ok(Err(ApiError::bare(KafkaError::UnknownServerError)));
+        }
+        if !self.node.propose(&bytes)? {
+            return Ok(Err(not_controller(leader)));
+        }
+        for (offset, record) in (base_offset..).zip(records) {
+            active.loader.replay(&record.record, offset, epoch, now.wall_ms)?;
+            self.controller.replayed(&record.record, active.loader.image());
+        }
+        // Nobody looks at what changed speculatively.
+        let _ = active.loader.publish();
+        active.proposed.push_back(MetadataBatch {
+            base_offset,
+            last_offset: base_offset + records.len() as i64 - 1,
+            epoch,
+            timestamp: now.wall_ms,
+            payload: Payload::Data(records.iter().map(|r| r.record.clone()).collect()),
+        });
+        Ok(Ok(()))
+    }
+
+    fn apply_committed(&mut self, committed: &CommittedBatch) -> Result<(), ControllerError> {
+        if let Some(active) = &mut self.active {
+            while let Some(front) = active.proposed.front() {
+                if front.base_offset < committed.base_offset {
+                    active.proposed.pop_front();
+                } else {
+                    break;
+                }
+            }
+            let ours = active.proposed.front().is_some_and(|front| {
+                front.base_offset == committed.base_offset && u64::try_from(front.epoch) == Ok(committed.term)
+            });
+            if ours && let Some(batch) = active.proposed.pop_front() {
+                self.committed.batch(&batch)?;
+                return Ok(());
+            }
+        }
+        let (batch, _) = batches::decode_batch(&committed.bytes).map_err(RaftError::from)?;
+        self.committed.batch(&batch)?;
+        Ok(())
+    }
+
+    fn complete_waiting(&mut self) {
+        let committed = self.committed.loader.image().last_offset();
+        while self.waiting.front().is_some_and(|w| w.offset <= committed) {
+            if let Some(Waiting { token, response, .. }) = self.waiting.pop_front() {
+                self.completed.push(Completed { token, result: Ok(response) });
+            }
+        }
+    }
+
+    /// Writes a snapshot when enough has come since the last one. Costs what exists; the state is small.
+    fn maybe_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
+        let due = self.snapshots.interval_ms > 0 && now.mono_ms >= self.next_snapshot_ms;
+        let wanted = self.bytes_since_snapshot > self.snapshots.bytes_max || (due && self.bytes_since_snapshot > 0);
+        // Later snapshots take the place of the first one, whose bootstrap records are needed until they are in the log.
+        let is_founded = self.image().metadata_version().is_some();
+        if wanted && is_founded && self.committed.loader.transaction_start_offset().is_none() {
+            self.write_snapshot(now)?;
+        }
+        Ok(())
+    }
+
+    fn snapshot_job(&self, now: Now) -> SnapshotJob {
+        let voters = (self.node.kraft_version() >= 1).then(|| self.node.voters().clone());
+        SnapshotJob { image: self.image().clone(), voters, wall_ms: now.wall_ms }
+    }
+
+    /// Writes a snapshot of the committed state now.
+    pub fn write_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
+        // A snapshot beyond the end of the log is taken for one of the leader's that was not installed.
+        self.node.log().flush(now)?;
+        let (id, bytes) = checked(self.snapshot_job(now).run())?;
+        let name = id.file_name();
+        let failed = |error| ControllerError::Checkpoint { name: name.clone(), error };
+        checkpoint::write(&*self.storage, &self.dir, &name, &bytes, Sync::FileAndName).map_err(failed)?;
+        tracing::info!("Generated the snapshot {name} of {} bytes.", bytes.len());
+        let previous = self.snapshot.replace(id);
+        let last_ms = self.image().provenance().last_contained_log_time_ms;
+        let previous_ms = self.snapshot_last_ms.replace(last_ms);
+        self.bytes_since_snapshot = 0;
+        self.next_snapshot_ms = now.mono_ms.saturating_add(self.snapshots.interval_ms);
+        // The one before stays until the next: who reads it now may go on.
+        if let Some(previous) = previous {
+            for old in checkpoint::list(&*self.storage, &self.dir)?.into_iter().filter(|old| *old < previous) {
+                self.storage.remove_file(&self.dir.join(old.file_name()))?;
+            }
+            self.node.log().retain_from(previous.end_offset, previous_ms, now)?;
+        }
+        Ok(())
+    }
+}
+
+fn checked(EncodedSnapshot { id, bytes }: EncodedSnapshot) -> Result<(SnapshotId, Bytes), ControllerError> {
+    bytes.map(|bytes| (id, bytes)).map_err(|error| ControllerError::Checkpoint { name: id.file_name(), error })
+}
+
+/// The voters as they have registered as controllers: the decision to keep them in the log has made sure that they did.
+fn registered_voters(voters: &VoterSet, image: &MetadataImage) -> VoterSet {
+    VoterSet::new(voters.iter().map(|voter| {
+        let Some(controller) = image.controller(voter.id) else { return voter.clone() };
+        let range = controller.supported_features.get(KRAFT_VERSION);
+        Voter {
+            endpoints: controller.listeners.iter().map(|(name, e)| (name.clone(), e.host.clone(), e.port)).collect(),
+            kraft_versions: range.map_or((0, 0), |range| (range.min, range.max)),
+            ..voter.clone()
+        }
+    }))
+}
+
+/// `ControllerExceptions.newWrongControllerException`.
+fn not_controller(leader: Option<i32>) -> ApiError {
+    let text = match leader {
+        Some(id) => format!("The active controller appears to be node {id}."),
+        None => "No controller appears to be active.".to_owned(),
+    };
+    ApiError::new(KafkaError::NotController, text)
+}

@@ -1,0 +1,265 @@
+//! UpdateFeatures: finalized levels of features (`FeatureControlManager`, `ConfigurationControlManager.updateFeatures`).
+//!
+//! Pure decisions over an image. All updates of a request take place, or none. `kraft.version` is not in the image: a decision that
+//! raises it says so, and the quorum writes its own control records.
+
+use crate::configs::{MIN_INSYNC_REPLICAS, config_record};
+use crate::decide::{Context, Decision};
+use crate::raft::voters::Voter;
+use crate::requests::{Response, UpdateFeatures, UpgradeType};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::java;
+use ottla_metadata::features::{
+    ELIGIBLE_LEADER_REPLICAS_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, supported_features,
+};
+use ottla_metadata::snapshot::feature_level;
+use ottla_metadata::{ConfigResource, VersionRange, VersionedRecord};
+use ottla_record::generated::metadata::{MetadataRecord, NoOpRecord, PartitionChangeRecord};
+use std::collections::BTreeMap;
+
+/// `QuorumFeatures.DISABLED`.
+const DISABLED: VersionRange = VersionRange { min: 0, max: 0 };
+
+/// A failure is one of all updates, and the answer.
+pub(crate) fn update_features(ctx: &Context<'_>, request: &UpdateFeatures) -> Result<Decision, ApiError> {
+    // The last of several updates of a feature counts, in the place of the first.
+    let mut updates: Vec<(&str, (i16, Option<UpgradeType>))> = Vec::new();
+    let mut places: BTreeMap<&str, usize> = BTreeMap::new();
+    for update in &request.updates {
+        let asked = (update.level, update.upgrade_type);
+        match places.get(update.feature.as_str()) {
+            Some(at) => updates[*at].1 = asked,
+            None => {
+                places.insert(&update.feature, updates.len());
+                updates.push((&update.feature, asked));
+            }
+        }
+    }
+    let mut proposed: BTreeMap<&str, i16> = ctx.image.finalized_features().collect();
+    proposed.insert(METADATA_VERSION, ctx.version.0);
+    proposed.extend(updates.iter().map(|(feature, (level, _))| (*feature, *level)));
+
+    let mut records = Vec::new();
+    let mut kraft_version = None;
+    for (feature, (level, upgrade_type)) in java::hash_order_by_name(updates) {
+        update_feature(ctx, feature, level, upgrade_type, &proposed, &mut records, &mut kraft_version)?;
+    }
+    if request.validate_only {
+        return Ok(Decision::atomic(Vec::new(), Response::Done));
+    }
+    match proposed_level(request, ELIGIBLE_LEADER_REPLICAS_VERSION) {
+        Some(1..) => {
+            let mut safety = elr_safety_records(ctx);
+            safety.append(&mut records);
+            records = safety;
+        }
+        Some(_) => records.extend(in_sync_without_elr(ctx)),
+        None => {}
+    }
+    Ok(Decision { kraft_version, ..Decision::atomic(records, Response::Done) })
+}
+
+fn proposed_level(request: &UpdateFeatures, feature: &str) -> Option<i16> {
+    request.updates.iter().rfind(|update| update.feature == feature).map(|update| update.level)
+}
+
+fn update_feature(
+    ctx: &Context<'_>,
+    feature: &str,
+    level: i16,
+    upgrade_type: Option<UpgradeType>,
+    proposed: &BTreeMap<&str, i16>,
+    records: &mut Vec<VersionedRecord>,
+    kraft_version: &mut Option<i16>,
+) -> Result<(), ApiError> {
+    let invalid = |text: String| invalid_update_version(feature, level, &text);
+    let Some(upgrade_type) = upgrade_type else {
+        return Err(invalid("The controller does not support the given upgrade type.".to_owned()));
+    };
+    let current = match feature {
+        KRAFT_VERSION => ctx.kraft_version,
+        METADATA_VERSION => ctx.version.0,
+        _ => ctx.image.feature_level(feature),
+    };
+    if level < 0 {
+        return Err(invalid("A feature version cannot be less than 0.".to_owned()));
+    }
+    if let Some(reason) = reason_not_supported(ctx, feature, level) {
+        return Err(invalid(reason));
+    }
+    if level < current && upgrade_type == UpgradeType::Upgrade {
+        return Err(invalid(
+            "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe \
+             downgrade."
+                .to_owned(),
+        ));
+    }
+    if level > current && upgrade_type != UpgradeType::Upgrade {
+        return Err(invalid("Can't downgrade to a newer version.".to_owned()));
+    }
+    match feature {
+        METADATA_VERSION => records.push(update_metadata_version(ctx.version, level, upgrade_type)?),
+        KRAFT_VERSION if upgrade_type == UpgradeType::Upgrade => {
+            if level > current {
+                check_kraft_version_upgrade(ctx, level)?;
+                *kraft_version = Some(level);
+            }
+            // So that there is an offset to wait for.
+            records.push(VersionedRecord::new(MetadataRecord::NoOp(NoOpRecord {}), 0));
+        }
+        KRAFT_VERSION if level != current => {
+            return Err(invalid("Can't downgrade the version of this feature.".to_owned()));
+        }
+        KRAFT_VERSION => {}
+        _ => {
+            validate_version(feature, level, proposed).map_err(invalid)?;
+            records.push(VersionedRecord::new(feature_level(feature, level), 0));
+        }
+    }
+    Ok(())
+}
+
+fn invalid_update_version(feature: &str, level: i16, text: &str) -> ApiError {
+    let text = format!("Invalid update version {level} for feature {feature}. {text}");
+    tracing::warn!("{text}");
+    ApiError::new(KafkaError::InvalidUpdateVersion, text)
+}
+
+/// What this binary supports of a feature (`QuorumFeatures.localSupportedFeature`).
+fn local_range(feature: &str) -> VersionRange {
+    supported_features().into_iter().find(|(name, _)| name == feature).map_or(DISABLED, |(_, range)| range)
+}
+
+/// Every broker and every controller of the quorum has to support the new level.
+fn reason_not_supported(ctx: &Context<'_>, feature: &str, level: i16) -> Option<String> {
+    let of = |who: String, range: VersionRange| match range {
+        range if range.contains(level) => None,
+        VersionRange { max: 0, .. } => Some(format!("{who} does not support this feature.")),
+        VersionRange { min, max } if min == max => Some(format!("{who} only supports versions {min}")),
+        VersionRange { min, max: i16::MAX } => Some(format!("{who} only supports versions {min}+")),
+        VersionRange { min, max } => Some(format!("{who} only supports versions {min}-{max}")),
+    };
+    let supports = |features: &BTreeMap<String, VersionRange>| features.get(feature).copied().unwrap_or(DISABLED);
+    let own = ctx.config.node_id;
+    if let Some(reason) = of(format!("Local controller {own}"), local_range(feature)) {
+        return Some(reason);
+    }
+    for broker in ctx.image.brokers() {
+        if let Some(reason) = of(format!("Broker {}", broker.id), supports(&broker.supported_features)) {
+            return Some(reason);
+        }
+    }
+    if !ctx.version.is_controller_registration_supported() {
+        return None;
+    }
+    for controller in ctx.image.controllers().filter(|controller| controller.id != own) {
+        if let Some(reason) = of(format!("Controller {}", controller.id), supports(&controller.supported_features)) {
+            return Some(reason);
+        }
+    }
+    let unknown = |id: &&i32| **id != own && ctx.image.controllers().all(|controller| controller.id != **id);
+    let missing = ctx.config.voter_ids.iter().find(unknown)?;
+    Some(format!("controller {missing} has not registered, and may not support this feature"))
+}
+
+/// `updateMetadataVersion`: down only to a level that stores the same things.
+fn update_metadata_version(
+    current: MetadataVersion,
+    level: i16,
+    upgrade_type: UpgradeType,
+) -> Result<VersionedRecord, ApiError> {
+    let refused = |text: String| {
+        tracing::warn!("{text}");
+        Err(ApiError::new(KafkaError::InvalidUpdateVersion, text))
+    };
+    let Some(new) = MetadataVersion::from_feature_level(level) else {
+        let (min, max) = (MetadataVersion::MINIMUM.0, MetadataVersion::LATEST_TESTING.0);
+        return refused(format!("Invalid metadata.version {level}. Valid versions are from {min} to {max}."));
+    };
+    if new < current {
+        if current.stores_other_metadata_than(new) {
+            let reason = if upgrade_type == UpgradeType::UnsafeDowngrade {
+                "Unsafe metadata downgrade is not supported in this version."
+            } else {
+                "Refusing to perform the requested downgrade because it might delete metadata information."
+            };
+            return refused(format!(
+                "Unsupported metadata.version downgrade from {} to {}. {reason}",
+                current.0, new.0
+            ));
+        }
+        tracing::warn!("Downgrading metadata.version from {current} to {new}.");
+    } else {
+        tracing::warn!("Upgrading metadata.version from {current} to {new}.");
+    }
+    Ok(VersionedRecord::new(feature_level(METADATA_VERSION, level), 0))
+}
+
+/// `LeaderState.maybeAppendUpgradedKRaftVersion`. The log will name each voter's directory and listeners, so each has to have been
+/// heard of, and to have registered.
+fn check_kraft_version_upgrade(ctx: &Context<'_>, level: i16) -> Result<(), ApiError> {
+    let registered = |id| ctx.image.controller(id).and_then(|c| c.supported_features.get(KRAFT_VERSION));
+    let supports =
+        |voter: &Voter| !voter.directory_id.is_nil() && registered(voter.id).is_some_and(|range| range.contains(level));
+    if ctx.voters.iter().all(|voter| voter.id == ctx.config.node_id || supports(voter)) {
+        return Ok(());
+    }
+    Err(ApiError::new(
+        KafkaError::InvalidUpdateVersion,
+        format!("Invalid upgrade of {KRAFT_VERSION} to KRAFT_VERSION_{level} because not all of the voters support it"),
+    ))
+}
+
+/// `Feature.validateVersion`.
+fn validate_version(feature: &str, level: i16, proposed: &BTreeMap<&str, i16>) -> Result<(), String> {
+    // Level 0 is supported of every name.
+    let known = Feature::named(feature).ok_or_else(|| format!("Feature {feature} not found."))?;
+    let metadata_version = proposed.get(METADATA_VERSION).copied().unwrap_or(0);
+    let minimum = MetadataVersion::MINIMUM;
+    if level >= 1 && metadata_version < minimum.0 {
+        return Err(format!(
+            "{feature} could not be set to {level} because it depends on {METADATA_VERSION}={} ({minimum})",
+            minimum.0
+        ));
+    }
+    known.validate(level, |other| proposed.get(other).copied())
+}
+
+/// With eligible leader replicas, `min.insync.replicas` is one value for the cluster and values of topics
+/// (`maybeGenerateElrSafetyRecords`).
+fn elr_safety_records(ctx: &Context<'_>) -> Vec<VersionedRecord> {
+    let mut records = Vec::new();
+    let cluster = ConfigResource::cluster();
+    let has = |resource: &ConfigResource| {
+        ctx.image.configs(resource).is_some_and(|configs| configs.contains_key(MIN_INSYNC_REPLICAS))
+    };
+    if !has(&cluster) {
+        let value = ctx.config.configs.static_min_insync_replicas();
+        tracing::info!("Generating cluster-level {MIN_INSYNC_REPLICAS} of {value}.");
+        records.push(config_record(&cluster, MIN_INSYNC_REPLICAS.to_owned(), Some(value)));
+    }
+    for (resource, _) in ctx.image.config_resources() {
+        if resource.resource_type == ConfigResource::BROKER && !resource.name.is_empty() && has(resource) {
+            tracing::info!("Removing broker-level {MIN_INSYNC_REPLICAS} for broker {}.", resource.name);
+            records.push(config_record(resource, MIN_INSYNC_REPLICAS.to_owned(), None));
+        }
+    }
+    records
+}
+
+/// Without eligible leader replicas only members of the ISR lead, and it is not empty: where nobody leads, it has those that might have.
+fn in_sync_without_elr(ctx: &Context<'_>) -> Vec<VersionedRecord> {
+    let partitions = ctx.image.topics().flat_map(|t| t.partitions.iter().map(|(index, p)| (t.id, *index, p)));
+    let waiting = partitions.filter(|(_, _, partition)| partition.isr.is_empty());
+    let records = waiting.map(|(topic_id, partition_id, partition)| {
+        let isr = if partition.elr.is_empty() { &partition.last_known_elr } else { &partition.elr };
+        let record = PartitionChangeRecord {
+            topic_id,
+            partition_id,
+            isr: Some(isr.clone()),
+            ..PartitionChangeRecord::default()
+        };
+        VersionedRecord::new(MetadataRecord::PartitionChange(record), ctx.version.partition_record_version())
+    });
+    records.collect()
+}

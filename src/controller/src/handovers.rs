@@ -1,0 +1,49 @@
+//! A leader that its followers do not reach proposes an ISR without itself (`ottla_replication::progress`). Kafka's controllers,
+//! and those of older releases, refuse that as an invalid request.
+//!
+//! Run by: the controller thread. What it remembers is soft: a new active controller may try such a leader once more.
+
+use super::decide::Decision;
+use super::requests::{AlterPartition, Response};
+use ottla_base::clock::Now;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::partition::PartitionRegistration;
+use ottla_metadata::partition::WITNESSES_MIN;
+use std::collections::BTreeMap;
+
+/// Such a broker is soon in sync again, for it reaches the others. Each return of leadership would stop its partitions
+/// for `replica.lag.time.max.ms`.
+const PASSED_OVER_MS: u64 = 3_600_000;
+
+/// Whether `isr` leaves the partition to followers that are in sync now.
+pub(super) fn is_handover(partition: &PartitionRegistration, isr: &[i32]) -> bool {
+    isr.len() >= WITNESSES_MIN && isr.iter().all(|id| *id != partition.leader && partition.isr.contains(id))
+}
+
+/// When each broker has last handed a partition over.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Handovers(BTreeMap<i32, u64>);
+
+impl Handovers {
+    /// Takes note of the handovers in `decision`.
+    pub fn note(&mut self, request: &AlterPartition, decision: &Decision, now: Now) {
+        let Response::AlterPartition(results) = &decision.response else { return };
+        let id = request.broker_id;
+        let handed_over = request.partitions.iter().zip(results).filter(|(asked, answer)| {
+            answer.result == Err(KafkaError::NewLeaderElected) && asked.new_isr.iter().all(|(member, _)| *member != id)
+        });
+        let count = handed_over.count();
+        if count > 0 {
+            tracing::warn!(
+                "Broker {id} hands over {count} partitions, because their followers do not reach it. For an hour, only \
+                 kafka-leader-election gives it back the partitions that prefer it."
+            );
+            self.0.insert(id, now.mono_ms);
+        }
+    }
+
+    /// Whether the periodic rebalance may make `broker` a leader.
+    pub fn may_lead_again(&self, broker: i32, now: Now) -> bool {
+        self.0.get(&broker).is_none_or(|at_ms| now.mono_ms.saturating_sub(*at_ms) >= PASSED_OVER_MS)
+    }
+}

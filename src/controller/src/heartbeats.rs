@@ -1,0 +1,218 @@
+//! Broker sessions, and what a broker may do next (`BrokerHeartbeatManager`, `BrokerHeartbeatTracker`).
+//!
+//! Soft state of the active controller: rebuilt from the image at activation, kept in step by `Controller::replayed`.
+
+use crate::requests::BrokerHeartbeat;
+use ottla_base::clock::Now;
+use std::collections::BTreeMap;
+
+/// `BrokerControlState`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerControlState {
+    /// Not shown to clients, leads nothing.
+    Fenced,
+    /// In service.
+    Unfenced,
+    /// Hands its partitions over.
+    ControlledShutdown,
+    /// May stop.
+    ShutdownNow,
+}
+
+impl BrokerControlState {
+    /// Whether a broker in this state is fenced.
+    pub fn is_fenced(self) -> bool {
+        matches!(self, BrokerControlState::Fenced | BrokerControlState::ShutdownNow)
+    }
+}
+
+#[derive(Clone, Debug)]
+struct BrokerState {
+    fenced: bool,
+    metadata_offset: i64,
+    /// Offset at which the controlled shutdown began, -1 outside one.
+    controlled_shutdown_offset: i64,
+}
+
+impl BrokerState {
+    fn is_shutting_down(&self) -> bool {
+        self.controlled_shutdown_offset >= 0
+    }
+
+    fn is_active(&self) -> bool {
+        !self.fenced && !self.is_shutting_down()
+    }
+}
+
+/// All brokers that have registered.
+#[derive(Clone, Debug)]
+pub struct HeartbeatManager {
+    session_timeout_ms: u64,
+    brokers: BTreeMap<i32, BrokerState>,
+    /// What is known of each life of a broker.
+    contacts: BTreeMap<(i32, i64), Contact>,
+    /// The life of each broker that was last given up because it refused connections.
+    refused: BTreeMap<i32, i64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Contact {
+    /// The last moment of the session.
+    ends_ms: u64,
+    /// Whether that was put off because nobody listened.
+    excused: bool,
+}
+
+impl HeartbeatManager {
+    /// Nobody registered.
+    pub fn new(session_timeout_ms: u64) -> HeartbeatManager {
+        HeartbeatManager {
+            session_timeout_ms,
+            brokers: BTreeMap::new(),
+            contacts: BTreeMap::new(),
+            refused: BTreeMap::new(),
+        }
+    }
+
+    /// A life of a broker was heard of.
+    pub fn contact(&mut self, id: i32, epoch: i64, now: Now) {
+        let ends_ms = now.mono_ms.saturating_add(self.session_timeout_ms);
+        self.contacts.insert((id, epoch), Contact { ends_ms, excused: false });
+    }
+
+    /// Nobody listened until now. Whoever could not be heard gets a third of a session to be heard, though once only, so that a
+    /// controller that is always late still fences.
+    pub fn excuse(&mut self, now: Now) {
+        let ends_ms = now.mono_ms.saturating_add(self.session_timeout_ms / 3);
+        for contact in self.contacts.values_mut().filter(|contact| !contact.excused && contact.ends_ms < ends_ms) {
+            *contact = Contact { ends_ms, excused: true };
+        }
+    }
+
+    /// Whether a life of a broker was heard of lately.
+    pub fn has_valid_session(&self, id: i32, epoch: i64, now: Now) -> bool {
+        self.contacts.get(&(id, epoch)).is_some_and(|contact| contact.ends_ms >= now.mono_ms)
+    }
+
+    /// Whether more than one broker has registered.
+    pub fn has_several(&self) -> bool {
+        self.brokers.len() > 1
+    }
+
+    /// The earliest moment at which a session will have ended.
+    pub fn next_deadline_ms(&self) -> Option<u64> {
+        self.contacts.values().map(|contact| contact.ends_ms.saturating_add(1)).min()
+    }
+
+    /// Takes out one session that has ended.
+    pub fn remove_expired(&mut self, now: Now) -> Option<(i32, i64)> {
+        let expired = self.contacts.iter().find(|(_, contact)| contact.ends_ms < now.mono_ms).map(|(key, _)| *key)?;
+        self.contacts.remove(&expired);
+        Some(expired)
+    }
+
+    /// A broker is gone, or about to register anew.
+    pub fn remove(&mut self, id: i32) {
+        self.brokers.remove(&id);
+    }
+
+    /// Forgets the contacts of all lives of a broker but `epoch`.
+    pub fn forget_other_lives(&mut self, id: i32, epoch: i64) {
+        self.contacts.retain(|key, _| key.0 != id || key.1 == epoch);
+    }
+
+    /// Takes note that a life of a broker is said to refuse connections. False when that was said before: it has lived on, and it is the way
+    /// there that is barred.
+    pub fn believe_refusal(&mut self, id: i32, epoch: i64) -> bool {
+        self.refused.insert(id, epoch) != Some(epoch)
+    }
+
+    /// A life of a broker is over: another may register.
+    pub fn end_session(&mut self, id: i32, epoch: i64) {
+        self.contacts.remove(&(id, epoch));
+        self.fence(id);
+    }
+
+    /// A broker was fenced because its session ended.
+    pub fn fence(&mut self, id: i32) {
+        if let Some(broker) = self.brokers.get_mut(&id) {
+            broker.fenced = true;
+        }
+    }
+
+    /// A broker registered, or its registration changed.
+    pub fn register(&mut self, id: i32, fenced: bool) {
+        let metadata_offset = match self.brokers.get(&id) {
+            Some(broker) if broker.fenced != fenced => broker.metadata_offset,
+            Some(_) => -1,
+            None => {
+                let state = BrokerState { fenced, metadata_offset: -1, controlled_shutdown_offset: -1 };
+                self.brokers.insert(id, state);
+                -1
+            }
+        };
+        self.touch(id, fenced, metadata_offset);
+    }
+
+    /// A heartbeat came in.
+    pub fn touch(&mut self, id: i32, fenced: bool, metadata_offset: i64) {
+        if let Some(broker) = self.brokers.get_mut(&id) {
+            broker.fenced = fenced;
+            broker.metadata_offset = metadata_offset;
+            if fenced {
+                // A fenced broker has left controlled shutdown; it stops at its next heartbeat.
+                broker.controlled_shutdown_offset = -1;
+            }
+        }
+    }
+
+    /// A controlled shutdown began with the record at `offset`.
+    pub fn note_shutdown_offset(&mut self, id: i32, offset: i64) {
+        if let Some(broker) = self.brokers.get_mut(&id)
+            && !broker.fenced
+            && broker.controlled_shutdown_offset < 0
+        {
+            broker.controlled_shutdown_offset = offset;
+        }
+    }
+
+    /// How far the slowest broker in service has read.
+    fn lowest_active_offset(&self) -> i64 {
+        self.brokers.values().filter(|b| b.is_active()).map(|b| b.metadata_offset).min().unwrap_or(i64::MAX)
+    }
+
+    /// (current, next) state of a broker, or `None` when it has not registered
+    /// (`BrokerHeartbeatManager.calculateNextBrokerState`).
+    pub fn next_state(
+        &self,
+        request: &BrokerHeartbeat,
+        registration_offset: i64,
+        has_leaderships: impl Fn() -> bool,
+    ) -> Option<(BrokerControlState, BrokerControlState)> {
+        use BrokerControlState::{ControlledShutdown, Fenced, ShutdownNow, Unfenced};
+        let broker = self.brokers.get(&request.broker_id)?;
+        let current = match (broker.is_shutting_down(), broker.fenced) {
+            (true, _) => ControlledShutdown,
+            (false, true) => Fenced,
+            (false, false) => Unfenced,
+        };
+        let next = match current {
+            Fenced if request.want_shut_down => ShutdownNow,
+            Fenced if !request.want_fence && request.current_metadata_offset >= registration_offset => Unfenced,
+            Fenced => Fenced,
+            Unfenced if request.want_fence && request.want_shut_down => ShutdownNow,
+            Unfenced if request.want_fence => Fenced,
+            Unfenced if request.want_shut_down && has_leaderships() => ControlledShutdown,
+            Unfenced if request.want_shut_down => ShutdownNow,
+            Unfenced => Unfenced,
+            // Everybody must know the new leaders before the old one goes.
+            ControlledShutdown
+                if !has_leaderships() && broker.controlled_shutdown_offset <= self.lowest_active_offset() =>
+            {
+                ShutdownNow
+            }
+            ControlledShutdown | ShutdownNow => ControlledShutdown,
+        };
+        Some((current, next))
+    }
+}

@@ -1,0 +1,165 @@
+//! What brokers have reported of their logs ([`LogReport`]), and what the controller does about it: it elects the best log,
+//! takes a replica out of the ISR while it is repaired, and replaces a leader that is damaged or lacks committed records.
+//!
+//! Soft state of the active controller. Each heartbeat has all reports of its broker, so a new controller needs no history.
+//!
+//! Invariant: damage moves leadership only to a replica with fewer lost offsets, so it does not circle.
+
+use crate::best_log::Knowledge;
+use crate::decide::Context;
+use crate::elections::{change, unclean_election_enabled};
+use crate::requests::BrokerHeartbeat;
+use ottla_base::clock::Now;
+use ottla_base::ids::Uuid;
+use ottla_metadata::log_report::{EPOCHS_MAX, LogReport, LogReports};
+use ottla_metadata::partition::PartitionRegistration;
+use ottla_metadata::{MetadataImage, TopicImage, VersionedRecord};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The time between two log lines that say for whom partitions wait.
+const WAITING_LINE_INTERVAL_MS: u64 = 30_000;
+/// How long partitions wait before the first such line. The reports of running brokers come sooner.
+const WAITING_LINE_DELAY_MS: u64 = 3_000;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ReportedLogs {
+    /// Each broker's epoch, and its last reports in it; `None` from a broker that sends none.
+    brokers: BTreeMap<i32, (i64, Option<LogReports>)>,
+    /// When to log next for whom the partitions of a broker wait, as long as some do.
+    waiting_line_ms: BTreeMap<i32, u64>,
+}
+
+impl ReportedLogs {
+    /// Keeps the reports of a heartbeat, if it is of the broker's registered life.
+    pub fn take(&mut self, image: &MetadataImage, heartbeat: &BrokerHeartbeat) {
+        let (id, epoch) = (heartbeat.broker_id, heartbeat.broker_epoch);
+        if image.broker(id).is_none_or(|broker| broker.epoch != epoch) {
+            return;
+        }
+        let is_valid = |((topic, index), report): &(&(Uuid, i32), &LogReport)| {
+            image.partition(*topic, *index).is_some_and(|partition| partition.replicas.contains(&id))
+                && report.end.as_ref().is_none_or(|end| end.epochs.len() <= EPOCHS_MAX)
+        };
+        let valid = |all: &LogReports| all.iter().filter(is_valid).map(|(key, it)| (*key, it.clone())).collect();
+        self.brokers.insert(id, (epoch, heartbeat.log_reports.as_ref().map(valid)));
+    }
+
+    /// `None` before the first heartbeat of the broker's registered life.
+    fn of_broker(&self, image: &MetadataImage, id: i32) -> Option<Option<&LogReports>> {
+        let (epoch, reports) = self.brokers.get(&id)?;
+        (image.broker(id)?.epoch == *epoch).then_some(reports.as_ref())
+    }
+
+    /// What is known of the log of `replica` while the partition has no leader in `leader_epoch`.
+    pub fn knowledge(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> Knowledge<'_> {
+        let report = match self.of_broker(image, replica) {
+            None if image.broker(replica).is_none() => return Knowledge::Gone,
+            None => None,
+            Some(None) => return Knowledge::Silent,
+            Some(Some(reports)) => reports.get(&key).filter(|report| report.leader_epoch == leader_epoch),
+        };
+        report.and_then(|report| Some(Knowledge::Reported(report, report.end.as_ref()?))).unwrap_or(Knowledge::Awaited)
+    }
+
+    /// How many offsets `replica` has reported as lost.
+    pub fn lost(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32)) -> i64 {
+        self.of_broker(image, replica).flatten().and_then(|reports| reports.get(&key)).map_or(0, |report| report.lost)
+    }
+
+    /// Whether `replica` fetches lost offsets from the leader of `leader_epoch`.
+    pub fn is_repairing(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> bool {
+        let report = self.of_broker(image, replica).flatten().and_then(|reports| reports.get(&key));
+        report.is_some_and(|report| report.is_repairing && report.leader_epoch == leader_epoch)
+    }
+
+    /// Whether it is time to log for whom the partitions of broker `id` wait.
+    pub fn is_waiting_line_due(&mut self, image: &MetadataImage, id: i32, now: Now) -> bool {
+        if !self.of_broker(image, id).flatten().is_some_and(|all| all.values().any(|report| report.end.is_some())) {
+            self.waiting_line_ms.remove(&id);
+            return false;
+        }
+        let due_ms = self.waiting_line_ms.entry(id).or_insert(now.mono_ms + WAITING_LINE_DELAY_MS);
+        let is_due = now.mono_ms >= *due_ms;
+        if is_due {
+            *due_ms = now.mono_ms + WAITING_LINE_INTERVAL_MS;
+        }
+        is_due
+    }
+}
+
+/// Logs for whom the partitions wait that broker `id` has reported.
+pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
+    let (mut count, mut first, mut brokers) = (0, None, BTreeSet::new());
+    for (topic, index, partition, _) in current_reports(ctx, id).filter(|(_, _, partition, _)| !partition.has_leader())
+    {
+        let mut awaited = Vec::new();
+        change(ctx, topic, index, partition, &|b| ctx.is_active(b), |builder| awaited = builder.awaited());
+        if !awaited.is_empty() {
+            count += 1;
+            first.get_or_insert_with(|| format!("{}-{index}", topic.name));
+            brokers.extend(awaited);
+        }
+    }
+    let Some(first) = first else { return };
+    tracing::warn!(
+        "{count} partitions of broker {id} have no leader, {first} is one of them. No running replica is known to be complete, \
+         so they wait for brokers {:?}, which may have more records and are stopped or cannot open their logs. If those do not \
+         come back, kafka-leader-election --election-type unclean makes the best log lead that is there.",
+        Vec::from_iter(brokers)
+    );
+}
+
+/// The changes that the reports of broker `id` call for.
+pub(crate) fn act_on_reports(ctx: &Context<'_>, id: i32) -> Vec<VersionedRecord> {
+    let act = |(topic, index, partition, report)| act_on_report(ctx, id, topic, index, partition, report);
+    current_reports(ctx, id).filter_map(act).collect()
+}
+
+fn current_reports<'a>(
+    ctx: &Context<'a>,
+    id: i32,
+) -> impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionRegistration, &'a LogReport)> {
+    let image = ctx.image;
+    ctx.logs.of_broker(image, id).flatten().into_iter().flatten().filter_map(move |((topic_id, index), report)| {
+        let topic = image.topic_by_id(*topic_id)?;
+        let partition = topic.partition(*index).filter(|partition| partition.leader_epoch == report.leader_epoch)?;
+        Some((&**topic, *index, &**partition, report))
+    })
+}
+
+fn act_on_report(
+    ctx: &Context<'_>,
+    id: i32,
+    topic: &TopicImage,
+    index: i32,
+    partition: &PartitionRegistration,
+    report: &LogReport,
+) -> Option<VersionedRecord> {
+    let (name, leader, is_active) = (&topic.name, partition.leader, |broker| ctx.is_active(broker));
+    if !partition.has_leader() {
+        return change(ctx, topic, index, partition, &is_active, |_| {});
+    }
+    if report.refuses_truncation && !unclean_election_enabled(ctx, name) {
+        tracing::warn!(
+            "Broker {leader} lacks records of {name}-{index} that broker {id} knows to be committed, and stops to lead."
+        );
+        return change(ctx, topic, index, partition, &is_active, |builder| builder.doubt_all_logs());
+    }
+    if id != leader {
+        let leaves = report.is_repairing && partition.isr.contains(&id);
+        let leave = || change(ctx, topic, index, partition, &is_active, |it| it.target_isr.retain(|r| *r != id));
+        return leaves.then(leave).flatten();
+    }
+    let key = (topic.id, index);
+    let can_lead =
+        |other: &i32| is_active(*other) && !ctx.logs.is_repairing(ctx.image, *other, key, partition.leader_epoch);
+    let lost = |other: i32| ctx.logs.lost(ctx.image, other, key);
+    let least = partition.isr.iter().copied().filter(can_lead).map(lost).min().filter(|least| *least < report.lost)?;
+    let is_successor = |other: i32| can_lead(&other) && lost(other) == least;
+    tracing::warn!(
+        "Broker {id} has lost {} offsets of {name}-{index}, and hands over to a better replica.",
+        report.lost
+    );
+    change(ctx, topic, index, partition, &is_successor, |builder| builder.target_isr.retain(|r| *r != id))
+}

@@ -1,0 +1,374 @@
+//! One partition's change record: who leads, which replicas stay in the ISR and in the ELR (`PartitionChangeBuilder`).
+
+use crate::best_log::{Candidates, Knowledge};
+use ottla_base::ids::Uuid;
+use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
+use ottla_metadata::{MetadataVersion, VersionedRecord};
+use ottla_record::generated::metadata::{MetadataRecord, PartitionChangeRecord};
+use std::collections::BTreeMap;
+
+/// How far an election may go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Election {
+    /// The preferred replica if it may lead, otherwise as Online.
+    Preferred,
+    /// The current leader if it may stay, otherwise the first replica that may lead.
+    Online,
+    /// As Online, and at last a replica from outside the ISR: data may be lost.
+    Unclean,
+}
+
+/// A wish for a partition; `build` makes the record that gets there.
+pub struct PartitionChange<'a> {
+    partition: &'a PartitionRegistration,
+    topic_id: Uuid,
+    partition_id: i32,
+    is_acceptable_leader: &'a dyn Fn(i32) -> bool,
+    default_dir: &'a dyn Fn(i32) -> Uuid,
+    version: MetadataVersion,
+    min_isr: usize,
+    elr_enabled: bool,
+    /// How to elect.
+    pub election: Election,
+    /// In-sync replicas to have.
+    pub target_isr: Vec<i32>,
+    /// Replicas to have.
+    pub target_replicas: Vec<i32>,
+    /// Replicas to take away.
+    pub target_removing: Vec<i32>,
+    /// Replicas to bring in.
+    pub target_adding: Vec<i32>,
+    /// Recovery state to have.
+    pub target_leader_recovery_state: LeaderRecoveryState,
+    /// Directories that differ from the present ones.
+    pub directories: BTreeMap<i32, Uuid>,
+    /// Replicas that lost what they had not flushed: neither ISR nor ELR.
+    pub unclean_shutdown_replicas: Vec<i32>,
+    /// What each replica has reported of its log.
+    pub logs: &'a dyn Fn(i32) -> Knowledge<'a>,
+    /// The ISR names a replica only because it cannot be empty without an ELR.
+    is_isr_in_doubt: bool,
+    target_elr: Vec<i32>,
+    target_last_known: Vec<i32>,
+}
+
+impl std::fmt::Debug for PartitionChange<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PartitionChange").field("partition", self.partition).finish_non_exhaustive()
+    }
+}
+
+struct ElectionResult {
+    node: i32,
+    unclean: bool,
+}
+
+impl<'a> PartitionChange<'a> {
+    /// A wish to leave everything as it is. `min_isr` is the topic's effective `min.insync.replicas`.
+    #[allow(clippy::too_many_arguments)] // One caller (`elections`) that has all of it at hand.
+    pub fn new(
+        partition: &'a PartitionRegistration,
+        topic_id: Uuid,
+        partition_id: i32,
+        is_acceptable_leader: &'a dyn Fn(i32) -> bool,
+        default_dir: &'a dyn Fn(i32) -> Uuid,
+        version: MetadataVersion,
+        min_isr: usize,
+        elr_enabled: bool,
+    ) -> PartitionChange<'a> {
+        PartitionChange {
+            partition,
+            topic_id,
+            partition_id,
+            is_acceptable_leader,
+            default_dir,
+            version,
+            min_isr,
+            elr_enabled,
+            election: Election::Online,
+            target_isr: partition.isr.clone(),
+            target_replicas: partition.replicas.clone(),
+            target_removing: partition.removing_replicas.clone(),
+            target_adding: partition.adding_replicas.clone(),
+            target_leader_recovery_state: partition.leader_recovery_state,
+            directories: BTreeMap::new(),
+            unclean_shutdown_replicas: Vec::new(),
+            logs: &|_| Knowledge::Silent,
+            is_isr_in_doubt: !partition.has_leader()
+                && partition.leader_recovery_state == LeaderRecoveryState::Recovering,
+            target_elr: partition.elr.clone(),
+            target_last_known: partition.last_known_elr.clone(),
+        }
+    }
+
+    /// The log of `replica` is gone, and with it all that the replica was known for. Where nobody is left who may lead, the logs are
+    /// compared. `others` are then put on record in its place, for brokers and controllers that compare none.
+    pub fn lose_log(&mut self, replica: i32, others: &[i32]) {
+        let known = [&self.target_isr, &self.target_elr, &self.target_last_known];
+        if !known.iter().any(|list| list.contains(&replica)) {
+            return;
+        }
+        self.unclean_shutdown_replicas.push(replica);
+        for list in [&mut self.target_isr, &mut self.target_elr, &mut self.target_last_known] {
+            list.retain(|r| *r != replica);
+        }
+        let or_itself = |heirs: Vec<i32>| if heirs.is_empty() { vec![replica] } else { heirs };
+        if !self.target_isr.is_empty() {
+            return;
+        }
+        if !self.elr_enabled {
+            // The ISR cannot be empty: its one member is the one to wait for.
+            let heir = others.iter().find(|r| (self.is_acceptable_leader)(**r)).or(others.first());
+            self.target_isr = or_itself(heir.copied().into_iter().collect());
+            self.target_leader_recovery_state = LeaderRecoveryState::Recovering;
+            self.is_isr_in_doubt = true;
+        } else if self.target_last_known.is_empty() {
+            let heirs = if self.target_elr.is_empty() { others } else { &self.target_elr };
+            self.target_last_known = or_itself(heirs.to_vec());
+        }
+    }
+
+    /// The leader lacks committed records, so being in the ISR or the ELR proves nothing: the logs are compared.
+    pub fn doubt_all_logs(&mut self) {
+        self.unclean_shutdown_replicas.clone_from(&self.partition.replicas);
+        self.target_isr.retain(|replica| !self.elr_enabled && *replica == self.partition.leader);
+        if !self.elr_enabled {
+            self.target_leader_recovery_state = LeaderRecoveryState::Recovering;
+            self.is_isr_in_doubt = true;
+        }
+    }
+
+    /// The replicas that a partition without a leader waits for.
+    pub fn awaited(&self) -> Vec<i32> {
+        if !self.are_logs_compared() {
+            return if self.target_isr.is_empty() { self.target_elr.clone() } else { self.target_isr.clone() };
+        }
+        if self.candidates().best().is_none() { self.candidates().awaited() } else { Vec::new() }
+    }
+
+    /// The record, or `None` when nothing changes or no epoch is left for a change.
+    pub fn build(mut self) -> Option<VersionedRecord> {
+        let mut record =
+            PartitionChangeRecord { topic_id: self.topic_id, partition_id: self.partition_id, ..Default::default() };
+        self.complete_reassignment_if_needed();
+        self.populate_target_elr();
+        self.try_election(&mut record);
+        // Taking a replica away bumps the leader epoch, so that its fetches are refused.
+        if record.leader == NO_LEADER_CHANGE && !contains_all(&self.target_replicas, &self.partition.replicas) {
+            record.leader = self.partition.leader;
+        }
+        self.update_record_elr(&mut record);
+        // With ELR the ISR may be empty.
+        if record.isr.is_none()
+            && (!self.target_isr.is_empty() || self.elr_enabled)
+            && self.target_isr != self.partition.isr
+        {
+            record.isr = Some(self.target_isr.clone());
+        }
+        self.bump_leader_epoch_for_isr_shrink(&mut record);
+        self.update_last_known_leader(&mut record);
+        self.set_assignment_changes(&mut record);
+        if self.target_leader_recovery_state != self.partition.leader_recovery_state {
+            record.leader_recovery_state = self.target_leader_recovery_state.value();
+        }
+        if is_no_op(&record) {
+            return None;
+        }
+        if self.partition.has_last_epoch() {
+            let (topic_id, index) = (ottla_base::ids::uuid_to_text(self.topic_id), self.partition_id);
+            tracing::error!("Partition {index} of topic {topic_id} cannot change: it has used up its epochs.");
+            return None;
+        }
+        Some(VersionedRecord::new(MetadataRecord::PartitionChange(record), self.version.partition_record_version()))
+    }
+
+    /// `PartitionReassignmentReplicas.maybeCompleteReassignment`: done when all targets are in sync and something is
+    /// left of the ISR without those that go.
+    fn complete_reassignment_if_needed(&mut self) {
+        if self.target_removing.is_empty() && self.target_adding.is_empty() {
+            return;
+        }
+        let without =
+            |list: &[i32], gone: &[i32]| -> Vec<i32> { list.iter().copied().filter(|r| !gone.contains(r)).collect() };
+        let isr = without(&self.target_isr, &self.target_removing);
+        let replicas = without(&self.target_replicas, &self.target_removing);
+        if !self.target_removing.is_empty() && (replicas.is_empty() || isr.is_empty()) {
+            return;
+        }
+        // What another reassignment has added, and this one takes away, is not waited for.
+        if !contains_all(&isr, &without(&self.target_adding, &self.target_removing)) {
+            return;
+        }
+        // A smaller replica set must be in sync as a whole, or completing would shrink the ISR for no reason.
+        if self.target_adding.len() < self.target_removing.len() && !contains_all(&isr, &replicas) {
+            return;
+        }
+        self.target_isr = isr;
+        self.target_replicas = replicas;
+        self.target_removing.clear();
+        self.target_adding.clear();
+    }
+
+    fn populate_target_elr(&mut self) {
+        if !self.elr_enabled {
+            return;
+        }
+        if self.target_isr.len() >= self.min_isr {
+            self.target_elr.clear();
+            return;
+        }
+        let mut candidates = self.target_elr.clone();
+        candidates.extend(self.partition.isr.iter().copied());
+        candidates.sort_unstable();
+        candidates.dedup();
+        candidates.retain(|r| !self.target_isr.contains(r) && !self.unclean_shutdown_replicas.contains(r));
+        // Who is moved away deletes its log, and has nothing when it is moved back. (Kafka forgets this.)
+        candidates.retain(|r| self.target_replicas.contains(r));
+        self.target_elr = candidates;
+        let is_nobody_left =
+            self.target_isr.is_empty() && self.target_elr.is_empty() && self.target_last_known.is_empty();
+        if is_nobody_left && self.partition.leader == NO_LEADER {
+            // There has been no leader since before there was an ELR, so nobody is known as the last one. (Kafka strands the partition.)
+            self.target_last_known.clone_from(&self.partition.isr);
+        }
+    }
+
+    fn is_valid_new_leader(&self, replica: i32) -> bool {
+        (self.target_isr.contains(&replica) || (self.target_isr.is_empty() && self.target_elr.contains(&replica)))
+            && !self.are_logs_compared()
+            && (self.is_acceptable_leader)(replica)
+    }
+
+    fn elect(&self) -> ElectionResult {
+        let clean = |node| ElectionResult { node, unclean: false };
+        if self.election == Election::Preferred
+            && let Some(preferred) = self.target_replicas.first()
+            && self.is_valid_new_leader(*preferred)
+        {
+            return clean(*preferred);
+        }
+        if self.is_valid_new_leader(self.partition.leader) {
+            return clean(self.partition.leader);
+        }
+        if let Some(online) = self.target_replicas.iter().find(|r| self.is_valid_new_leader(**r)) {
+            return clean(*online);
+        }
+        let best = self.are_logs_compared().then(|| self.candidates().best()).flatten();
+        let any = || self.target_replicas.iter().copied().find(|r| (self.is_acceptable_leader)(*r));
+        let forced = || (self.election == Election::Unclean).then(|| self.candidates().best_at_hand().or_else(any))?;
+        best.or_else(forced).map_or(clean(NO_LEADER), |node| ElectionResult { node, unclean: true })
+    }
+
+    /// Whether no replica is known to be complete.
+    fn are_logs_compared(&self) -> bool {
+        if self.target_isr.is_empty() { self.elr_enabled && self.target_elr.is_empty() } else { self.is_isr_in_doubt }
+    }
+
+    fn candidates(&self) -> Candidates<'_> {
+        Candidates {
+            replicas: self.target_replicas.iter().map(|replica| (*replica, (self.logs)(*replica))).collect(),
+            last_known: if self.target_isr.is_empty() { &self.target_last_known } else { &self.target_isr },
+            leader_epoch: self.partition.leader_epoch,
+            is_acceptable: self.is_acceptable_leader,
+        }
+    }
+
+    fn try_election(&mut self, record: &mut PartitionChangeRecord) {
+        let result = self.elect();
+        if result.node == self.partition.leader {
+            return;
+        }
+        if self.target_elr.contains(&result.node) {
+            self.target_isr = vec![result.node];
+            self.target_elr.retain(|r| *r != result.node);
+            if self.target_isr.len() >= self.min_isr {
+                // It commits alone from now on. (The floor was higher when these became eligible.)
+                self.target_elr.clear();
+            }
+        }
+        if result.node == NO_LEADER && !self.elr_enabled && !self.is_isr_in_doubt {
+            // The leader stays in the ISR with all that is committed. Still recovering, it would count as in doubt.
+            self.target_leader_recovery_state = LeaderRecoveryState::Recovered;
+        }
+        record.leader = result.node;
+        if result.unclean {
+            // The ISR is the new leader alone: the others may hold what it has lost.
+            record.isr = Some(vec![result.node]);
+            if self.partition.leader_recovery_state != LeaderRecoveryState::Recovering {
+                record.leader_recovery_state = LeaderRecoveryState::Recovering.value();
+            }
+        }
+    }
+
+    fn update_record_elr(&mut self, record: &mut PartitionChangeRecord) {
+        if record.isr.is_some() || !self.elr_enabled {
+            self.target_elr.clear();
+        }
+        if self.target_elr != self.partition.elr {
+            record.eligible_leader_replicas = Some(self.target_elr.clone());
+        }
+    }
+
+    /// Below 3.6 a shrunk ISR had to bump the leader epoch (KAFKA-15021).
+    fn bump_leader_epoch_for_isr_shrink(&self, record: &mut PartitionChangeRecord) {
+        if self.version.is_leader_epoch_bump_required_on_isr_shrink()
+            && record.leader == NO_LEADER_CHANGE
+            && record.isr.as_ref().is_some_and(|isr| !contains_all(isr, &self.partition.isr))
+        {
+            record.leader = self.partition.leader;
+        }
+    }
+
+    fn update_last_known_leader(&self, record: &mut PartitionChangeRecord) {
+        if !self.elr_enabled {
+            return;
+        }
+        if record.leader == NO_LEADER && self.partition.last_known_elr.is_empty() {
+            record.last_known_elr = Some(vec![self.partition.leader]);
+        } else if record.leader >= 0 && !self.partition.last_known_elr.is_empty() {
+            record.last_known_elr = Some(Vec::new());
+        } else if self.target_last_known != self.partition.last_known_elr {
+            record.last_known_elr = Some(self.target_last_known.clone());
+        }
+    }
+
+    fn set_assignment_changes(&self, record: &mut PartitionChangeRecord) {
+        if !self.target_replicas.is_empty() {
+            if self.version.is_directory_assignment_supported() {
+                let directory = |replica: &i32| {
+                    let given = self.directories.get(replica).copied();
+                    given.or_else(|| self.partition.directory(*replica)).unwrap_or_else(|| (self.default_dir)(*replica))
+                };
+                let directories: Vec<Uuid> = self.target_replicas.iter().map(directory).collect();
+                if directories != self.partition.directories {
+                    record.directories = Some(directories);
+                }
+            }
+            if self.target_replicas != self.partition.replicas {
+                record.replicas = Some(self.target_replicas.clone());
+            }
+        }
+        if self.target_removing != self.partition.removing_replicas {
+            record.removing_replicas = Some(self.target_removing.clone());
+        }
+        if self.target_adding != self.partition.adding_replicas {
+            record.adding_replicas = Some(self.target_adding.clone());
+        }
+    }
+}
+
+fn contains_all(list: &[i32], wanted: &[i32]) -> bool {
+    wanted.iter().all(|w| list.contains(w))
+}
+
+fn is_no_op(r: &PartitionChangeRecord) -> bool {
+    r.isr.is_none()
+        && r.eligible_leader_replicas.is_none()
+        && r.last_known_elr.is_none()
+        && r.leader == NO_LEADER_CHANGE
+        && r.replicas.is_none()
+        && r.removing_replicas.is_none()
+        && r.adding_replicas.is_none()
+        && r.leader_recovery_state == -1
+        && r.directories.is_none()
+}

@@ -1,0 +1,290 @@
+//! A broker without a controller follows the quorum: whom it asks for metadata, how long it waits for an answer, and when it looks for
+//! somebody else (`KafkaRaftClient.pollObserver`).
+//!
+//! Owner: one thread of the broker. Pure: [`Following::next`] says what is to be done; a shell does that, and tells what has come of it.
+//!
+//! Invariants
+//! - Whoever does not answer in time, or says that it does not lead, is left alone until others have been asked.
+//! - Those of the configuration are asked, and the voters in the log: a dynamic quorum may have replaced all that the configuration names.
+//! - Epochs do not go back for what one controller says: it may have led, been held up, and not have heard yet that others have elected a new
+//!   leader. Only when nobody has known a later epoch for long enough, the quorum must have begun anew.
+
+use crate::raft::checkpoint::SnapshotId;
+use crate::raft::observer::{Observer, ObserverError, whole_batches};
+use crate::raft::served_log::{ObserverFetch, ObserverFetchResult};
+use crate::raft::upkeep::Upkeep;
+use bytes::Bytes;
+use ottla_base::clock::Now;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::{Changes, MetadataImage};
+use ottla_record::batch::verify_stored_crc;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How long a controller may let a question wait for something new.
+pub const WAIT_MS_MAX: u64 = 500;
+/// Until the next question, after an answer that was of no use.
+const RETRY_MS: u64 = 20;
+
+/// Host and port.
+pub type Address = (String, u16);
+
+/// How long others are given.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// `controller.quorum.request.timeout.ms`: for an answer, beyond what the question allows it to wait.
+    pub answer_ms: u64,
+    /// For a leader to find out that it leads no more: two election timeouts, generously.
+    pub deposed_ms: u64,
+}
+
+/// What the configuration says of the controllers.
+#[derive(Clone, Debug)]
+pub struct Controllers {
+    /// `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
+    pub addresses: Vec<Address>,
+    /// `controller.quorum.voters`, by node id.
+    pub static_voters: BTreeMap<i32, Address>,
+    /// The first of `controller.listener.names`, at which the voters in the log are reached.
+    pub listener: String,
+}
+
+/// Who leads the quorum, as far as this broker knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leader {
+    /// Its node id; −1 when nobody is known to lead.
+    pub id: i32,
+    /// The latest epoch.
+    pub epoch: i32,
+    /// Where it listens.
+    pub address: Option<Address>,
+}
+
+/// An answer to a [`ObserverFetch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FetchedMetadata {
+    /// Who leads, as the controller knows: node id or −1, and epoch.
+    pub leader: (i32, i32),
+    /// Where that one listens.
+    pub address: Option<Address>,
+    /// What it has.
+    pub content: Result<ObserverFetchResult, KafkaError>,
+}
+
+/// What is to be done now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// To ask a controller. What comes of it goes to [`Following::answered`], or to [`Following::failed`] after `within_ms` at the latest.
+    Ask {
+        address: Address,
+        question: ObserverFetch,
+        /// How long to wait.
+        within_ms: u64,
+    },
+    /// To read a snapshot from the leader, for [`Following::took_snapshot`], or [`Following::failed`].
+    ReadSnapshot {
+        /// From whom.
+        address: Address,
+        id: SnapshotId,
+        /// The epoch that is followed.
+        leader_epoch: i32,
+        /// How long to wait for each piece of it.
+        within_ms: u64,
+    },
+    /// Nothing for so long.
+    Wait {
+        /// Milliseconds.
+        ms: u64,
+    },
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Following {
+    observer: Observer,
+    upkeep: Upkeep,
+    limits: Limits,
+    controllers: Controllers,
+    /// Counts those who were of no use.
+    given_up: usize,
+    leader: Leader,
+    /// The address at which a leader has failed last, until it serves the log.
+    failed_at: Option<Address>,
+    /// The offset at which damaged batches last came, and since when they do.
+    damaged_at: Option<(i64, u64)>,
+    /// What the leader wants to be read first.
+    snapshot: Option<SnapshotId>,
+    /// Nobody is asked before.
+    pause_until_ms: u64,
+    /// Since when all who know a leader know only of an older epoch.
+    outdated_since_ms: Option<u64>,
+    /// Since when the leader refuses, and still names itself.
+    refused_since_ms: Option<u64>,
+}
+
+impl Following {
+    /// Goes on from what an observer has.
+    pub fn new(observer: Observer, upkeep: Upkeep, controllers: Controllers, limits: Limits) -> Following {
+        let epoch = observer.position().1.unwrap_or(0);
+        Following {
+            observer,
+            upkeep,
+            limits,
+            controllers,
+            given_up: 0,
+            leader: Leader { id: -1, epoch, address: None },
+            failed_at: None,
+            damaged_at: None,
+            snapshot: None,
+            pause_until_ms: 0,
+            outdated_since_ms: None,
+            refused_since_ms: None,
+        }
+    }
+
+    /// Who leads.
+    pub fn leader(&self) -> &Leader {
+        &self.leader
+    }
+
+    /// The metadata.
+    pub fn observer(&mut self) -> &mut Observer {
+        &mut self.observer
+    }
+
+    /// Whom to ask now. None if neither the configuration nor the log names anybody.
+    fn address(&self) -> Option<Address> {
+        self.leader.address.clone().or_else(|| {
+            let configured = &self.controllers.addresses;
+            let voters = self.observer.voters().iter().filter_map(|voter| self.address_of_voter(voter.id));
+            let all: Vec<_> = configured.iter().cloned().chain(voters.filter(|it| !configured.contains(it))).collect();
+            all.get(self.given_up % all.len().max(1)).cloned()
+        })
+    }
+
+    fn address_of_voter(&self, id: i32) -> Option<Address> {
+        let mut endpoints = self.observer.voters().get(id)?.endpoints.iter();
+        let (_, host, port) = endpoints.find(|(name, ..)| name.eq_ignore_ascii_case(&self.controllers.listener))?;
+        Some((host.clone(), *port))
+    }
+
+    /// In a static quorum this counts, as in Kafka: what a controller advertises may be out of the brokers' reach.
+    fn configured_address(&self, id: i32) -> Option<Address> {
+        let address = self.controllers.static_voters.get(&id).filter(|_| self.observer.voters().is_empty());
+        address.filter(|address| self.failed_at.as_ref() != Some(address)).cloned()
+    }
+
+    /// What is to be done.
+    pub fn next(&self, now: Now) -> Step {
+        let pause_ms = self.pause_until_ms.saturating_sub(now.mono_ms);
+        let Some(address) = self.address().filter(|_| pause_ms == 0) else {
+            return Step::Wait { ms: pause_ms.max(1) };
+        };
+        let (leader_epoch, within_ms) = (self.leader.epoch, self.limits.answer_ms);
+        if let Some(id) = self.snapshot {
+            return Step::ReadSnapshot { address, id, leader_epoch, within_ms };
+        }
+        Step::Ask { address, question: self.observer.question(leader_epoch), within_ms: within_ms + WAIT_MS_MAX }
+    }
+
+    /// Nobody has answered in time, or the connection has broken.
+    pub fn failed(&mut self, now: Now) {
+        self.given_up += 1;
+        self.failed_at = self.leader.address.take().or(self.failed_at.take());
+        self.observer.doubt();
+        self.snapshot = None;
+        self.leader = Leader { id: -1, epoch: self.leader.epoch, address: None };
+        self.pause_until_ms = now.mono_ms + RETRY_MS;
+    }
+
+    /// Takes an answer. An error is final: the broker cannot go on.
+    pub fn answered(&mut self, answer: FetchedMetadata, now: Now) -> Result<(), ObserverError> {
+        let (id, epoch) = answer.leader;
+        // Whoever serves the log leads, at the address that was asked.
+        let is_asked = answer.content.is_ok() || id == self.leader.id;
+        if answer.content.is_ok() && self.failed_at == self.address() {
+            self.failed_at = None;
+        }
+        let address = self.configured_address(id).or(answer.address);
+        let address = address.or_else(|| self.address().filter(|_| is_asked));
+        let address = address.or_else(|| self.address_of_voter(id));
+        if id < 0 || address.is_none() || self.is_outdated(epoch, now) {
+            self.failed(now);
+            return Ok(());
+        }
+        let is_news = (id, epoch) != (self.leader.id, self.leader.epoch);
+        self.leader = Leader { id, epoch, address };
+        let refused_since_ms = self.refused_since_ms.take().unwrap_or(now.mono_ms);
+        match answer.content {
+            Ok(ObserverFetchResult::Records { records, high_watermark }) => match sound_bytes(&records, epoch) {
+                0 if !records.is_empty() => self.got_damage(now)?,
+                sound => self.observer.on_fetched(epoch, &records.slice(..sound), high_watermark, now)?,
+            },
+            Ok(ObserverFetchResult::Diverging(end)) => self.observer.on_diverging(epoch, end, now)?,
+            Ok(ObserverFetchResult::Snapshot(id)) => self.snapshot = Some(id),
+            Err(_) if is_news => self.observer.doubt(),
+            // A leader of Apache Kafka's that has resigned names itself until it hears of another one, which it may never do.
+            Err(_) if now.mono_ms.saturating_sub(refused_since_ms) > self.limits.answer_ms => self.failed(now),
+            // It has been elected, say, and has nothing of its own epoch yet.
+            Err(_) => (self.pause_until_ms, self.refused_since_ms) = (now.mono_ms + RETRY_MS, Some(refused_since_ms)),
+        }
+        Ok(())
+    }
+
+    /// Damage that lasts is final: a broker that learns nothing would go on leading what others have taken over.
+    fn got_damage(&mut self, now: Now) -> Result<(), ObserverError> {
+        let (id, (offset, _)) = (self.leader.id, self.observer.position());
+        match self.damaged_at.filter(|(at, _)| *at == offset) {
+            Some((_, since_ms)) if now.mono_ms.saturating_sub(since_ms) > self.limits.deposed_ms => {
+                return Err(ObserverError::Damaged { controller: id, offset });
+            }
+            Some(_) => {}
+            None => {
+                tracing::warn!("Controller {id} has sent damaged metadata for offset {offset}. It is fetched again.");
+                self.damaged_at = Some((offset, now.mono_ms));
+            }
+        }
+        self.failed(now);
+        Ok(())
+    }
+
+    /// Takes the snapshot that the leader wanted to be read.
+    pub fn took_snapshot(&mut self, id: SnapshotId, bytes: &Bytes, now: Now) -> Result<(), ObserverError> {
+        self.snapshot = None;
+        self.observer.on_snapshot(id, bytes, now)
+    }
+
+    /// Whether a leader of `epoch` is to be taken for one that has not heard of its successor.
+    fn is_outdated(&mut self, epoch: i32, now: Now) -> bool {
+        if epoch >= self.leader.epoch {
+            self.outdated_since_ms = None;
+            return false;
+        }
+        let since_ms = *self.outdated_since_ms.get_or_insert(now.mono_ms);
+        now.mono_ms.saturating_sub(since_ms) <= self.limits.deposed_ms
+    }
+
+    /// The metadata and what has changed in it, if it has since the last call.
+    pub fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
+        self.observer.publish()
+    }
+
+    /// Writes the files beside the log that are due. To be called after each step, when its metadata has been published.
+    pub fn keep_up(&mut self, now: Now) -> Result<(), ObserverError> {
+        self.upkeep.run(&mut self.observer, &self.leader, now)
+    }
+
+    /// Leaves the directory as a clean stop does.
+    pub fn close(&mut self, now: Now) -> Result<(), ObserverError> {
+        self.upkeep.close(&self.observer, now);
+        self.observer.close(now)
+    }
+}
+
+/// How many of the first bytes are whole batches that the leader of `epoch` can have. One of Kafka's sends from its file, which it may
+/// truncate and write again meanwhile if it is deposed.
+fn sound_bytes(records: &[u8], epoch: i32) -> usize {
+    let sound = whole_batches(records)
+        .take_while(|(header, batch)| header.partition_leader_epoch <= epoch && verify_stored_crc(batch).is_ok());
+    sound.map(|(_, batch)| batch.len()).sum()
+}

@@ -1,0 +1,73 @@
+//! What a new metadata directory needs besides `meta.properties` (`Formatter`): the bootstrap records, and in a dynamic
+//! quorum the first voters.
+//!
+//! Since 4.4 both are in the snapshot 0-0 (KIP-1170), whose records are not state: the first leader appends them. Earlier releases would
+//! take them for state, and read them from `bootstrap.checkpoint`. So a directory has the layout of the release that its levels are of.
+
+use crate::activation::{bootstrap_records, release_of};
+use crate::raft::checkpoint::{self, BOOTSTRAP_FILE, CheckpointError, NewCheckpoint, SnapshotId, Sync};
+use crate::raft::recovery::RecoveryError;
+use crate::raft::voters::VoterSet;
+use ottla_base::clock::Now;
+use ottla_base::ids::CLUSTER_METADATA_TOPIC;
+use ottla_base::storage::Storage;
+use ottla_metadata::VersionedRecord;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+/// The metadata partition's directory inside a log directory.
+pub fn metadata_partition_dir(log_dir: &Path) -> PathBuf {
+    log_dir.join(format!("{CLUSTER_METADATA_TOPIC}-0"))
+}
+
+/// Writes the bootstrap records, and the `voters` of a dynamic quorum.
+///
+/// Names in `log_dir` are not synced: `meta.properties`, which makes the directory a formatted one, is to be written
+/// (and its directory synced) after this.
+pub fn write_bootstrap(
+    storage: &dyn Storage,
+    log_dir: &Path,
+    records: &[VersionedRecord],
+    voters: Option<&VoterSet>,
+    now: Now,
+) -> Result<(), CheckpointError> {
+    let is_in_snapshot = release_of(records).is_bootstrap_in_snapshot();
+    if is_in_snapshot || voters.is_some() {
+        // Made here, so that the sync of the directory above, which has to follow anyway, covers it.
+        let dir = metadata_partition_dir(log_dir);
+        storage.create_dir_all(&dir)?;
+        let new = NewCheckpoint {
+            epoch: SnapshotId::BOOTSTRAP.epoch,
+            last_contained_log_timestamp: now.wall_ms,
+            voters,
+            records: if is_in_snapshot { records } else { &[] },
+            wall_ms: now.wall_ms,
+        };
+        let name = SnapshotId::BOOTSTRAP.file_name();
+        // A formatted directory without its voters could not be started.
+        checkpoint::write(storage, &dir, &name, &checkpoint::encode(&new)?, Sync::FileAndName)?;
+    }
+    if is_in_snapshot {
+        return Ok(());
+    }
+    let new = NewCheckpoint { epoch: 0, last_contained_log_timestamp: 0, voters: None, records, wall_ms: now.wall_ms };
+    checkpoint::write(storage, log_dir, BOOTSTRAP_FILE, &checkpoint::encode(&new)?, Sync::FileOnly)
+}
+
+/// The records that an empty log starts with: those of the snapshot 0-0, else of `bootstrap.checkpoint`, else this release's defaults.
+pub fn read_bootstrap(storage: &dyn Storage, log_dir: &Path) -> Result<Vec<VersionedRecord>, RecoveryError> {
+    let places = [
+        (metadata_partition_dir(log_dir), SnapshotId::BOOTSTRAP.file_name()),
+        (log_dir.to_owned(), BOOTSTRAP_FILE.to_owned()),
+    ];
+    for (dir, name) in places {
+        match checkpoint::read(storage, &dir, &name) {
+            Ok(found) if found.records.is_empty() => {}
+            // All kinds of bootstrap records have version 0 only.
+            Ok(found) => return Ok(found.records.into_iter().map(|record| VersionedRecord::new(record, 0)).collect()),
+            Err(CheckpointError::Io(error)) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(RecoveryError::Checkpoint { name, error }),
+        }
+    }
+    Ok(bootstrap_records())
+}

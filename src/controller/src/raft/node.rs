@@ -1,0 +1,933 @@
+//! One voter: raft-rs, its file, and the metadata log that committed batches go to.
+//!
+//! Owned by the controller thread. Synchronous: inputs are `campaign`, `tick`, `step`, `propose`; [`RaftNode::process`]
+//! carries out what they led to (writes, appends to the metadata log) and returns committed batches and messages to send. What has to be
+//! synced for it is in `syncs`. A disk error makes the node unusable for good. Messages in and out are in `messages`, what is known of
+//! others in `replica`, snapshots between them in `snapshots`, a new quorum in `founding`, voters with an empty disk in
+//! `joining`, with an older one in `restored`, changes of the voters in `membership`, a start behind Apache Kafka's log
+//! in `inheriting`, an orderly stop in `stopping`. A node without a vote is one too: it follows.
+
+mod founding;
+mod inheriting;
+mod invariants;
+mod joining;
+mod membership;
+mod messages;
+mod replica;
+mod restored;
+mod snapshots;
+mod stopping;
+mod syncs;
+
+use crate::raft::batches::{self, BatchCodecError};
+use crate::raft::checkpoint::CheckpointError;
+use crate::raft::entry_log::{EntryLog, Marker, Vote};
+use crate::raft::metadata_log::{MetadataLog, MetadataLogError};
+use crate::raft::quorum_state::{self, QuorumState};
+use crate::raft::recovery::{Identity, Recovery, RecoveryError};
+use crate::raft::snapshot::Received;
+use crate::raft::store::{Store, batch_of};
+use crate::raft::voters::{ControlState, Voter, VoterSet};
+use crate::raft::wire::PeerMessage;
+use bytes::Bytes;
+use founding::Founding;
+use membership::{Change, node_id};
+pub(super) use membership::{conf_state, raft_id};
+use ottla_base::clock::Now;
+use ottla_base::ids::Uuid;
+use ottla_base::invariant::Violation;
+use ottla_base::storage::{OpenMode, Storage};
+use ottla_record::batch::BatchHeader;
+use ottla_record::control::ControlRecord;
+use ottla_record::generated::control::{LeaderChangeMessage, LeaderChangeMessageVoter};
+use ottla_storage::log::MAX_OFFSET;
+use raft::eraftpb::{Entry, EntryType, Message};
+use raft::{Config, GetEntriesContext, RawNode, StateRole};
+pub use replica::ReplicaState;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+pub use syncs::NodeSync;
+use syncs::Unsynced;
+use thiserror::Error;
+
+/// How many times its usual size raft's file may have while a voter is getting a snapshot.
+const SNAPSHOT_HOLD_FACTOR: u64 = 32;
+
+/// How long an election timeout gets, at most, where elections fail.
+const ELECTION_MS_MAX: u64 = 10_000;
+
+/// Terms are Kafka's leader epochs, which have 31 bits.
+const TERM_MAX: u64 = i32::MAX as u64;
+
+/// Why a voter cannot go on.
+#[derive(Debug, Error)]
+pub enum RaftError {
+    /// The entry log.
+    #[error("raft's log: {0}")]
+    Io(#[from] io::Error),
+    /// The metadata log.
+    #[error(transparent)]
+    Log(#[from] MetadataLogError),
+    /// A batch of our own could not be made or read.
+    #[error(transparent)]
+    Batch(#[from] BatchCodecError),
+    /// A snapshot of the leader's could not be written.
+    #[error("a snapshot of the leader's: {0}")]
+    Checkpoint(#[from] CheckpointError),
+    /// A snapshot of the leader's could not be read.
+    #[error("a snapshot of the leader's: {0}")]
+    Snapshot(#[from] RecoveryError),
+    /// raft-rs refused.
+    #[error("raft: {0}")]
+    Raft(#[from] raft::Error),
+    /// A committed batch does not go on from the metadata log's end.
+    #[error("committed batch at offset {batch} does not follow the metadata log's end {end}")]
+    OutOfOrder {
+        /// Base offset of the batch.
+        batch: i64,
+        /// End of the log.
+        end: i64,
+    },
+    /// An election would need a term that is no leader epoch.
+    #[error("the metadata quorum has used up its leader epochs: the highest is {TERM_MAX}")]
+    TermOverflow,
+    /// A proposal would take the metadata log above its highest offset.
+    #[error("the metadata log has used up its offsets: the highest is {MAX_OFFSET}")]
+    OffsetOverflow,
+    /// The voter's state in memory cannot be trusted.
+    #[error(transparent)]
+    Violated(#[from] Violation),
+    /// The voter has failed before.
+    #[error("the metadata quorum of this node has failed")]
+    Failed,
+}
+
+/// How a voter behaves.
+#[derive(Clone, Debug)]
+pub struct RaftParams {
+    /// Milliseconds between heartbeats: one tick.
+    pub heartbeat_ms: u64,
+    /// Ticks without a leader before an election, at least; at most twice as many.
+    pub election_ticks: usize,
+    /// The entry log's file is replaced once it is larger than this.
+    pub entry_log_bytes_max: u64,
+    /// Decides election timeouts, with node and term.
+    pub seed: u64,
+    /// Where raft-rs logs to.
+    pub logger: slog::Logger,
+    /// Planted by the simulation, which has to find it.
+    #[cfg(test)]
+    pub(crate) bug: Option<Bug>,
+}
+
+/// What could have been forgotten. Only tests can plant one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Bug {
+    /// Messages that promise something leave before it is on the medium.
+    EntriesNotSynced,
+    /// After a process that was killed, what it had written counts as if it were on the medium.
+    FoundNotSynced,
+    /// A voter with an empty disk votes at once.
+    VotesWithEmptyDisk,
+    /// A voter that notices that its disk has gone back votes at once.
+    VotesWithRestoredDisk,
+    /// A new leader decides on what it has applied, before an entry of its term is.
+    DecidesEarly,
+    /// The entry log is cut above what the metadata log has on the medium.
+    LogNotFlushed,
+    /// That new voters are committed is not on the medium when others are told.
+    ForgetsVoters,
+    /// A voter takes the log that Apache Kafka has left it for committed.
+    TrustsInheritance,
+    /// A voter that stops calls its directory ready for Apache Kafka, whatever raft's file holds.
+    AlwaysReady,
+}
+
+impl Default for RaftParams {
+    fn default() -> RaftParams {
+        RaftParams {
+            heartbeat_ms: 50,
+            // A slow disk or a busy machine keeps a leader from speaking for some hundred milliseconds.
+            election_ticks: 10,
+            entry_log_bytes_max: 1 << 20,
+            seed: 0,
+            logger: slog::Logger::root(slog::Discard, slog::o!()),
+            #[cfg(test)]
+            bug: None,
+        }
+    }
+}
+
+impl RaftParams {
+    /// How long an election timeout is usually, at most.
+    fn election_ms_max(&self) -> u64 {
+        (2 * self.heartbeat_ms).saturating_mul(self.election_ticks as u64)
+    }
+
+    /// The largest factor by which failed elections stretch the election timeout.
+    fn election_backoff_max(&self) -> usize {
+        usize::try_from(ELECTION_MS_MAX / self.election_ms_max().max(1)).map_or(1, |times| times.clamp(1, 100))
+    }
+}
+
+/// A batch that is committed and in the metadata log.
+#[derive(Clone, Debug)]
+pub struct CommittedBatch {
+    /// As it is in the log.
+    pub bytes: Bytes,
+    /// Term in which it was proposed.
+    pub term: u64,
+    /// Offset of its first record.
+    pub base_offset: i64,
+}
+
+/// What `process` led to.
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// The leader's state, which has taken the place of everything before.
+    pub installed: Option<Received>,
+    /// In order, and after `installed`.
+    pub committed: Vec<CommittedBatch>,
+    /// To be sent, in order for each receiver.
+    pub messages: Vec<PeerMessage>,
+}
+
+/// The quorum as DescribeQuorum shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QuorumDescription {
+    /// Leader, -1 when not known.
+    pub leader_id: i32,
+    pub leader_epoch: i32,
+    /// End of what is committed.
+    pub high_watermark: i64,
+    /// Voters, by node id.
+    pub voters: Vec<VoterDescription>,
+    /// Controllers that follow without a vote.
+    pub observers: Vec<VoterDescription>,
+}
+
+/// One voter or observer of a [`QuorumDescription`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VoterDescription {
+    /// Node id.
+    pub id: i32,
+    /// Its directory; zero in a static quorum.
+    pub directory_id: Uuid,
+    /// End of what it has, as far as the leader knows; -1 when it does not.
+    pub log_end_offset: i64,
+    /// Milliseconds since the Unix epoch of its last answer to the leader; -1 when there was none.
+    pub last_fetch_timestamp: i64,
+    /// When it last had everything; -1 when not known.
+    pub last_caught_up_timestamp: i64,
+}
+
+/// A change of this voter's role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeadershipChange {
+    /// It leads the term, and has everything that was committed before it.
+    Gained { term: u64 },
+    /// It leads no more.
+    Lost,
+}
+
+/// The term that this voter leads.
+#[derive(Clone, Copy, Debug)]
+struct Leading {
+    term: u64,
+    /// [`LeadershipChange::Gained`] was reported for this term.
+    is_reported: bool,
+}
+
+/// One voter.
+pub struct RaftNode {
+    raw: RawNode<Store>,
+    entry_log: EntryLog,
+    unsynced: Unsynced,
+    log: Box<dyn MetadataLog>,
+    storage: Arc<dyn Storage>,
+    dir: PathBuf,
+    identity: Identity,
+    /// The quorum, as the metadata log has it.
+    control: ControlState,
+    /// Those of the configuration.
+    static_voters: VoterSet,
+    /// The voters, with the directories that they speak for where the log does not name any.
+    known_voters: VoterSet,
+    /// Others that were heard of, by raft's id.
+    replicas: BTreeMap<u64, ReplicaState>,
+    /// Who has voted for this node, and in which term.
+    votes: (u64, Vec<i32>),
+    /// Where this node's own controller listeners are; replaces what the log says of it.
+    own_endpoints: Vec<(String, String, u16)>,
+    params: RaftParams,
+    last_tick_ms: Option<u64>,
+    /// The last term that had a leader, as far as this node knows; or the one that it started in.
+    led_term: u64,
+    leading: Option<Leading>,
+    /// End of the metadata log once everything proposed is committed. Only while leading.
+    proposed_end: i64,
+    /// The quorum once everything proposed is committed. Only while leading.
+    proposed_control: ControlState,
+    /// The last change of the voters, until it is settled. Only while leading.
+    change: Option<Change>,
+    settled_voters_offset: i64,
+    applied: u64,
+    /// This voter does not take part yet.
+    joining: bool,
+    /// An entry was applied that lets it in.
+    admitted: bool,
+    /// This process has become another incarnation, which has not been let in yet.
+    has_new_incarnation: bool,
+    founding: Founding,
+    /// The leader's state, which has replaced an inherited log, until `process` hands it out.
+    inherited: Option<Received>,
+    /// Terms that this process has led, as far as entries of them may not be applied.
+    led_terms: Vec<u64>,
+    is_stopping: bool,
+    written_state: Option<QuorumState>,
+    failed: bool,
+}
+
+impl std::fmt::Debug for RaftNode {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RaftNode")
+            .field("node_id", &self.identity.node_id)
+            .field("term", &self.raw.raft.term)
+            .field("role", &self.raw.raft.state)
+            .field("applied", &self.applied)
+            .field("end_offset", &self.log.end_offset())
+            .finish_non_exhaustive()
+    }
+}
+
+impl RaftNode {
+    /// A voter that goes on from `recovery`.
+    pub fn new(
+        storage: Arc<dyn Storage>,
+        dir: PathBuf,
+        log: Box<dyn MetadataLog>,
+        identity: Identity,
+        own_endpoints: Vec<(String, String, u16)>,
+        recovery: Recovery,
+        params: RaftParams,
+    ) -> Result<RaftNode, RaftError> {
+        let config = raft_config(recovery.store.marker().self_id, recovery.applied, &params);
+        let raw = RawNode::new(&config, recovery.store, &params.logger)?;
+        let mut node = RaftNode {
+            led_term: raw.raft.term,
+            raw,
+            entry_log: recovery.entry_log,
+            unsynced: Unsynced::default(),
+            log,
+            storage,
+            dir,
+            identity,
+            control: recovery.control,
+            static_voters: recovery.static_voters,
+            known_voters: VoterSet::default(),
+            replicas: BTreeMap::new(),
+            votes: (0, Vec::new()),
+            own_endpoints,
+            params,
+            last_tick_ms: None,
+            leading: None,
+            proposed_end: 0,
+            proposed_control: ControlState::default(),
+            change: None,
+            settled_voters_offset: -1,
+            applied: recovery.applied,
+            joining: recovery.joining,
+            admitted: false,
+            has_new_incarnation: false,
+            founding: Founding::default(),
+            inherited: None,
+            led_terms: Vec::new(),
+            is_stopping: false,
+            written_state: None,
+            failed: false,
+        };
+        node.know_voters();
+        node.pin_election_timeout();
+        Ok(node)
+    }
+
+    /// Whether this node is the only voter.
+    pub fn is_sole_voter(&self) -> bool {
+        self.control.voters.is_only(self.identity.node_id) && self.is_voter()
+    }
+
+    /// Whether time passes without anything to do for it: nobody else is there.
+    fn is_alone(&self) -> bool {
+        self.is_sole_voter() && self.is_leader() && self.raw.raft.prs().iter().len() <= 1
+    }
+
+    /// Starts an election now. A sole voter has won when this returns.
+    pub fn campaign(&mut self) -> Result<(), RaftError> {
+        self.check()?;
+        self.raw.campaign()?;
+        self.pin_election_timeout();
+        Ok(())
+    }
+
+    /// Whether it leads.
+    pub fn is_leader(&self) -> bool {
+        self.raw.raft.state == StateRole::Leader
+    }
+
+    /// The current term, which is the leader epoch of what is proposed in it.
+    pub fn term(&self) -> u64 {
+        self.raw.raft.term
+    }
+
+    /// Node id of the leader, if it is known.
+    pub fn leader_id(&self) -> Option<i32> {
+        node_id(self.raw.raft.leader_id)
+    }
+
+    /// The voters, with where they listen.
+    pub fn voters(&self) -> &VoterSet {
+        &self.control.voters
+    }
+
+    /// The voters with the directories that they have been heard to speak for; zero where the log names none and nothing has
+    /// been heard.
+    pub fn known_voters(&self) -> &VoterSet {
+        &self.known_voters
+    }
+
+    /// `kraft.version`: 1 when the voters are in the log.
+    pub fn kraft_version(&self) -> i16 {
+        self.control.kraft_version
+    }
+
+    /// `kraft.version` once everything proposed is committed. Only while leading.
+    pub fn proposed_kraft_version(&self) -> i16 {
+        self.proposed_control.kraft_version
+    }
+
+    /// The quorum as this voter sees it; complete on the leader only.
+    pub fn describe(&self, now: Now) -> QuorumDescription {
+        let describe = |id: i32, directory_id: Uuid, replica: Option<&ReplicaState>| {
+            let (end, fetched, caught_up) = if id == self.identity.node_id && directory_id == self.own_voter_directory()
+            {
+                (self.raw.store().end_offset(), now.wall_ms, now.wall_ms)
+            } else {
+                replica.map_or((-1, -1, -1), |r| (r.log_end_offset, r.last_fetch_ms, r.last_caught_up_ms))
+            };
+            VoterDescription {
+                id,
+                directory_id,
+                log_end_offset: end,
+                last_fetch_timestamp: fetched,
+                last_caught_up_timestamp: caught_up,
+            }
+        };
+        let replica = |id: &u64| self.replicas.get(id).filter(|_| self.is_leader());
+        let voters = self.control.voters.iter().map(|v| describe(v.id, v.directory_id, replica(&raft_id(v.id))));
+        let observers = self.learners().into_iter().filter_map(|id| {
+            let replica = replica(&id)?;
+            Some(describe(node_id(id)?, replica.directory_id, Some(replica)))
+        });
+        QuorumDescription {
+            leader_id: self.leader_id().unwrap_or(-1),
+            leader_epoch: self.epoch(),
+            high_watermark: self.log.end_offset(),
+            voters: voters.collect(),
+            observers: observers.collect(),
+        }
+    }
+
+    /// As the log has it: none in a static quorum.
+    fn own_voter_directory(&self) -> Uuid {
+        let voter = self.control.voters.get(self.identity.node_id);
+        voter.filter(|voter| voter.directory_id.is_nil()).map_or(self.identity.directory_id, |voter| voter.directory_id)
+    }
+
+    /// The metadata log.
+    pub fn log(&mut self) -> &mut dyn MetadataLog {
+        &mut *self.log
+    }
+
+    /// Offset of the next proposal's first record. Only while leading.
+    pub fn next_offset(&self) -> i64 {
+        self.proposed_end
+    }
+
+    /// How often the entry log was synced.
+    pub fn syncs(&self) -> u64 {
+        self.entry_log.syncs()
+    }
+
+    /// When time has to be told again: the next tick. `None` while a sole voter leads and nobody follows.
+    pub fn next_deadline_ms(&self) -> Option<u64> {
+        if self.is_alone() {
+            return None;
+        }
+        Some(self.last_tick_ms.unwrap_or(0).saturating_add(self.params.heartbeat_ms))
+    }
+
+    /// Lets the ticks pass that are due.
+    pub fn tick(&mut self, now: Now) -> Result<(), RaftError> {
+        self.check()?;
+        self.resume_founding(now)?;
+        let last = *self.last_tick_ms.get_or_insert(now.mono_ms);
+        let due = now.mono_ms.saturating_sub(last) / self.params.heartbeat_ms.max(1);
+        if due == 0 {
+            return Ok(());
+        }
+        self.last_tick_ms = Some(last + due * self.params.heartbeat_ms);
+        if self.joining {
+            // It does not campaign, but somebody else may, once the leader that it has heard of is silent.
+            let elapsed = &mut self.raw.raft.election_elapsed;
+            *elapsed =
+                elapsed.saturating_add(usize::try_from(due).unwrap_or(usize::MAX)).min(self.params.election_ticks);
+            self.warn_without_leader(now);
+            return Ok(());
+        }
+        if self.is_alone() {
+            return Ok(());
+        }
+        self.expire_observers(now)?;
+        // After a pause of the whole process, an election too many would be the only effect of more.
+        for _ in 0..due.min(self.params.election_ticks as u64) {
+            self.raw.tick();
+            self.maybe_found()?;
+            self.pin_election_timeout();
+        }
+        self.maybe_give_way(now);
+        Ok(())
+    }
+
+    /// Proposes a finished batch at `next_offset`. `Ok(false)` when it does not lead (any more).
+    pub fn propose(&mut self, batch: &Bytes) -> Result<bool, RaftError> {
+        self.check()?;
+        let header = BatchHeader::parse(batch).map_err(BatchCodecError::from)?;
+        if header.base_offset != self.proposed_end {
+            return Err(RaftError::OutOfOrder { batch: header.base_offset, end: self.proposed_end });
+        }
+        if !self.is_leader() {
+            return Ok(false);
+        }
+        if !has_possible_offsets(&header) {
+            return Err(self.fail(RaftError::OffsetOverflow));
+        }
+        match self.raw.propose(Vec::new(), batch.to_vec()) {
+            Ok(()) => {
+                self.proposed_end = header.next_offset();
+                Ok(true)
+            }
+            Err(raft::Error::ProposalDropped) => Ok(false),
+            Err(error) => Err(self.fail(error.into())),
+        }
+    }
+
+    /// Tells once that this voter gained or lost the leadership. It is gained when an entry of the term is in the metadata log,
+    /// and so everything that was committed before it. A sole voter gains it at once: nothing that it holds can be taken back.
+    pub fn leadership_change(&mut self, now: Now) -> Result<Option<LeadershipChange>, RaftError> {
+        self.check()?;
+        let leads = self.is_leader().then_some(self.raw.raft.term);
+        if let Some(ended) = self.leading.take_if(|leading| Some(leading.term) != leads)
+            && ended.is_reported
+        {
+            return Ok(Some(LeadershipChange::Lost));
+        }
+        let Some(term) = leads else { return Ok(None) };
+        if self.leading.is_none() {
+            self.begin_term(now)?;
+        }
+        let is_reported = self.leading.is_some_and(|leading| leading.is_reported);
+        let has_all = self.is_sole_voter() || self.raw.raft.apply_to_current_term() || self.has(Bug::DecidesEarly);
+        self.leading = Some(Leading { term, is_reported: is_reported || has_all });
+        Ok((has_all && !is_reported).then_some(LeadershipChange::Gained { term }))
+    }
+
+    /// What a new leader has to start from besides the committed state: batches that raft holds and the metadata log does not,
+    /// oldest first. They come before anything that it proposes.
+    pub fn held(&self) -> Result<Vec<Bytes>, RaftError> {
+        if self.has(Bug::DecidesEarly) { Ok(Vec::new()) } else { self.unapplied() }
+    }
+
+    fn unapplied(&self) -> Result<Vec<Bytes>, RaftError> {
+        let log = &self.raw.raft.raft_log;
+        let entries = log.entries(self.applied + 1, None, GetEntriesContext::empty(false))?;
+        Ok(entries.iter().filter_map(|entry| batch_of(entry).cloned()).collect())
+    }
+
+    /// LeaderChange first. With the voters in the log, they follow when they are not there yet or this node's listeners
+    /// have moved (`LeaderState.appendStartOfEpochControlRecords`).
+    fn begin_term(&mut self, now: Now) -> Result<(), RaftError> {
+        for replica in self.replicas.values_mut() {
+            *replica = ReplicaState::new(replica.directory_id, replica.incarnation, now);
+        }
+        self.note_led_term();
+        self.proposed_control = self.control.clone();
+        self.proposed_end = self.log.end_offset();
+        for batch in self.unapplied()? {
+            self.proposed_control.replay_batch(&batch)?;
+            self.proposed_end = BatchHeader::parse(&batch).map_err(BatchCodecError::from)?.next_offset();
+        }
+        let voter = |id| LeaderChangeMessageVoter { voter_id: id, voter_directory_id: Uuid::nil() };
+        let mut records = vec![ControlRecord::LeaderChange(LeaderChangeMessage {
+            version: 0,
+            leader_id: self.identity.node_id,
+            voters: self.proposed_control.voters.iter().map(|v| voter(v.id)).collect(),
+            granting_voters: self.granting_voters().into_iter().map(voter).collect(),
+        })];
+        let control = &mut self.proposed_control;
+        if control.kraft_version >= 1 {
+            let own = self.identity.voter(&self.own_endpoints);
+            // What comes before may take its vote.
+            let known = control.voters.get(own.id).filter(|known| known.directory_id == own.directory_id);
+            if known.is_some_and(|known| control.voters_offset < 0 || *known != own) {
+                control.voters = control.voters.with(own);
+                control.voters_offset = self.proposed_end + 2;
+                records.extend(control.to_records());
+            }
+        }
+        let batch = batches::control_batch(self.proposed_end, self.epoch(), now.wall_ms, &records)?;
+        self.propose(&batch)?;
+        Ok(())
+    }
+
+    /// Proposes that `voters` are kept in the log from now on: `kraft.version` goes from 0 to `level`. What they say of this
+    /// node does not count.
+    pub fn upgrade_kraft_version(&mut self, level: i16, voters: &VoterSet, now: Now) -> Result<(), RaftError> {
+        self.proposed_control = ControlState {
+            kraft_version: level,
+            voters: voters.with(self.identity.voter(&self.own_endpoints)),
+            voters_offset: self.proposed_end + 1,
+        };
+        let records = self.proposed_control.to_records();
+        let batch = batches::control_batch(self.proposed_end, self.epoch(), now.wall_ms, &records)?;
+        self.propose(&batch)?;
+        Ok(())
+    }
+
+    /// Who elected this leader, itself included.
+    fn granting_voters(&self) -> Vec<i32> {
+        let (term, others) = &self.votes;
+        let mut ids = if *term == self.raw.raft.term { others.clone() } else { Vec::new() };
+        ids.push(self.identity.node_id);
+        ids.sort_unstable();
+        ids.dedup();
+        ids
+    }
+
+    fn know_voters(&mut self) {
+        let heard = |id| match self.replicas.get(&raft_id(id)) {
+            _ if id == self.identity.node_id => self.identity.directory_id,
+            Some(replica) => replica.directory_id,
+            None => Uuid::nil(),
+        };
+        let known = self.control.voters.iter().map(|voter| match voter.directory_id.is_nil() {
+            true => Voter { directory_id: heard(voter.id), ..voter.clone() },
+            false => voter.clone(),
+        });
+        self.known_voters = VoterSet::new(known);
+    }
+
+    /// The term as Kafka's leader epoch.
+    pub fn epoch(&self) -> i32 {
+        i32::try_from(self.raw.raft.term).unwrap_or(i32::MAX)
+    }
+
+    /// Whether `process` has something to do.
+    pub fn has_work(&self) -> bool {
+        !self.failed && self.raw.has_ready()
+    }
+
+    /// Carries out everything that is due: entries and votes are written, committed batches appended to the metadata log. To be followed by
+    /// [`RaftNode::begin_sync`].
+    pub fn process(&mut self, now: Now) -> Result<Progress, RaftError> {
+        self.check()?;
+        let mut progress = Progress { installed: self.inherited.take(), ..Progress::default() };
+        let mut messages = Vec::new();
+        let processed = self.process_ready(now, &mut progress, &mut messages);
+        if let Err(error) = processed.and_then(|()| self.check_after_change()) {
+            return Err(self.fail(error));
+        }
+        progress.messages = messages.into_iter().filter_map(|message| self.outgoing(message)).collect();
+        Ok(progress)
+    }
+
+    fn process_ready(
+        &mut self,
+        now: Now,
+        progress: &mut Progress,
+        messages: &mut Vec<Message>,
+    ) -> Result<(), RaftError> {
+        // Before the term is written, so that the directory stays as it was.
+        if self.term() > TERM_MAX {
+            return Err(RaftError::TermOverflow);
+        }
+        loop {
+            self.sync_alone()?;
+            self.unsynced.release(messages);
+            // What was committed comes before a snapshot; the next call goes on.
+            if !self.raw.has_ready() || (self.raw.snap().is_some() && !progress.committed.is_empty()) {
+                break;
+            }
+            let mut ready = self.raw.ready();
+            messages.extend(ready.take_messages());
+            let vote = ready.hs().map(|hard| Vote { term: hard.term, vote: hard.vote, commit: hard.commit });
+            if let Some(vote) = vote {
+                // What is committed is told behind the entries, or the snapshot, that it speaks of. If only this remains of
+                // them, it must not speak of those that they replace.
+                self.write_vote(Vote { commit: self.raw.store().vote().commit, ..vote })?;
+            }
+            let has_snapshot = !ready.snapshot().is_empty();
+            if has_snapshot {
+                progress.installed = Some(self.install(ready.snapshot(), now)?);
+            }
+            let committed = ready.take_committed_entries();
+            let entries = ready.take_entries();
+            if !entries.is_empty() {
+                self.append_entries(&entries)?;
+                self.raw.mut_store().append(entries);
+            }
+            if let Some(vote) = vote {
+                self.write_vote(vote)?;
+            }
+            self.entry_log.write()?;
+            if ready.must_sync() && !self.has(Bug::EntriesNotSynced) {
+                self.unsynced.wrote(ready.number());
+            }
+            self.unsynced.hold(ready.take_persisted_messages(), messages);
+            // raft-rs takes what it starts with for durable, and answers for it.
+            let is_found_unsynced = self.entry_log.is_found_unsynced() && !self.has(Bug::FoundNotSynced);
+            if is_found_unsynced || (self.unsynced.is_any() && (has_snapshot || self.is_sole_voter())) {
+                self.sync_now()?;
+            }
+            if self.unsynced.is_any() {
+                self.raw.advance_append_async(ready);
+                self.apply(committed, now, progress)?;
+                self.raw.advance_apply();
+                self.become_member()?;
+                continue;
+            }
+            self.apply(committed, now, progress)?;
+            let mut light = self.raw.advance(ready);
+            if let Some(commit) = light.commit_index() {
+                self.raw.mut_store().set_commit(commit);
+            }
+            messages.extend(light.take_messages());
+            self.apply(light.take_committed_entries(), now, progress)?;
+            self.raw.advance_apply();
+            self.become_member()?;
+        }
+        self.settle_change();
+        if !self.is_snapshot_needed() {
+            self.raw.mut_store().drop_snapshot();
+        }
+        if !self.unsynced.is_any() {
+            // It must not know of a later term than raft's own file after a power cut.
+            self.write_quorum_state();
+        }
+        self.maybe_replace_entry_log(now)
+    }
+
+    /// Before a change of the voters the file says that what came before it is committed, the last change included: a voter that
+    /// finds both when it starts must not take part in votes as if neither were.
+    fn append_entries(&mut self, entries: &[Entry]) -> Result<(), RaftError> {
+        let committed = self.raw.raft.raft_log.committed;
+        for entry in entries {
+            if entry.entry_type != EntryType::EntryNormal {
+                let commit = committed.min(entry.index - 1);
+                self.entry_log.vote(Vote { commit, ..self.raw.store().vote() })?;
+            }
+            self.entry_log.append(std::slice::from_ref(entry))?;
+        }
+        Ok(())
+    }
+
+    /// Who answers that it knows of new voters has to know it after a power cut too: those before may be gone by then.
+    fn sync_commit(&mut self, index: u64) -> Result<(), RaftError> {
+        let vote = self.raw.store().vote();
+        self.entry_log.vote(Vote { commit: vote.commit.max(index), ..vote })?;
+        self.entry_log.write()?;
+        if !self.has(Bug::ForgetsVoters) {
+            self.entry_log.sync()?;
+        }
+        Ok(())
+    }
+
+    fn write_vote(&mut self, vote: Vote) -> Result<(), RaftError> {
+        if self.raw.store().vote() != vote {
+            self.entry_log.vote(vote)?;
+            self.raw.mut_store().set_vote(vote);
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, entries: Vec<Entry>, now: Now, progress: &mut Progress) -> Result<(), RaftError> {
+        for entry in entries {
+            if let Some(bytes) = batch_of(&entry) {
+                let base_offset = BatchHeader::parse(bytes).map_err(BatchCodecError::from)?.base_offset;
+                let end = self.log.end_offset();
+                if base_offset != end {
+                    return Err(RaftError::OutOfOrder { batch: base_offset, end });
+                }
+                self.log.append(bytes, now)?;
+                let voters_offset = self.control.voters_offset;
+                self.control.replay_batch(bytes)?;
+                if self.control.voters_offset != voters_offset {
+                    self.know_voters();
+                    self.follow_voters(entry.index)?;
+                    if entry.entry_type != EntryType::EntryNormal {
+                        self.sync_commit(entry.index)?;
+                    }
+                }
+                progress.committed.push(CommittedBatch { bytes: bytes.clone(), term: entry.term, base_offset });
+            } else {
+                self.follow_admission(&entry);
+            }
+            self.applied = entry.index;
+        }
+        Ok(())
+    }
+
+    /// KRaft's file, for whoever takes the directory over. Raft's own state is on the medium already, and KRaft starts
+    /// from its log when the file is missing or old, so this costs no sync; a clean stop syncs it.
+    fn write_quorum_state(&mut self) {
+        let state = self.quorum_state();
+        if state.leader_epoch == 0 || self.written_state.as_ref() == Some(&state) {
+            return;
+        }
+        let path = self.dir.join(quorum_state::FILE_NAME);
+        let part = self.dir.join(format!("{}.tmp", quorum_state::FILE_NAME));
+        let text = state.to_file(self.kraft_version().min(1));
+        let write = || -> io::Result<()> {
+            let file = self.storage.open(&part, OpenMode::Create)?;
+            file.set_len(0)?;
+            file.write_all_at(text.as_bytes(), 0)?;
+            self.storage.rename(&part, &path)
+        };
+        match write() {
+            Ok(()) => self.written_state = Some(state),
+            Err(error) => tracing::warn!("could not write {}: {error}", path.display()),
+        }
+    }
+
+    /// With the term that raft's own file has: a later one would look as if another program had written here since.
+    fn quorum_state(&self) -> QuorumState {
+        QuorumState {
+            leader_id: self.leader_id().unwrap_or(-1),
+            leader_epoch: i32::try_from(self.raw.store().vote().term).unwrap_or(i32::MAX),
+            voted_id: -1,
+            voted_directory_id: Uuid::nil(),
+            current_voters: self.control.voters.iter().map(|v| v.id).collect(),
+        }
+    }
+
+    fn maybe_replace_entry_log(&mut self, now: Now) -> Result<(), RaftError> {
+        let bytes_max = self.params.entry_log_bytes_max;
+        // The file's beginning says that the log is inherited.
+        if !self.entry_log.is_large(bytes_max) || self.is_inheriting() {
+            return Ok(());
+        }
+        let store = self.raw.store();
+        // Without the entries behind its snapshot, a voter would need the next one, and so on for as long as much is written.
+        if store.is_snapshot_under_way() && !self.entry_log.is_large(SNAPSHOT_HOLD_FACTOR.saturating_mul(bytes_max)) {
+            return Ok(());
+        }
+        let Some(marker) = store.marker_to_cut_at(self.applied, bytes_max / 2) else { return Ok(()) };
+        let marker = Marker { joining: self.joining, ..marker };
+        if !self.has(Bug::LogNotFlushed) {
+            self.log.flush(now)?;
+        }
+        let rest: Vec<Entry> = store.after(marker.index).cloned().collect();
+        self.entry_log.replace(&marker, &rest)?;
+        self.raw.mut_store().compact(marker);
+        Ok(())
+    }
+
+    /// Puts everything on the medium, as a clean stop leaves it.
+    pub fn close(&mut self, now: Now) -> Result<(), RaftError> {
+        self.check()?;
+        self.entry_log.write()?;
+        if self.unsynced.is_any() {
+            self.sync_now()?;
+        }
+        self.log.close(now)?;
+        let path = self.dir.join(quorum_state::FILE_NAME);
+        let mut state = self.quorum_state();
+        if state.leader_id < 0 {
+            // Kafka must not elect a second leader in this epoch.
+            let Vote { term, vote, .. } = self.raw.store().vote();
+            let own = self.identity.node_id;
+            state.leader_id = if self.led_terms.contains(&term) { own } else { -1 };
+            state.voted_id = node_id(vote).filter(|id| *id != own).unwrap_or(-1);
+        }
+        if state.leader_epoch > 0 {
+            self.storage.write_atomically(&path, state.to_file(self.kraft_version().min(1)).as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// raft-rs draws election timeouts from a thread-local generator; a seed could not be replayed.
+    fn pin_election_timeout(&mut self) {
+        let raft = &mut self.raw.raft;
+        if raft.leader_id != 0 {
+            self.led_term = raft.term;
+        }
+        let id = raft.id;
+        let mix =
+            self.params.seed ^ id.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ raft.term.wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let draw = ottla_base::rng::Rng::from_seed(mix).below(self.params.election_ticks as u64);
+        let ticks = self.params.election_ticks + usize::try_from(draw).unwrap_or(0);
+        let times = self.election_backoff();
+        self.raw.raft.set_randomized_election_timeout(ticks.saturating_mul(times));
+    }
+
+    /// By how much election timeouts are longer than usual. Where the disks need longer for two votes, the candidate's and
+    /// another's, than it takes until the next candidate comes, nobody would ever be elected. So once two terms have gone by without a leader,
+    /// each further one has twice the time. All voters see the same terms.
+    fn election_backoff(&self) -> usize {
+        let failed = self.raw.raft.term.saturating_sub(self.led_term + 1);
+        let times = 1_usize << failed.saturating_sub(1).min(16);
+        times.min(self.params.election_backoff_max())
+    }
+
+    #[cfg(test)]
+    fn has(&self, bug: Bug) -> bool {
+        self.params.bug == Some(bug)
+    }
+
+    #[cfg(not(test))]
+    fn has(&self, _: Bug) -> bool {
+        false
+    }
+
+    fn check(&self) -> Result<(), RaftError> {
+        if self.failed { Err(RaftError::Failed) } else { Ok(()) }
+    }
+
+    fn fail(&mut self, error: RaftError) -> RaftError {
+        self.failed = true;
+        error
+    }
+}
+
+fn raft_config(id: u64, applied: u64, params: &RaftParams) -> Config {
+    Config {
+        id,
+        election_tick: params.election_ticks,
+        max_election_tick: 2 * params.election_ticks * params.election_backoff_max(),
+        heartbeat_tick: 1,
+        applied,
+        max_size_per_msg: 1 << 20,
+        max_inflight_msgs: 256,
+        check_quorum: true,
+        pre_vote: true,
+        max_uncommitted_size: 64 << 20,
+        max_committed_size_per_ready: 16 << 20,
+        ..Config::default()
+    }
+}
+
+/// Whether the metadata log can hold a batch with these offsets.
+fn has_possible_offsets(header: &BatchHeader) -> bool {
+    (0..MAX_OFFSET).contains(&header.base_offset) && header.next_offset() <= MAX_OFFSET
+}

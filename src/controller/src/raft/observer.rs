@@ -1,0 +1,406 @@
+//! A broker that follows the metadata log without a vote: KRaft's observer, of which the metadata is the only thing that is read.
+//!
+//! Owner: [`Following`](crate::raft::following::Following), which knows whom to ask. Pure: it says where it stands and takes what the
+//! leader answers.
+//!
+//! Invariants
+//! - The state is that of the newest snapshot, and of the log up to a high watermark that a leader has told in this life. Apache Kafka's
+//!   controllers also send what is not committed, so the log may go on behind that, also in a directory that is found at the start.
+//! - Nothing is published before the state has reached the leader's high watermark once.
+//! - The log lies in the broker's own directory, as on a controller, so that a restart goes on from there.
+//! - What a leader has called committed in this life is never taken back: records of topics would go with it. A quorum that no longer
+//!   has it ends the observer.
+//! - Offsets and epochs do not tell one history from another that a quorum has begun since with empty disks. So a leader is first asked for
+//!   the last batch once more. An end that was never committed is cut. If more differs, a new life begins anew, and what there was is kept
+//!   as a stray: it may be the last copy.
+//!
+//! Snapshots of its own and the other files beside the log are written by [`upkeep`](crate::raft::upkeep).
+
+use crate::raft::batches::{self, BatchCodecError};
+use crate::raft::checkpoint::{self, CheckpointError, SnapshotId, Sync};
+use crate::raft::format::metadata_partition_dir;
+use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLog, MetadataLogConfig, MetadataLogError};
+use crate::raft::recovery::{RecoveryError, Replayed};
+use crate::raft::served_log::ObserverFetch;
+use crate::raft::upkeep;
+use crate::raft::voters::{ControlState, VoterSet};
+use bytes::Bytes;
+use ottla_base::clock::Now;
+use ottla_base::ids::CLUSTER_METADATA_TOPIC;
+use ottla_base::rng::Rng;
+use ottla_base::storage::Storage;
+use ottla_metadata::{Changes, MetadataImage};
+use ottla_record::batch::BatchHeader;
+use ottla_storage::log::{LogError, OffsetAndEpoch};
+use ottla_storage::log_dirs::names::{DirKind, suffixed_dir_name};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use thiserror::Error;
+
+/// How many bytes of the log are decoded at a time.
+const READ_BYTES: u32 = 1 << 20;
+
+/// Why an observer cannot go on.
+#[derive(Debug, Error)]
+pub enum ObserverError {
+    /// The directory, or a record that does not fit.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
+    /// The log.
+    #[error(transparent)]
+    Log(#[from] MetadataLogError),
+    /// The log, when it was to be cut.
+    #[error(transparent)]
+    Truncation(#[from] LogError),
+    /// A snapshot.
+    #[error("the snapshot {name}: {error}")]
+    Snapshot { name: String, error: CheckpointError },
+    /// The disk.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The leader's copy of the log.
+    #[error("controller {controller} keeps sending damaged metadata for offset {offset}: check its disk")]
+    Damaged { controller: i32, offset: i64 },
+    /// The quorum has lost what it had committed (`KafkaRaftClient.handleFetchResponse`).
+    #[error(
+        "the leader requested truncation to offset {end}, which is below the current high watermark {high_watermark}: the controllers have \
+         lost metadata that they had committed. The records of this broker's topics are left as they are"
+    )]
+    TakenBack {
+        /// Where the leader's log parts from this one, or ends.
+        end: i64,
+        /// Everything below had been committed.
+        high_watermark: i64,
+    },
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Observer {
+    storage: Arc<dyn Storage>,
+    dir: PathBuf,
+    config: MetadataLogConfig,
+    pub(super) log: KafkaMetadataLog,
+    /// What is committed.
+    pub(super) replayed: Replayed,
+    /// The quorum at the end of the log. As in KRaft, voters count before they are committed.
+    control: ControlState,
+    /// The newest snapshot.
+    pub(super) snapshot: Option<SnapshotId>,
+    /// Of the batches that were replayed behind it.
+    pub(super) bytes_since_snapshot: u64,
+    last_batch: Option<LastBatch>,
+    /// The leader has to show that batch first.
+    is_doubted: bool,
+    /// Everything below was told to be committed in this life.
+    high_watermark: i64,
+    /// Everything below is known to have been committed, from a former life too. Only tells a lost history from an end that may be cut.
+    pub(super) committed_end: i64,
+    /// The state has reached a leader's high watermark.
+    has_caught_up: bool,
+    /// All of the state is new to whoever gets it next.
+    is_new: bool,
+    /// The state that was given out last.
+    published: Arc<MetadataImage>,
+}
+
+/// The last batch that was appended. Kept here, since retention may have taken it from the log.
+#[derive(Debug)]
+struct LastBatch {
+    header: BatchHeader,
+    bytes: Bytes,
+    /// Of the record in front of it. Without that it cannot be asked for.
+    epoch_before: Option<i32>,
+}
+
+impl Observer {
+    /// Goes on from what `log_dir` (`metadata.log.dir`) holds.
+    pub fn open(
+        storage: Arc<dyn Storage>,
+        log_dir: &Path,
+        config: MetadataLogConfig,
+        now: Now,
+    ) -> Result<Observer, ObserverError> {
+        let dir = metadata_partition_dir(log_dir);
+        storage.create_dir_all(&dir)?;
+        let mut log = KafkaMetadataLog::open(storage.clone(), &dir, config.clone(), 0, now)?;
+        let ids = checkpoint::list(&*storage, &dir)?;
+        if let Some(id) = ids.last().filter(|id| is_ahead(**id, &log)) {
+            log.start_at(id.end_offset, now)?;
+        }
+        let (replayed, snapshot) = newest_snapshot(&*storage, &dir, ids, log.start_offset())?;
+        let noted_end = upkeep::read_committed_end(&*storage, &dir).min(log.end_offset());
+        let mut observer = Observer {
+            storage,
+            dir,
+            config,
+            log,
+            control: ControlState::default(),
+            replayed,
+            snapshot,
+            bytes_since_snapshot: 0,
+            last_batch: None,
+            is_doubted: true,
+            high_watermark: 0,
+            committed_end: noted_end.max(snapshot.map_or(0, |id| id.end_offset)),
+            has_caught_up: false,
+            is_new: true,
+            published: Arc::default(),
+        };
+        observer.look_at_end()?;
+        Ok(observer)
+    }
+
+    /// Finds the voters and the last batch in what is not replayed yet.
+    fn look_at_end(&mut self) -> Result<(), ObserverError> {
+        (self.control, self.last_batch) = (self.replayed.control.clone(), None);
+        // The last batch may have been replayed, or be in the snapshot too.
+        let mut next = self.replayed_end().min(self.log.end_offset() - 1).max(self.log.start_offset());
+        while next < self.log.end_offset() {
+            let bytes = self.log.read(next, READ_BYTES)?;
+            next = self.look_at(&bytes)?.filter(|end| *end > next).ok_or_else(|| missing(next))?;
+        }
+        Ok(())
+    }
+
+    /// Notes what the last batches of the log say, and returns where they end.
+    fn look_at(&mut self, bytes: &Bytes) -> Result<Option<i64>, RecoveryError> {
+        let (mut end, log_end) = (None, self.log.end_offset());
+        for (header, batch) in whole_batches(bytes).take_while(|(header, _)| header.base_offset < log_end) {
+            let offset = header.base_offset;
+            self.control.replay_batch(batch).map_err(|error| RecoveryError::Batch { offset, error })?;
+            let epoch_before = match (&self.last_batch, self.snapshot) {
+                (Some(before), _) => Some(before.header.partition_leader_epoch),
+                (None, Some(id)) if id.end_offset == offset => Some(id.epoch),
+                (None, _) if offset == 0 => Some(0),
+                (None, _) => self.log.epoch_at(offset - 1),
+            };
+            end = Some(header.next_offset());
+            self.last_batch = Some(LastBatch { header, bytes: bytes.slice_ref(batch), epoch_before });
+        }
+        Ok(end)
+    }
+
+    /// Another controller leads, or the same one may have begun anew.
+    pub fn doubt(&mut self) {
+        self.is_doubted = true;
+    }
+
+    fn doubted(&self) -> Option<&LastBatch> {
+        self.last_batch.as_ref().filter(|own| self.is_doubted && own.epoch_before.is_some())
+    }
+
+    /// What to ask the leader of an epoch.
+    pub fn question(&self, leader_epoch: i32) -> ObserverFetch {
+        let (offset, last_epoch) =
+            self.doubted().map_or(self.position(), |own| (own.header.base_offset, own.epoch_before));
+        ObserverFetch { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0), high_watermark: self.high_watermark }
+    }
+
+    /// The next offset that it needs, and the epoch of its last batch; `None` when it has none.
+    pub fn position(&self) -> (i64, Option<i32>) {
+        let end = self.log.end_offset();
+        // With nothing behind the snapshot yet the log knows no epoch; the state does.
+        let of_state = self.replayed.loader.image().provenance().last_contained_epoch;
+        (end, (end > 0).then(|| self.log.last_epoch().max(of_state)))
+    }
+
+    /// The voters, where they are in the log.
+    pub fn voters(&self) -> &VoterSet {
+        &self.control.voters
+    }
+
+    /// `kraft.version`.
+    pub fn kraft_version(&self) -> i16 {
+        self.replayed.control.kraft_version
+    }
+
+    /// Takes over batches that follow its own, and everything that is committed by now. `high_watermark` is −1 from a leader that
+    /// has committed nothing yet.
+    pub fn on_fetched(
+        &mut self,
+        leader_epoch: i32,
+        records: &Bytes,
+        high_watermark: i64,
+        now: Now,
+    ) -> Result<(), ObserverError> {
+        let mut records = records.clone();
+        if let Some(own) = self.doubted() {
+            if !records.starts_with(&own.bytes) {
+                // No leader writes two batches to one offset.
+                let is_rewritten = BatchHeader::parse(&records)
+                    .is_ok_and(|theirs| theirs.partition_leader_epoch == own.header.partition_leader_epoch);
+                return self.part_at(own.header.base_offset, !is_rewritten && self.is_later(leader_epoch), now);
+            }
+            records = records.slice(own.bytes.len()..);
+        }
+        self.is_doubted = false;
+        if !records.is_empty() {
+            self.log.append(&records, now)?;
+            self.look_at(&records)?;
+        }
+        self.replay_to(high_watermark.min(self.log.end_offset()))?;
+        self.has_caught_up |= (0..=self.replayed_end()).contains(&high_watermark);
+        Ok(())
+    }
+
+    /// The first offset that the state does not contain.
+    fn replayed_end(&self) -> i64 {
+        self.replayed.loader.image().last_offset() + 1
+    }
+
+    fn replay_to(&mut self, end: i64) -> Result<(), ObserverError> {
+        self.high_watermark = self.high_watermark.max(end);
+        self.committed_end = self.committed_end.max(end);
+        while self.replayed_end() < end {
+            let next = self.replayed_end();
+            for (header, bytes) in whole_batches(&self.log.read(next, READ_BYTES)?) {
+                let offset = self.replayed_end();
+                if header.next_offset() > end {
+                    return Ok(());
+                }
+                if header.base_offset > offset {
+                    return Err(missing(offset).into());
+                }
+                let (batch, size) =
+                    batches::decode_batch(bytes).map_err(|error| RecoveryError::Batch { offset, error })?;
+                self.replayed.batch(&batch)?;
+                self.bytes_since_snapshot += size as u64;
+            }
+            if self.replayed_end() == next {
+                return Err(missing(next).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// The leader's log parts from this one: its end of the epoch that was asked for.
+    pub fn on_diverging(&mut self, leader_epoch: i32, theirs: OffsetAndEpoch, now: Now) -> Result<(), ObserverError> {
+        let ours = self.log.log().end_offset_for_epoch(theirs.epoch);
+        let end = ours.map_or(theirs.offset, |ours| ours.offset.min(theirs.offset));
+        // The last record differs at least, also if only a snapshot has it.
+        self.part_at(end.min(self.log.end_offset() - 1).max(0), self.is_later(leader_epoch), now)
+    }
+
+    /// Whether a leader was elected after the last batch was written. Only such a one can lack what was not committed.
+    fn is_later(&self, leader_epoch: i32) -> bool {
+        self.position().1.is_none_or(|last_epoch| leader_epoch > last_epoch)
+    }
+
+    fn part_at(&mut self, end: i64, may_be_uncommitted: bool, now: Now) -> Result<(), ObserverError> {
+        self.may_go_back_to(end)?;
+        // What a leader of this life has confirmed is of one history.
+        if end < self.committed_end || !may_be_uncommitted && self.high_watermark == 0 {
+            return self.set_aside(end, now);
+        }
+        self.log.log().truncate_to(end, now)?;
+        self.log.log().sync_truncation().map_err(LogError::from)?;
+        self.doubt();
+        self.look_at_end()
+    }
+
+    /// The directory is of a former life, in which the quorum had another history from `end` on.
+    fn set_aside(&mut self, end: i64, now: Now) -> Result<(), ObserverError> {
+        let name =
+            suffixed_dir_name(CLUSTER_METADATA_TOPIC, 0, DirKind::Stray, &mut Rng::from_seed(now.wall_ms as u64));
+        tracing::warn!(
+            "The quorum has other metadata from offset {end} on than it had told before. What it had told is kept as {name}."
+        );
+        self.log.log().rename_dir(&name).map_err(LogError::from)?;
+        let log_dir = self.dir.parent().unwrap_or(&self.dir).to_owned();
+        let published = Arc::clone(&self.published);
+        *self = Observer { published, ..Observer::open(self.storage.clone(), &log_dir, self.config.clone(), now)? };
+        Ok(())
+    }
+
+    /// Takes over a snapshot of the leader's, in place of a log that does not go back as far.
+    pub fn on_snapshot(&mut self, id: SnapshotId, bytes: &Bytes, now: Now) -> Result<(), ObserverError> {
+        self.may_go_back_to(id.end_offset)?;
+        let name = id.file_name();
+        let failed = |error| ObserverError::Snapshot { name: name.clone(), error };
+        let content = checkpoint::decode(bytes).map_err(failed)?;
+        let replayed = Replayed::of_checkpoint(id, &content)?;
+        if id.end_offset < self.committed_end {
+            self.set_aside(id.end_offset, now)?;
+        }
+        checkpoint::write(&*self.storage, &self.dir, &name, bytes, Sync::FileAndName).map_err(failed)?;
+        self.log.start_at(id.end_offset, now)?;
+        for old in checkpoint::list(&*self.storage, &self.dir)?.into_iter().filter(|old| *old != id) {
+            self.storage.remove_file(&self.dir.join(old.file_name()))?;
+        }
+        (self.high_watermark, self.committed_end) = (id.end_offset, id.end_offset);
+        (self.snapshot, self.bytes_since_snapshot) = (Some(id), 0);
+        (self.replayed, self.is_new) = (replayed, true);
+        self.look_at_end()
+    }
+
+    fn may_go_back_to(&self, end: i64) -> Result<(), ObserverError> {
+        let high_watermark = self.high_watermark;
+        if end < high_watermark { Err(ObserverError::TakenBack { end, high_watermark }) } else { Ok(()) }
+    }
+
+    /// The state and what has changed in it, if it has since the last call.
+    pub fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
+        if !self.has_caught_up || !self.is_new && self.replayed_end() == self.published.last_offset() + 1 {
+            return None;
+        }
+        let (image, mut changes) = self.replayed.loader.publish()?;
+        if std::mem::take(&mut self.is_new) {
+            changes = Changes::between(&self.published, &image);
+        }
+        self.published = Arc::clone(&image);
+        Some((image, changes))
+    }
+
+    /// Leaves the log as a clean stop does.
+    pub fn close(&mut self, now: Now) -> Result<(), ObserverError> {
+        Ok(self.log.close(now)?)
+    }
+}
+
+/// Whether a stop has come between a snapshot and the log that goes on from it: the log ends before it, or with batches that the
+/// leader's snapshot has replaced (`KafkaRaftLog.truncateToLatestSnapshot`).
+fn is_ahead(id: SnapshotId, log: &KafkaMetadataLog) -> bool {
+    id.end_offset > log.end_offset()
+        || id.end_offset > log.start_offset() && log.epoch_at(id.end_offset - 1).is_some_and(|epoch| epoch != id.epoch)
+}
+
+/// The state in the newest of `ids`. One that is damaged is passed over if the log, which begins at `log_start`, says the same.
+fn newest_snapshot(
+    storage: &dyn Storage,
+    dir: &Path,
+    mut ids: Vec<SnapshotId>,
+    log_start: i64,
+) -> Result<(Replayed, Option<SnapshotId>), RecoveryError> {
+    let end_of_newest = |ids: &[SnapshotId]| ids.last().map_or(0, |id| id.end_offset);
+    if log_start > end_of_newest(&ids) {
+        return Err(RecoveryError::Gap { log_start, snapshot_end: end_of_newest(&ids) });
+    }
+    while let Some(id) = ids.pop() {
+        let name = id.file_name();
+        match checkpoint::read(storage, dir, &name) {
+            Ok(content) => return Ok((Replayed::of_checkpoint(id, &content)?, Some(id))),
+            Err(error) if !matches!(error, CheckpointError::Io(_)) && log_start <= end_of_newest(&ids) => {
+                tracing::error!("The snapshot {name} is damaged, and what came before it is read instead: {error}");
+            }
+            Err(error) => return Err(RecoveryError::Checkpoint { name, error }),
+        }
+    }
+    Ok((Replayed::default(), None))
+}
+
+/// The batches at the start of `bytes`, without one that is cut.
+pub(crate) fn whole_batches(mut bytes: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+    std::iter::from_fn(move || {
+        let header = BatchHeader::parse(bytes).ok()?;
+        let (batch, rest) = bytes.split_at_checked(header.size_in_bytes())?;
+        bytes = rest;
+        Some((header, batch))
+    })
+}
+
+/// The log has no batch that begins at `offset`.
+pub(crate) fn missing(offset: i64) -> RecoveryError {
+    RecoveryError::Batch { offset, error: BatchCodecError::Build(io::ErrorKind::UnexpectedEof.into()) }
+}

@@ -1,0 +1,516 @@
+//! What a metadata directory says at start: the state up to the metadata log's end, the voters, and the raft state that
+//! belongs to it.
+//!
+//! The entry log names the point of the metadata log that it goes on from. When it is missing, or Apache Kafka has written
+//! since (the metadata log goes on differently, or `quorum-state` knows a higher epoch), raft starts anew behind the
+//! metadata log, in a term that is not below any epoch that was seen. A sole voter's log counts as it is; several voters have to agree on
+//! one of theirs (`inheritance`). One of several whose `quorum-state` is Ottla's has lost its entry log, and is refused.
+
+use crate::raft::batches::{self, BatchCodecError, MetadataBatch, Payload};
+use crate::raft::checkpoint::{self, Checkpoint, CheckpointError, SnapshotId};
+use crate::raft::entry_log::{EntryLog, Marker, Peer, Recovered, Vote};
+use crate::raft::inheritance;
+use crate::raft::metadata_log::{MetadataLog, MetadataLogError};
+use crate::raft::node::{conf_state, raft_id};
+use crate::raft::quorum_state::{self, QuorumState};
+use crate::raft::store::{Store, batch_of};
+use crate::raft::voters::{ControlState, Voter, VoterSet};
+use ottla_base::clock::Now;
+use ottla_base::ids::Uuid;
+use ottla_base::storage::Storage;
+use ottla_metadata::features::KRAFT_VERSION_RANGE;
+use ottla_metadata::{ApplyError, MetadataLoader, Provenance};
+use ottla_record::batch::BatchHeader;
+use ottla_storage::log::MAX_OFFSET;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use thiserror::Error;
+
+/// How many bytes of the log are decoded at a time.
+const READ_BYTES: u32 = 1 << 20;
+
+/// Advice with its condition: one cause may have hit all controllers, and then nobody else has the metadata.
+const FROM_THE_OTHERS: &str = "Only if the other controllers run Ottla and have a leader (kafka-metadata-quorum describe --status), move \
+                               __cluster_metadata-0 out of this node's directory: it then gets everything from them";
+
+/// Why a metadata directory cannot be used.
+#[derive(Debug, Error)]
+pub enum RecoveryError {
+    /// The disk.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The log.
+    #[error(transparent)]
+    Log(#[from] MetadataLogError),
+    /// A batch of the log.
+    #[error("the metadata log at offset {offset}: {error}")]
+    Batch { offset: i64, error: BatchCodecError },
+    /// A snapshot.
+    #[error("snapshot {name}: {error}")]
+    Checkpoint {
+        /// Its file.
+        name: String,
+        error: CheckpointError,
+    },
+    /// A record that does not fit the state before it.
+    #[error("the metadata record at offset {offset}: {error}")]
+    Apply { offset: i64, error: ApplyError },
+    /// The log starts behind the last snapshot.
+    #[error("the metadata log starts at offset {log_start}, but the last snapshot ends at {snapshot_end}")]
+    Gap { log_start: i64, snapshot_end: i64 },
+    /// The log is shorter than what raft had committed to it.
+    #[error("the metadata log ends at offset {end}, but offsets up to {needed} had been committed to it")]
+    LostTail {
+        /// Where the log ends.
+        end: i64,
+        /// What it had.
+        needed: i64,
+    },
+    /// The log does not go on as raft had committed it, and nobody else has written to it.
+    #[error(
+        "the metadata log is damaged: up to offset {0} it does not hold what had been committed to it. Put a copy of its directory back; \
+         what a start has cut from the log is kept beside it"
+    )]
+    Damaged(i64),
+    /// A snapshot of a leader or a file ends at an offset that no log can have.
+    #[error("a metadata snapshot ends at offset {0}, but offsets go from 0 to {MAX_OFFSET}")]
+    SnapshotOutOfRange(i64),
+    /// This node does not vote.
+    #[error(
+        "node {0}, with the id of its metadata directory, is not among the voters of the quorum (have you run `ottla format` \
+         with --standalone, or with this node in --initial-controllers?)"
+    )]
+    NotAVoter(i32),
+    /// Raft's state does not fit the metadata log, and other voters may know better.
+    #[error(
+        "raft's state does not belong to the metadata log, and a quorum of {0} voters cannot be started from it. {FROM_THE_OTHERS}"
+    )]
+    Mismatch(usize),
+    /// Raft has no index for the end of Apache Kafka's log.
+    #[error(
+        "the metadata log ends at offset {} in epoch {}, and a quorum can be taken over up to offset {} and epoch {}: start Apache \
+         Kafka again, and remove nothing",
+        .0.end_offset, .0.epoch, inheritance::END_OFFSET_MAX, inheritance::EPOCH_MAX
+    )]
+    TooLongToInherit(SnapshotId),
+    /// The directory was written in another quorum.
+    #[error(
+        "the metadata directory belongs to a quorum of the voters {found:?}, which is now said to be of {configured:?}: the voters \
+         of a static quorum cannot be changed"
+    )]
+    OtherVoters {
+        /// Node ids as raft's file has them.
+        found: Vec<i32>,
+        /// Node ids of `controller.quorum.voters`, or of the log.
+        configured: Vec<i32>,
+    },
+}
+
+/// Metadata state with what control records say.
+#[derive(Clone, Debug, Default)]
+pub struct Replayed {
+    /// Metadata.
+    pub loader: MetadataLoader,
+    /// The quorum.
+    pub control: ControlState,
+    /// Where the last batch of the log begins that was replayed; none behind a snapshot.
+    pub last_batch: Option<i64>,
+}
+
+impl Replayed {
+    /// Replays one batch of the log.
+    pub fn batch(&mut self, batch: &MetadataBatch) -> Result<(), RecoveryError> {
+        match &batch.payload {
+            Payload::Data(records) => {
+                for (offset, record) in (batch.base_offset..).zip(records) {
+                    self.loader
+                        .replay(record, offset, batch.epoch, batch.timestamp)
+                        .map_err(|error| RecoveryError::Apply { offset, error })?;
+                }
+            }
+            Payload::Control(records) => {
+                for (offset, record) in (batch.base_offset..).zip(records) {
+                    self.control.replay(offset, record);
+                }
+            }
+        }
+        self.loader.advance(batch.last_offset, batch.epoch, batch.timestamp);
+        self.last_batch = Some(batch.base_offset);
+        Ok(())
+    }
+
+    /// The state that a snapshot holds.
+    pub fn of_checkpoint(id: SnapshotId, content: &Checkpoint) -> Result<Replayed, RecoveryError> {
+        if !(0..=MAX_OFFSET).contains(&id.end_offset) {
+            return Err(RecoveryError::SnapshotOutOfRange(id.end_offset));
+        }
+        let mut replayed = Replayed::default();
+        let at = id.end_offset - 1;
+        // What the formatter wrote is for the first leader to append.
+        let state = if id == SnapshotId::BOOTSTRAP { &[][..] } else { &content.records };
+        for record in state {
+            replayed
+                .loader
+                .replay(record, at, id.epoch, content.last_contained_log_timestamp)
+                .map_err(|error| RecoveryError::Apply { offset: at, error })?;
+        }
+        // A controller that was formatted without voters learns the level from the leader, with them.
+        if let Some(voters) = &content.voters {
+            replayed.control.kraft_version = content.kraft_version.unwrap_or(0);
+            replayed.control.voters.clone_from(voters);
+            replayed.control.voters_offset = at;
+        }
+        let Provenance { last_contained_log_time_ms: empty, .. } = Provenance::EMPTY;
+        let time = if id == SnapshotId::BOOTSTRAP { empty } else { content.last_contained_log_timestamp };
+        replayed.loader.advance(at, if at < 0 { -1 } else { id.epoch }, time);
+        Ok(replayed)
+    }
+}
+
+/// Everything that a voter starts with.
+#[derive(Debug)]
+pub struct Recovery {
+    /// State at the metadata log's end.
+    pub replayed: Replayed,
+    /// The last snapshot.
+    pub snapshot: Option<SnapshotId>,
+    /// Raft's entries.
+    pub store: Store,
+    /// Index of the last entry that is in the metadata log.
+    pub applied: u64,
+    /// Raft's file, open.
+    pub entry_log: EntryLog,
+    /// This voter does not take part yet.
+    pub joining: bool,
+    /// The quorum: as the log has it, or as it is configured.
+    pub control: ControlState,
+    /// The voters of the configuration.
+    pub static_voters: VoterSet,
+}
+
+/// Reads the last snapshot and the log behind it.
+pub fn replay(
+    storage: &dyn Storage,
+    dir: &Path,
+    log: &mut dyn MetadataLog,
+) -> Result<(Replayed, Option<SnapshotId>), RecoveryError> {
+    let (mut replayed, mut snapshot) = (Replayed::default(), None);
+    let mut ids = checkpoint::list(storage, dir)?;
+    while let Some(id) = ids.pop() {
+        let name = id.file_name();
+        match checkpoint::read(storage, dir, &name) {
+            Ok(content) => {
+                (replayed, snapshot) = (Replayed::of_checkpoint(id, &content)?, Some(id));
+                break;
+            }
+            // The log says the same, if it goes back to the one before. (Nothing else says what is in the first.)
+            Err(error)
+                if !matches!(error, CheckpointError::Io(_))
+                    && id.end_offset > 0
+                    && log.start_offset() <= ids.last().map_or(0, |before| before.end_offset) =>
+            {
+                tracing::error!("The snapshot {name} is damaged, and what came before it is read instead: {error}");
+            }
+            Err(error) => return Err(RecoveryError::Checkpoint { name, error }),
+        }
+    }
+    let mut next = snapshot.map_or(0, |id| id.end_offset);
+    if log.start_offset() > next {
+        return Err(RecoveryError::Gap { log_start: log.start_offset(), snapshot_end: next });
+    }
+    if log.end_offset() < next {
+        // A snapshot is written after the log was synced up to it.
+        return Err(RecoveryError::LostTail { end: log.end_offset(), needed: next });
+    }
+    while next < log.end_offset() {
+        let bytes = log.read(next, READ_BYTES)?;
+        let mut rest = &bytes[..];
+        let before = next;
+        while rest.len() >= ottla_record::batch::RECORDS_OFFSET {
+            let header =
+                BatchHeader::parse(rest).map_err(|e| RecoveryError::Batch { offset: next, error: e.into() })?;
+            if header.size_in_bytes() > rest.len() {
+                break;
+            }
+            let (batch, size) =
+                batches::decode_batch(rest).map_err(|error| RecoveryError::Batch { offset: next, error })?;
+            if batch.base_offset > next {
+                // The one before is damaged.
+                break;
+            }
+            // A snapshot may end inside the first batch that is read; batches are whole in a snapshot, so skip it.
+            if batch.last_offset >= next {
+                replayed.batch(&batch)?;
+                next = batch.last_offset + 1;
+            }
+            rest = rest.get(size..).unwrap_or_default();
+        }
+        if next == before {
+            let error = BatchCodecError::Build(io::ErrorKind::UnexpectedEof.into());
+            return Err(RecoveryError::Batch { offset: next, error });
+        }
+    }
+    Ok((replayed, snapshot))
+}
+
+/// Who this voter is.
+#[derive(Clone, Copy, Debug)]
+pub struct Identity {
+    pub node_id: i32,
+    /// Id of the metadata log directory.
+    pub directory_id: Uuid,
+}
+
+impl Identity {
+    /// As the voter that it is, listening at `endpoints`.
+    pub fn voter(&self, endpoints: &[(String, String, u16)]) -> Voter {
+        Voter {
+            id: self.node_id,
+            directory_id: self.directory_id,
+            endpoints: endpoints.to_vec(),
+            kraft_versions: KRAFT_VERSION_RANGE,
+        }
+    }
+}
+
+/// Reads a metadata directory. `static_voters` are those of the configuration, for a quorum whose log has none. `incarnation`
+/// names this voter if the directory is a new one.
+pub fn recover(
+    storage: Arc<dyn Storage>,
+    dir: &Path,
+    log: &mut dyn MetadataLog,
+    identity: Identity,
+    static_voters: &VoterSet,
+    incarnation: u64,
+    now: Now,
+) -> Result<Recovery, RecoveryError> {
+    inheritance::resume(&storage, dir, log, now)?;
+    let found = EntryLog::open(storage.clone(), dir)?;
+    finish_install(&*storage, dir, log, found.as_ref().map(|(_, found)| found), now)?;
+    finish_kafkas_install(&*storage, dir, log, found.as_ref().map(|(_, found)| found), now)?;
+    let (replayed, snapshot) = replay(&*storage, dir, log)?;
+    let control = quorum_of(&replayed.control, static_voters);
+    let voters = &control.voters;
+    let is_static = control.kraft_version < 1 && !static_voters.is_empty();
+    let is_voter = voters.is_voter(identity.node_id, identity.directory_id);
+    // A dynamic quorum may let it in; but not one of which it is what is left.
+    if !is_voter && (is_static || voters.is_only(identity.node_id)) {
+        return Err(RecoveryError::NotAVoter(identity.node_id));
+    }
+    let conf = conf_state(voters, (identity.node_id, identity.directory_id));
+    let quorum_state = storage
+        .exists(&dir.join(quorum_state::FILE_NAME))
+        .then(|| storage.read(&dir.join(quorum_state::FILE_NAME)))
+        .transpose()?
+        .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let is_ottlas = quorum_state.as_deref().is_some_and(quorum_state::is_ottlas);
+    let quorum_state = quorum_state.as_deref().and_then(QuorumState::parse);
+    let end = match snapshot {
+        // The log may have nothing yet behind it, and then knows no epoch.
+        Some(id) if id.end_offset == log.end_offset() => id,
+        // As the last batch says, for the header of an earlier one may be damaged.
+        _ => {
+            let epoch = replayed.loader.image().provenance().last_contained_epoch;
+            SnapshotId { end_offset: log.end_offset(), epoch: epoch.max(0) }
+        }
+    };
+    let told_epoch = quorum_state.map(|q| term_of(q.leader_epoch));
+    let mut seen_epoch = told_epoch.unwrap_or(0).max(term_of(end.epoch));
+    let is_sole = voters.is_only(identity.node_id);
+    let static_voters = static_voters.clone();
+
+    let mut stale = None;
+    if let Some((mut entry_log, found)) = found {
+        let applied = match is_sole {
+            true => applied_alone(&found, end, told_epoch),
+            false => applied_among(voters, &found, end, told_epoch),
+        };
+        // Kafka may have gone on with other voters than those of an earlier time with raft.
+        let is_outdated = !is_ottlas && matches!(applied, Ok(None));
+        let ids: Vec<i32> = found.marker.peers.iter().map(|peer| peer.node_id).collect();
+        if is_static && !is_outdated && !voters.iter().map(|voter| &voter.id).eq(&ids) {
+            let configured = voters.iter().map(|voter| voter.id).collect();
+            return Err(RecoveryError::OtherVoters { found: ids, configured });
+        }
+        if let Some(applied) = applied? {
+            let mut vote = found.vote;
+            // Files of the first version told it before the entries that it speaks of.
+            vote.commit = vote.commit.min(found.last_index()).max(applied);
+            if let Some(told) = told_epoch.filter(|told| *told > vote.term) {
+                // Kafka has held elections and left the log as it was. This node may have voted in the last.
+                vote = Vote { term: told, vote: found.marker.self_id, ..vote };
+                entry_log.vote(vote)?;
+            }
+            let joining = found.joining;
+            let store = Store::new(found.marker, vote, found.entries, conf);
+            return Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining, control, static_voters });
+        }
+        tracing::info!("The metadata log was written by another program since: raft starts behind it.");
+        if is_sole {
+            // Its name may sort behind the new one's, and the newest name counts.
+            entry_log.remove()?;
+        } else {
+            seen_epoch = seen_epoch.max(found.vote.term);
+            stale = Some(entry_log);
+        }
+    }
+    let mut marker = seed(end, seen_epoch, identity, voters, incarnation);
+    if !is_sole && end.end_offset > 0 {
+        // Raft's file is lost or damaged, and with it the promises of this voter. Or the directory was a broker's.
+        if is_ottlas {
+            return Err(RecoveryError::Mismatch(voters.len()));
+        }
+        marker.index = inheritance::index_of(end)?;
+        marker.vote = Vote { term: seen_epoch + inheritance::EPOCH_MARGIN, vote: 0, commit: marker.index };
+        // Kafka may have been killed before a sync, and this voter is about to answer for the log.
+        log.flush(now)?;
+    }
+    let entry_log = match stale {
+        Some(mut entry_log) => {
+            // In one step, because the term must not go back.
+            entry_log.replace(&marker, &[])?;
+            storage.sync_dir(dir)?;
+            entry_log
+        }
+        None if !is_sole && end.end_offset > 0 => {
+            // Before `quorum-state` becomes Ottla's: a power cut would leave what looks like a lost file.
+            let mut entry_log = EntryLog::create(storage, dir, &marker)?;
+            entry_log.sync()?;
+            entry_log
+        }
+        None => EntryLog::create(storage, dir, &marker)?,
+    };
+    let (applied, vote) = (marker.index, marker.vote);
+    let store = Store::new(marker, vote, Vec::new(), conf);
+    Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining: false, control, static_voters })
+}
+
+/// The quorum of a log that says `control` of it.
+pub(super) fn quorum_of(control: &ControlState, static_voters: &VoterSet) -> ControlState {
+    let is_in_log = control.kraft_version >= 1 && !control.voters.is_empty();
+    ControlState { voters: if is_in_log { &control.voters } else { static_voters }.clone(), ..*control }
+}
+
+/// The index up to which a sole voter's metadata log holds the entries; `None` when another program has written since.
+fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) -> Result<Option<u64>, RecoveryError> {
+    // Whoever else writes here notes its epoch first. What the log says of epochs may be damaged.
+    let is_written_since = told_epoch.is_none_or(|told| told > found.vote.term);
+    if is_written_since && told_epoch.unwrap_or(0).max(term_of(end.epoch)) > found.vote.term {
+        return Ok(None);
+    }
+    match applied_index(found, end)? {
+        None if !is_written_since => Err(RecoveryError::Damaged(end.end_offset)),
+        applied => Ok(applied),
+    }
+}
+
+/// The same for one of several voters. Its file counts as long as the metadata log fits it, even if Kafka has run since: the voter is then
+/// one that was away.
+fn applied_among(
+    voters: &VoterSet,
+    found: &Recovered,
+    end: SnapshotId,
+    told_epoch: Option<u64>,
+) -> Result<Option<u64>, RecoveryError> {
+    let marker = &found.marker;
+    // Kafka writes under a leader of its own, and notes its epoch first. That may be a term in which raft had elected nobody.
+    let last_term = found.entries.last().map_or(marker.term, |entry| entry.term);
+    let may_be_kafkas = told_epoch.is_none_or(|told| told > last_term);
+    let is_inherited = inheritance::end_offset_of(marker.index, marker.term).is_some();
+    match applied_index(found, end) {
+        Ok(None) if !may_be_kafkas => Err(RecoveryError::Mismatch(voters.len())),
+        // Kafka cuts what it had not committed.
+        Err(_) if may_be_kafkas && (is_inherited || term_of(end.epoch) > last_term) => Ok(None),
+        applied => applied,
+    }
+}
+
+fn term_of(epoch: i32) -> u64 {
+    u64::try_from(epoch).unwrap_or(0)
+}
+
+/// Kafka may have stopped between fetching a snapshot and dropping its log, which is longer and ends in an older epoch
+/// (`KafkaRaftLog.truncateToLatestSnapshot`).
+fn finish_kafkas_install(
+    storage: &dyn Storage,
+    dir: &Path,
+    log: &mut dyn MetadataLog,
+    found: Option<&Recovered>,
+    now: Now,
+) -> Result<(), RecoveryError> {
+    let Some(id) = checkpoint::list(storage, dir)?.pop() else { return Ok(()) };
+    let is_kafkas = found.is_none_or(|found| term_of(id.epoch) > found.vote.term);
+    if is_kafkas && log.start_offset() < id.end_offset && id.epoch > log.last_epoch() {
+        log.start_at(id.end_offset, now)?;
+    }
+    Ok(())
+}
+
+/// Settles what a stop has left of the installation of a leader's snapshot (`RaftNode::install`): a checkpoint beyond the end of
+/// the log. With raft's file behind it, or without one (`KafkaMetadataLog.recover`; an observer has none), it counts and the log begins
+/// anew. Without that it was only begun.
+pub(super) fn finish_install(
+    storage: &dyn Storage,
+    dir: &Path,
+    log: &mut dyn MetadataLog,
+    found: Option<&Recovered>,
+    now: Now,
+) -> Result<(), RecoveryError> {
+    for id in checkpoint::list(storage, dir)?.into_iter().rev().take_while(|id| id.end_offset > log.end_offset()) {
+        let counts = found.is_none_or(|found| {
+            found.marker.end_offset >= id.end_offset
+                || u64::try_from(id.epoch).is_ok_and(|epoch| epoch > found.vote.term)
+        });
+        if counts {
+            log.start_at(id.end_offset, now)?;
+            break;
+        }
+        storage.remove_file(&dir.join(id.file_name()))?;
+    }
+    Ok(())
+}
+
+/// The index up to which the metadata log holds the entries; `None` when it does not go on from them.
+fn applied_index(found: &Recovered, end: SnapshotId) -> Result<Option<u64>, RecoveryError> {
+    let SnapshotId { end_offset: end, epoch } = end;
+    let marker = &found.marker;
+    if end < marker.end_offset {
+        // What lies below the marker had been flushed.
+        return Err(RecoveryError::LostTail { end, needed: marker.end_offset });
+    }
+    let (mut at, mut at_epoch) = (marker.end_offset, marker.end_epoch);
+    if at == end {
+        return Ok((at_epoch == epoch).then_some(marker.index));
+    }
+    for entry in &found.entries {
+        let Some(header) = batch_of(entry).and_then(|batch| BatchHeader::parse(batch).ok()) else { continue };
+        at = header.next_offset();
+        at_epoch = header.partition_leader_epoch;
+        if at >= end {
+            return Ok((at == end && at_epoch == epoch).then_some(entry.index));
+        }
+    }
+    Ok(None)
+}
+
+/// A raft log that begins behind the metadata log.
+pub(super) fn seed(end: SnapshotId, term: u64, identity: Identity, voters: &VoterSet, incarnation: u64) -> Marker {
+    let peers: Vec<Peer> =
+        voters.iter().map(|v| Peer { raft_id: raft_id(v.id), node_id: v.id, directory_id: v.directory_id }).collect();
+    // Entries of an empty log begin at 1. Behind a log, its end offset serves as the index: any number does that all
+    // would choose alike.
+    let index = u64::try_from(end.end_offset).unwrap_or(0);
+    Marker {
+        index,
+        term: term_of(end.epoch),
+        end_offset: end.end_offset,
+        end_epoch: end.epoch,
+        vote: Vote { term, vote: 0, commit: index },
+        self_id: raft_id(identity.node_id),
+        incarnation,
+        joining: false,
+        peers,
+        recovered_index: 0,
+    }
+}

@@ -1,0 +1,150 @@
+//! The metadata log as a controller serves it to observers: brokers that follow it without a vote
+//! (`KafkaRaftClient.tryCompleteFetchRequest`).
+//!
+//! The controller's thread publishes a [`ServedLog`], and Fetch handlers read it on other threads, also while the
+//! controller's thread is stalled.
+//!
+//! Invariants
+//! - Only what is committed is served, and only by the active controller, once something of its own term is.
+//! - A controller whose thread stands still knows nothing of who leads: others may have elected another one.
+
+use crate::raft::checkpoint::SnapshotId;
+use bytes::Bytes;
+use ottla_base::errors::KafkaError;
+use ottla_storage::log::{LogSnapshot, OffsetAndEpoch, ReadError};
+use std::cmp::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering as Atomic};
+
+/// When the controller's thread last ran its loop. With several voters it does so at least once for each heartbeat.
+#[derive(Clone, Debug, Default)]
+pub struct LastPoll(Arc<AtomicU64>);
+
+impl LastPoll {
+    /// Notes that the controller's thread runs at `mono_ms`.
+    pub fn record(&self, mono_ms: u64) {
+        self.0.store(mono_ms, Atomic::Release);
+    }
+
+    fn last_ms(&self) -> u64 {
+        self.0.load(Atomic::Acquire)
+    }
+}
+
+/// The committed metadata log and the quorum's leader at one moment.
+#[derive(Clone, Debug)]
+pub struct ServedLog {
+    /// The committed log.
+    pub log: Arc<LogSnapshot>,
+    /// The newest snapshot.
+    pub snapshot: Option<SnapshotId>,
+    /// Who leads the quorum; −1 when nobody is known to.
+    pub leader_id: i32,
+    pub epoch: i32,
+    /// This controller leads and has committed an entry of its term, so nothing that it serves can be taken back.
+    pub is_served: bool,
+    /// Shows whether the thread that publishes this view still runs.
+    pub last_poll: LastPoll,
+    /// After so long without a poll, another controller may lead. `None` where there is no other voter.
+    pub silence_ms_max: Option<u64>,
+}
+
+/// An observer's fetch of the metadata log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ObserverFetch {
+    /// The leader epoch that the observer knows.
+    pub leader_epoch: i32,
+    /// The next offset that the observer needs.
+    pub offset: i64,
+    /// The epoch of the observer's last batch.
+    pub last_epoch: i32,
+    /// The high watermark that the observer knows. A leader with a higher one answers at once (KIP-1166).
+    pub high_watermark: i64,
+}
+
+/// The answer to an [`ObserverFetch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ObserverFetchResult {
+    /// The records from the fetch offset on.
+    Records {
+        /// Whole batches, the last one possibly cut.
+        records: Bytes,
+        /// Everything below is committed.
+        high_watermark: i64,
+    },
+    /// The logs diverge: the last epoch that both may have, and where it ends in this log.
+    Diverging(OffsetAndEpoch),
+    /// The log does not reach back to the fetch offset: the observer has to read this snapshot first.
+    Snapshot(SnapshotId),
+}
+
+impl ServedLog {
+    /// Who leads, as far as can be told at `mono_ms`; −1 when that is nobody.
+    pub fn leader_id(&self, mono_ms: u64) -> i32 {
+        let silence_ms = mono_ms.saturating_sub(self.last_poll.last_ms());
+        if self.silence_ms_max.is_some_and(|max| silence_ms > max) { -1 } else { self.leader_id }
+    }
+
+    /// Answers a fetch at `mono_ms`, with about `bytes_max` bytes of records.
+    pub fn read(&self, asked: &ObserverFetch, bytes_max: u32, mono_ms: u64) -> Result<ObserverFetchResult, KafkaError> {
+        if asked.leader_epoch.min(asked.last_epoch) < 0 || asked.offset < 0 {
+            return Err(KafkaError::InvalidRequest);
+        }
+        match asked.leader_epoch.cmp(&self.epoch) {
+            Ordering::Less => return Err(KafkaError::FencedLeaderEpoch),
+            Ordering::Greater => return Err(KafkaError::UnknownLeaderEpoch),
+            Ordering::Equal if !self.is_served || self.leader_id(mono_ms) < 0 => {
+                return Err(KafkaError::NotLeaderOrFollower);
+            }
+            Ordering::Equal => {}
+        }
+        if let Some(elsewhere) = self.redirect(asked) {
+            return Ok(elsewhere);
+        }
+        let high_watermark = self.log.log_end_offset;
+        let read = || -> Result<Bytes, ReadError> {
+            Ok(self.log.read(asked.offset, bytes_max, high_watermark, true)?.read_all()?)
+        };
+        match read() {
+            Ok(records) => Ok(ObserverFetchResult::Records { records, high_watermark }),
+            Err(error) => {
+                tracing::error!(%error, "the metadata log cannot be read");
+                Err(KafkaError::KafkaStorageError)
+            }
+        }
+    }
+
+    /// The snapshot or diverging epoch for an observer that cannot go on from its fetch offset
+    /// (`ReplicatedLog.validateOffsetAndEpoch`).
+    fn redirect(&self, asked: &ObserverFetch) -> Option<ObserverFetchResult> {
+        let (offset, epoch) = (asked.offset, asked.last_epoch);
+        let snapshot = self.snapshot.filter(|id| id.end_offset > 0);
+        let start = self.log.log_start_offset;
+        if let Some(id) = snapshot.filter(|id| epoch > id.epoch && (1..start).contains(&offset)) {
+            // That epoch was never committed. Kafka's broker takes no snapshot while its log ends in a later one.
+            return Some(ObserverFetchResult::Diverging(OffsetAndEpoch { offset: id.end_offset, epoch: id.epoch }));
+        }
+        // Where the log begins at the snapshot, nothing says how far an older epoch went.
+        if let Some(id) = snapshot
+            && (offset == 0 || offset < start || epoch < id.epoch && (offset < id.end_offset || start == id.end_offset))
+        {
+            return Some(ObserverFetchResult::Snapshot(id));
+        }
+        if offset == 0 {
+            return None;
+        }
+        let mut end = self.log.end_offset_for_epoch(epoch).unwrap_or(OffsetAndEpoch { offset: 0, epoch: 0 });
+        if let Some(id) = snapshot.filter(|id| id.end_offset == end.offset) {
+            // A log that begins behind a snapshot takes any earlier epoch for its own (`KafkaRaftLog.endOffsetForEpoch`).
+            end.epoch = end.epoch.min(id.epoch);
+        }
+        match snapshot {
+            _ if end.epoch == epoch && end.offset >= offset => None,
+            // The reader has just read it, and the log may know nothing of its epoch.
+            Some(id) if (id.end_offset, id.epoch) == (offset, epoch) => None,
+            // It could not go back to where both logs part.
+            Some(id) if end.offset < self.log.log_start_offset => Some(ObserverFetchResult::Snapshot(id)),
+            _ => Some(ObserverFetchResult::Diverging(end)),
+        }
+    }
+}

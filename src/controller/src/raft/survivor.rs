@@ -1,0 +1,251 @@
+//! Makes a quorum from the directory of one stopped controller, when a majority has lost its disks (`ottla
+//! recover-quorum`).
+//!
+//! The lost voters may have committed more than the survivor has, and brokers may have acted on it. So the survivor's
+//! state becomes a snapshot that lies far behind anything that they can have reached, in offset, epoch and raft's
+//! index. Brokers and former voters take it as they take any snapshot: nothing is deleted for it, and no epoch or
+//! producer id is given out twice. In a dynamic quorum the survivor is the only voter. With a fixed list, empty voters
+//! elect it (`node/joining.rs`).
+//!
+//! Run by: the command, which holds the lock of the directory.
+//!
+//! Invariants
+//! - [`Survivor::read`] writes nothing.
+//! - Nothing is changed before a whole copy is on disk.
+//! - The recovery takes effect with one rename, that of raft's file. It can be repeated from any point.
+
+use crate::core::ControllerError;
+use crate::raft::batches;
+use crate::raft::checkpoint::{self, NewCheckpoint, SnapshotId, Sync};
+use crate::raft::entry_log::{EntryLog, Marker, Vote};
+use crate::raft::format::metadata_partition_dir;
+use crate::raft::inspection::Inspection;
+use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLog, MetadataLogConfig};
+use crate::raft::quorum_state::{self, QuorumState};
+use crate::raft::recovery::{self, Identity, RecoveryError, Replayed};
+use crate::raft::store::batch_of;
+use crate::raft::voters::{ControlState, VoterSet};
+use ottla_base::clock::Now;
+use ottla_base::ids::CLUSTER_METADATA_TOPIC;
+use ottla_base::rng::Rng;
+use ottla_base::storage::{OpenMode, Storage};
+use ottla_metadata::partition::NO_LEADER;
+use ottla_metadata::{MetadataImage, PartitionRegistration};
+use ottla_record::generated::metadata::{AbortTransactionRecord, MetadataRecord};
+use ottla_storage::log_dirs::names::{DirKind, suffixed_dir_name};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// How many offsets a recovery skips. A broker's epoch is an offset too.
+pub const OFFSET_MARGIN: i64 = 100_000_000;
+/// How many of raft's indexes it skips.
+pub(crate) const INDEX_MARGIN: u64 = 1 << 30;
+/// How many epochs of the quorum it skips.
+const TERM_MARGIN: i32 = 10_000;
+/// How many leader epochs and partition epochs it skips, in each partition.
+pub const PARTITION_EPOCH_MARGIN: i32 = 100_000;
+/// How many producer ids it skips.
+pub const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
+/// The copy until it is whole. Ottla and Kafka pass over all directories that are named after the metadata topic.
+const PARTIAL_COPY: &str = "__cluster_metadata-0.partial-delete";
+const COPY_BYTES: u64 = 1 << 20;
+
+/// What the metadata directory of a stopped node holds.
+#[derive(Debug)]
+pub struct Survivor {
+    log_dir: PathBuf,
+    replayed: Replayed,
+    /// How many of the records are in raft's file only. They may have been committed, so they count.
+    pub records_in_doubt: i64,
+    /// The highest epoch of the quorum that the node has heard of.
+    seen_epoch: i32,
+    /// The index of raft's last entry.
+    last_index: u64,
+}
+
+impl Survivor {
+    /// Reads `log_dir` (`metadata.log.dir`). `None` if it has no metadata.
+    pub fn read(storage: &dyn Storage, log_dir: &Path) -> Result<Option<Survivor>, RecoveryError> {
+        let dir = metadata_partition_dir(log_dir);
+        if !storage.exists(&dir) {
+            return Ok(None);
+        }
+        let raft = EntryLog::read(storage, &dir)?;
+        let (mut replayed, damage) = Inspection::up_to_damage(storage, &dir)?;
+        let log_end = end_of(&replayed).end_offset;
+        // A crash may have torn the end of the metadata log, which is synced only where raft's file is cut.
+        match (raft.as_ref().map(|raft| raft.marker.end_offset), damage) {
+            (Some(needed), damage) if needed > log_end => {
+                return Err(damage.unwrap_or(RecoveryError::LostTail { end: log_end, needed }));
+            }
+            (None, Some(damage)) => return Err(damage),
+            _ => {}
+        }
+        for bytes in raft.iter().flat_map(|raft| &raft.entries).filter_map(batch_of) {
+            let SnapshotId { end_offset: offset, epoch } = end_of(&replayed);
+            let (batch, _) = batches::decode_batch(bytes).map_err(|error| RecoveryError::Batch { offset, error })?;
+            // An older epoch is of a time before Apache Kafka had the directory.
+            if batch.base_offset == offset && batch.epoch >= epoch {
+                replayed.batch(&batch)?;
+            }
+        }
+        let end = end_of(&replayed);
+        abort_open_transaction(&mut replayed)?;
+        let state = storage.read(&dir.join(quorum_state::FILE_NAME)).unwrap_or_default();
+        let told_epoch = QuorumState::parse(&String::from_utf8_lossy(&state)).map_or(0, |state| state.leader_epoch);
+        let term = raft.as_ref().map_or(0, |raft| i32::try_from(raft.vote.term).unwrap_or(i32::MAX));
+        Ok(replayed.loader.image().metadata_version().is_some().then(|| Survivor {
+            log_dir: log_dir.to_owned(),
+            records_in_doubt: end.end_offset - log_end,
+            seen_epoch: end.epoch.max(told_epoch).max(term),
+            last_index: raft.map_or(0, |raft| raft.last_index()),
+            replayed,
+        }))
+    }
+
+    /// The metadata. Its provenance is that of the last record.
+    pub fn image(&self) -> &MetadataImage {
+        self.replayed.loader.image()
+    }
+
+    /// The quorum, where `static_voters` are those of the configuration.
+    pub fn quorum(&self, static_voters: &VoterSet) -> ControlState {
+        recovery::quorum_of(&self.replayed.control, static_voters)
+    }
+
+    /// Copies the metadata partition's directory beside it, under the name of a stray, and returns where.
+    pub fn keep_copy(&self, storage: &dyn Storage, rng: &mut Rng) -> io::Result<PathBuf> {
+        let (dir, partial) = (metadata_partition_dir(&self.log_dir), self.log_dir.join(PARTIAL_COPY));
+        if storage.exists(&partial) {
+            storage.remove_dir_all(&partial)?;
+        }
+        storage.create_dir_all(&partial)?;
+        for entry in storage.read_dir(&dir)?.iter().filter(|entry| !entry.is_dir) {
+            copy_file(storage, &dir.join(&entry.name), &partial.join(&entry.name))?;
+        }
+        storage.sync_dir(&partial)?;
+        let copy = self.log_dir.join(suffixed_dir_name(CLUSTER_METADATA_TOPIC, 0, DirKind::Stray, rng));
+        storage.rename(&partial, &copy)?;
+        storage.sync_dir(&self.log_dir)?;
+        Ok(copy)
+    }
+
+    /// Makes the directory that of the first of `voters`, in a quorum that goes on from the returned snapshot. `voters`
+    /// are this node alone if the quorum is dynamic, and otherwise those of the configuration. To be called after
+    /// [`Survivor::keep_copy`].
+    pub fn recover(
+        &self,
+        storage: &Arc<dyn Storage>,
+        identity: Identity,
+        voters: &VoterSet,
+        rng: &mut Rng,
+        now: Now,
+    ) -> Result<SnapshotId, ControllerError> {
+        let dir = metadata_partition_dir(&self.log_dir);
+        let end_offset = end_of(&self.replayed).end_offset.saturating_add(OFFSET_MARGIN);
+        let id = SnapshotId { end_offset, epoch: self.seen_epoch.saturating_add(TERM_MARGIN) };
+        let (name, term) = (id.file_name(), id.epoch.unsigned_abs().into());
+        let failed = |error| ControllerError::Checkpoint { name: name.clone(), error };
+        let bytes = checkpoint::encode(&NewCheckpoint {
+            epoch: id.epoch,
+            last_contained_log_timestamp: self.image().provenance().last_contained_log_time_ms,
+            voters: (self.replayed.control.kraft_version >= 1).then_some(voters),
+            records: &distrusted(self.image()).to_records(),
+            wall_ms: now.wall_ms,
+        });
+        let bytes = bytes.map_err(failed)?;
+        let mut marker = recovery::seed(id, term, identity, voters, rng.next_u64());
+        let index = marker.index.max(self.last_index).saturating_add(INDEX_MARGIN);
+        marker = Marker { index, recovered_index: index, vote: Vote { commit: index, ..marker.vote }, ..marker };
+
+        // The order is that of `RaftNode::install`, so a start settles what an interruption leaves.
+        let mut entry_log = EntryLog::open(storage.clone(), &dir)?;
+        if let Some((entry_log, found)) = &mut entry_log {
+            entry_log.vote(Vote { term, vote: 0, ..found.vote })?;
+            entry_log.write()?;
+            entry_log.sync()?;
+        }
+        checkpoint::write(&**storage, &dir, &name, &bytes, Sync::FileAndName).map_err(failed)?;
+        match entry_log {
+            Some((mut entry_log, _)) => entry_log.replace(&marker, &[])?,
+            None => EntryLog::create(storage.clone(), &dir, &marker)?.sync()?,
+        }
+        let mut log = KafkaMetadataLog::open(storage.clone(), &dir, MetadataLogConfig::default(), 0, now)?;
+        log.start_at(id.end_offset, now)?;
+        log.close(now)?;
+        for old in checkpoint::list(&**storage, &dir)?.into_iter().filter(|old| *old != id) {
+            storage.remove_file(&dir.join(old.file_name()))?;
+        }
+        storage.sync_dir(&dir)?;
+        Ok(id)
+    }
+}
+
+fn end_of(replayed: &Replayed) -> SnapshotId {
+    let last = replayed.loader.image().provenance();
+    SnapshotId { end_offset: last.last_contained_offset + 1, epoch: last.last_contained_epoch }
+}
+
+/// Takes back a metadata transaction whose end the survivor lacks, as a new leader does.
+fn abort_open_transaction(replayed: &mut Replayed) -> Result<(), RecoveryError> {
+    if replayed.loader.transaction_start_offset().is_none() {
+        return Ok(());
+    }
+    let last = replayed.loader.image().provenance();
+    let (offset, abort) = (last.last_contained_offset, AbortTransactionRecord { reason: None });
+    let abort = MetadataRecord::AbortTransaction(abort);
+    let aborted = replayed.loader.replay(&abort, offset, last.last_contained_epoch, last.last_contained_log_time_ms);
+    aborted.map_err(|error| RecoveryError::Apply { offset, error })
+}
+
+/// The state without what the lost records may have outdated: who runs, who leads, who is in sync, and which numbers
+/// are free.
+fn distrusted(image: &MetadataImage) -> MetadataImage {
+    let mut next = image.clone();
+    next.set_next_producer_id(image.next_producer_id().saturating_add(PRODUCER_ID_MARGIN));
+    for broker in image.brokers() {
+        let mut broker = Arc::clone(broker);
+        Arc::make_mut(&mut broker).fenced = true;
+        next.replace_broker(broker);
+    }
+    for known in image.topics() {
+        let mut topic = (**known).clone();
+        for (index, partition) in known.partitions.iter() {
+            topic.partitions.insert(*index, Arc::new(leaderless(partition, image)));
+        }
+        next.replace_topic(topic);
+    }
+    next
+}
+
+/// A replica that the survivor knows as in sync may have fallen behind since. If it led, the others would cut
+/// acknowledged records. So no replica is known to be complete, and the election compares their logs.
+fn leaderless(partition: &PartitionRegistration, image: &MetadataImage) -> PartitionRegistration {
+    let mut next = PartitionRegistration {
+        leader: NO_LEADER,
+        leader_epoch: partition.leader_epoch.saturating_add(PARTITION_EPOCH_MARGIN),
+        partition_epoch: partition.partition_epoch.saturating_add(PARTITION_EPOCH_MARGIN),
+        ..partition.clone()
+    };
+    // Without eligible leader replicas, the ISR cannot be empty.
+    if image.is_elr_enabled() {
+        // These are preferred among brokers that report no logs. A single one would count as the last leader, which it
+        // may not be.
+        let in_sync = [std::mem::take(&mut next.isr), std::mem::take(&mut next.elr)].concat();
+        next.last_known_elr = if in_sync.len() > 1 { in_sync } else { Vec::new() };
+    }
+    next
+}
+
+fn copy_file(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
+    let (from, to) = (storage.open(from, OpenMode::Read)?, storage.open(to, OpenMode::CreateNew)?);
+    let (len, mut position) = (from.len()?, 0);
+    while position < len {
+        let mut bytes = vec![0; usize::try_from(COPY_BYTES.min(len - position)).map_err(io::Error::other)?];
+        from.read_exact_at(&mut bytes, position)?;
+        to.write_all_at(&bytes, position)?;
+        position += bytes.len() as u64;
+    }
+    to.sync()
+}

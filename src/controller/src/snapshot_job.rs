@@ -1,0 +1,42 @@
+//! The encoding of the committed state as a checkpoint, apart from the controller.
+//!
+//! With hundreds of thousands of partitions it outlasts an election. A leader that encoded a snapshot for a voter on its own thread
+//! would be replaced before it could send it, and so would each successor.
+
+use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId};
+use crate::raft::voters::VoterSet;
+use bytes::Bytes;
+use ottla_metadata::MetadataImage;
+
+/// The state of one moment. It shares its memory with the controller's.
+#[derive(Debug)]
+pub struct SnapshotJob {
+    pub(super) image: MetadataImage,
+    /// Of a dynamic quorum.
+    pub(super) voters: Option<VoterSet>,
+    pub(super) wall_ms: i64,
+}
+
+/// What a [`SnapshotJob`] gives.
+#[derive(Debug)]
+pub struct EncodedSnapshot {
+    pub(super) id: SnapshotId,
+    pub(super) bytes: Result<Bytes, CheckpointError>,
+}
+
+impl SnapshotJob {
+    /// Takes as long as the state is large.
+    pub fn run(&self) -> EncodedSnapshot {
+        let provenance = self.image.provenance();
+        let id =
+            SnapshotId { end_offset: provenance.last_contained_offset + 1, epoch: provenance.last_contained_epoch };
+        let bytes = checkpoint::encode(&NewCheckpoint {
+            epoch: id.epoch,
+            last_contained_log_timestamp: provenance.last_contained_log_time_ms,
+            voters: self.voters.as_ref(),
+            records: &self.image.to_records(),
+            wall_ms: self.wall_ms,
+        });
+        EncodedSnapshot { id, bytes }
+    }
+}

@@ -1,0 +1,219 @@
+//! Releases and the features that belong to them (`MetadataVersion.fromVersionString`, `Feature`, `KRaftVersion`).
+
+use super::{Refused, refused};
+use ottla_metadata::MetadataVersion;
+use ottla_metadata::features::{FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION};
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+fn known(version: MetadataVersion) -> bool {
+    (MetadataVersion::MINIMUM..=MetadataVersion::LATEST_TESTING).contains(&version)
+}
+
+fn versions(last: MetadataVersion) -> impl Iterator<Item = MetadataVersion> {
+    (MetadataVersion::MINIMUM.0..=last.0).map(MetadataVersion)
+}
+
+fn latest(unstable: bool) -> MetadataVersion {
+    if unstable { MetadataVersion::LATEST_TESTING } else { MetadataVersion::LATEST_PRODUCTION }
+}
+
+/// `4.3`, `4.3.1` or `4.3-IV0`.
+pub fn from_version_string(text: &str, unstable: bool) -> Result<MetadataVersion, Refused> {
+    // A release has two numbers, whatever follows.
+    let key = match text.match_indices('.').nth(1) {
+        Some((at, _)) => &text[..at],
+        None => text,
+    };
+    let exact = versions(MetadataVersion::LATEST_TESTING).find(|version| version.version() == key);
+    // Of a release's versions the last one counts, and only stable ones.
+    let release = || {
+        let of_release = |version: &MetadataVersion| version.version().split('-').next() == Some(key);
+        versions(MetadataVersion::LATEST_PRODUCTION).filter(of_release).last()
+    };
+    match exact.or_else(release).filter(|version| *version <= latest(unstable)) {
+        Some(version) => Ok(version),
+        None => {
+            let supported: Vec<&str> = versions(latest(unstable)).map(MetadataVersion::version).collect();
+            refused(format!(
+                "Unknown metadata.version '{text}'. Supported metadata.version are: {}",
+                supported.join(", ")
+            ))
+        }
+    }
+}
+
+/// `version-mapping`: the default level of each feature in a release.
+pub fn version_mapping(release: Option<&str>) -> Result<String, Refused> {
+    let name = release.unwrap_or(MetadataVersion::LATEST_PRODUCTION.version());
+    let version = from_version_string(name, true)?;
+    let mut out = format!("{METADATA_VERSION}={} ({name})\n", version.0);
+    for feature in FEATURES {
+        let _ = writeln!(out, "{}={}", feature.name, feature.default_level(version));
+    }
+    Ok(out)
+}
+
+/// `feature-dependencies`: what each of the given levels needs. What was found out before a refusal is in `out`.
+pub fn feature_dependencies(arguments: &[String], out: &mut String) -> Result<(), Refused> {
+    for argument in arguments {
+        let Some((name, level)) = argument.split_once('=') else {
+            return refused(format!(
+                "Invalid feature format: {argument}. Expected format: 'feature=version' (e.g. 'group.version=1')"
+            ));
+        };
+        let (name, text) = (name.trim(), level.trim());
+        let Ok(level) = text.parse::<i16>() else {
+            return refused(format!("Invalid version format: {text} for feature {name}"));
+        };
+        if name == METADATA_VERSION {
+            if !known(MetadataVersion(level)) {
+                return refused(format!("Unknown metadata.version {level}"));
+            }
+            let _ = writeln!(out, "{name}={level} ({}) has no dependencies.", MetadataVersion(level).version());
+            continue;
+        }
+        let Some(feature) = Feature::named(name) else {
+            return refused(format!("Unknown feature: {name}"));
+        };
+        let Some(needs) = feature.level(level).map(|level| level.needs) else {
+            return refused(format!("Feature level {level} is not supported for feature {name}"));
+        };
+        let _ = writeln!(out, "{name}={level} {}", if needs.is_empty() { "has no dependencies." } else { "requires:" });
+        for (other, needed) in needs {
+            let _ = match *other {
+                METADATA_VERSION => writeln!(out, "    {other}={needed} ({})", MetadataVersion(*needed)),
+                _ => writeln!(out, "    {other}={needed}"),
+            };
+        }
+    }
+    Ok(())
+}
+
+/// `--feature name=level`.
+pub fn name_and_level(argument: &str) -> Result<(String, i16), Refused> {
+    let Some((name, level)) = argument.split_once('=') else {
+        return refused(format!("Can't parse feature=level string {argument}: equals sign not found."));
+    };
+    let level = level.trim();
+    match level.parse() {
+        Ok(parsed) => Ok((name.trim().to_owned(), parsed)),
+        Err(_) => refused(format!("Can't parse feature=level string {argument}: unable to parse {level} as a short.")),
+    }
+}
+
+/// The release that a cluster begins with: asked for as a release or as a level of `metadata.version`, or the latest.
+pub fn effective_release(
+    release: Option<MetadataVersion>,
+    levels: &BTreeMap<String, i16>,
+    unstable: bool,
+) -> Result<MetadataVersion, Refused> {
+    let version = match (levels.get(METADATA_VERSION), release) {
+        (Some(_), Some(_)) => {
+            return refused(format!(
+                "Use --release-version instead of --feature {METADATA_VERSION}=X to avoid ambiguity."
+            ));
+        }
+        (Some(level), None) if !known(MetadataVersion(*level)) => {
+            return refused(format!(
+                "No MetadataVersion with feature level {level}. Valid feature levels are from {} to {}.",
+                MetadataVersion::MINIMUM.0,
+                MetadataVersion::LATEST_TESTING.0
+            ));
+        }
+        (Some(level), None) => MetadataVersion(*level),
+        (None, Some(release)) => release,
+        // Kafka takes the unstable one where it may. No node could start with that here.
+        (None, None) => return Ok(MetadataVersion::LATEST_PRODUCTION),
+    };
+    match version > MetadataVersion::LATEST_PRODUCTION {
+        false => Ok(version),
+        true if unstable => refused(format!(
+            "{METADATA_VERSION} {} is not supported. The latest that is supported is {}.",
+            version.version(),
+            MetadataVersion::LATEST_PRODUCTION.version()
+        )),
+        true => refused(format!("{METADATA_VERSION} {} is not yet stable.", version.version())),
+    }
+}
+
+/// The level of every feature, by name: those asked for, and the release's own.
+pub fn effective_levels(
+    asked: &BTreeMap<String, i16>,
+    release: MetadataVersion,
+    dynamic_quorum: bool,
+) -> Result<BTreeMap<String, i16>, Refused> {
+    let by_name: BTreeMap<&str, &Feature> = FEATURES.iter().map(|feature| (feature.name, feature)).collect();
+    for name in asked.keys().filter(|name| *name != METADATA_VERSION) {
+        if !by_name.contains_key(name.as_str()) {
+            let supported: Vec<&str> = by_name.keys().copied().collect();
+            return refused(format!("Unsupported feature: {name}. Supported features are: {}", supported.join(", ")));
+        }
+    }
+    let mut levels = asked.clone();
+    levels.insert(METADATA_VERSION.to_owned(), release.0);
+    let kraft = kraft_level(asked.get(KRAFT_VERSION).copied(), dynamic_quorum)?;
+    levels.insert(KRAFT_VERSION.to_owned(), kraft);
+    for feature in FEATURES {
+        levels.entry(feature.name.to_owned()).or_insert_with(|| feature.default_level(release));
+    }
+    for (name, feature) in by_name {
+        let level = levels.get(name).copied().unwrap_or(0);
+        feature.validate(level, |other| levels.get(other).copied()).map_err(Refused)?;
+    }
+    Ok(levels)
+}
+
+/// 1 in a dynamic quorum, 0 in a static one; another level is refused.
+fn kraft_level(asked: Option<i16>, dynamic: bool) -> Result<i16, Refused> {
+    match asked {
+        None => Ok(i16::from(dynamic)),
+        Some(0) if dynamic => refused(
+            "Cannot set kraft.version to 0 if controller.quorum.voters is empty and one of the flags --standalone, \
+             --initial-controllers, or --no-initial-controllers is used. For dynamic controllers support, try removing \
+             the --feature flag for kraft.version.",
+        ),
+        Some(level) if level != 0 && !dynamic => refused(format!(
+            "Cannot set kraft.version to {level} unless controller.quorum.voters is empty and one of the flags \
+             --standalone, --initial-controllers, or --no-initial-controllers is used. For dynamic controllers support, \
+             try using one of --standalone, --initial-controllers, or --no-initial-controllers and removing \
+             controller.quorum.voters."
+        )),
+        Some(level) => Ok(level),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_levels_are_those_of_a_new_cluster() {
+        let levels = effective_levels(&BTreeMap::new(), MetadataVersion::LATEST_PRODUCTION, true).unwrap();
+        assert_eq!((levels[METADATA_VERSION], levels["share.version"], levels["transaction.version"]), (33, 2, 2));
+        let before = effective_levels(&BTreeMap::new(), from_version_string("4.3", false).unwrap(), true).unwrap();
+        assert_eq!((before[METADATA_VERSION], before["share.version"]), (30, 1));
+        assert_eq!(levels.get(KRAFT_VERSION), Some(&1));
+    }
+
+    #[test]
+    fn unstable_features_do_not_make_a_directory_that_no_node_can_use() {
+        let none = BTreeMap::new();
+        assert_eq!(effective_release(None, &none, true), Ok(MetadataVersion::LATEST_PRODUCTION));
+        assert_eq!(effective_release(Some(MetadataVersion(30)), &none, true), Ok(MetadataVersion(30)));
+        assert!(effective_release(Some(MetadataVersion::LATEST_TESTING), &none, true).is_err());
+        let asked = BTreeMap::from([(METADATA_VERSION.to_owned(), MetadataVersion::LATEST_TESTING.0)]);
+        for unstable in [false, true] {
+            assert!(effective_release(None, &asked, unstable).is_err(), "{unstable}");
+        }
+    }
+
+    #[test]
+    fn a_release_is_its_last_stable_version() {
+        assert_eq!(from_version_string("3.7.9", false), Ok(MetadataVersion(19)));
+        assert_eq!(from_version_string("3.7-IV2", false), Ok(MetadataVersion(17)));
+        assert!(from_version_string("4.5", true).is_err());
+        assert_eq!(from_version_string("4.5-IV0", true), Ok(MetadataVersion(34)));
+        assert!(from_version_string("4.5-IV0", false).is_err());
+    }
+}

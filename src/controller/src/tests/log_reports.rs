@@ -1,0 +1,95 @@
+//! What the controller makes of brokers' reports of their logs.
+
+use super::*;
+use ottla_metadata::log_report::{LogEnd, LogReport};
+use ottla_metadata::partition::LeaderRecoveryState;
+
+impl Bench {
+    /// A heartbeat of broker `id` with `report` for the partition's present epoch.
+    fn report(&mut self, id: i32, report: Option<LogReport>) {
+        let (epoch, offset) = (self.image().broker(id).unwrap().epoch, self.image().last_offset());
+        let (key, leader_epoch) = ((self.image().topic("t").unwrap().id, 0), self.partition().leader_epoch);
+        let log_reports = Some(report.map(|report| (key, LogReport { leader_epoch, ..report })).into_iter().collect());
+        self.ask(Request::BrokerHeartbeat(BrokerHeartbeat { log_reports, ..heartbeat(id, epoch, offset) })).unwrap();
+    }
+
+    fn report_end(&mut self, id: i32, offset: i64) {
+        let end = LogEnd { offset, epochs: vec![(0, 0)], committed: 0, uncommitted: offset };
+        self.report(id, Some(LogReport { end: Some(end), ..LogReport::default() }));
+    }
+
+    /// Three replicas, whose brokers report logs.
+    fn reporting() -> Bench {
+        let mut bench = Bench::with_topic(&[1, 2, 3], 2);
+        (1..=3).for_each(|id| bench.report(id, None));
+        bench
+    }
+
+    fn restart_uncleanly(&mut self, id: i32, end: i64) {
+        self.register(id, &[0xd0 + id as u128], false);
+        self.report_end(id, end);
+    }
+}
+
+fn lost(offsets: i64) -> Option<LogReport> {
+    Some(LogReport { lost: offsets, ..LogReport::default() })
+}
+
+#[test]
+fn after_a_crash_of_all_the_longest_log_leads_in_whatever_order_they_return() {
+    for order in [[1, 2, 3], [3, 2, 1], [2, 3, 1], [3, 1, 2]] {
+        let mut bench = Bench::reporting();
+        (1..=3).for_each(|id| bench.stop(id));
+        for id in order {
+            assert_eq!(bench.partition().leader, -1, "{id} may have more");
+            bench.restart_uncleanly(id, if id == 1 { 3_000 } else { 100 });
+        }
+        assert_eq!((bench.partition().leader, bench.partition().isr), (1, vec![1]), "{order:?}");
+    }
+}
+
+#[test]
+fn an_unclean_election_ends_the_wait_with_the_best_log_that_is_there() {
+    let mut bench = Bench::reporting();
+    (1..=3).for_each(|id| bench.stop(id));
+    bench.restart_uncleanly(2, 100);
+    bench.restart_uncleanly(3, 200);
+    assert_eq!(bench.partition().leader, -1);
+    let elect = ElectLeaders { election_type: 1, topic_partitions: None };
+    bench.ask(Request::ElectLeaders(elect)).unwrap();
+    assert_eq!(bench.partition().leader, 3);
+}
+
+#[test]
+fn a_damaged_leader_hands_over_only_to_a_less_damaged_replica() {
+    let mut bench = Bench::reporting();
+    bench.report(2, lost(30));
+    bench.report(3, lost(20));
+    bench.report(1, lost(20));
+    assert_eq!((bench.partition().leader, bench.partition().isr), (1, vec![1, 2, 3]));
+    bench.report(3, lost(10));
+    bench.report(1, lost(20));
+    assert_eq!((bench.partition().leader, bench.partition().isr), (3, vec![2, 3]));
+}
+
+#[test]
+fn a_follower_leaves_the_isr_while_it_is_repaired() {
+    let mut bench = Bench::reporting();
+    bench.report(2, Some(LogReport { lost: 5, is_repairing: true, ..LogReport::default() }));
+    assert_eq!((bench.partition().leader, bench.partition().isr), (1, vec![1, 3]));
+}
+
+#[test]
+fn a_refused_truncation_has_the_logs_compared() {
+    for has_elr in [true, false] {
+        let mut bench = Bench::reporting();
+        bench.set_elr(has_elr.into());
+        bench.report(3, Some(LogReport { refuses_truncation: true, ..LogReport::default() }));
+        for (id, end) in [(1, 10), (3, 50), (2, 60)] {
+            assert_eq!(bench.partition().leader, -1, "{id} may have more");
+            bench.report_end(id, end);
+        }
+        let partition = bench.partition();
+        assert_eq!((partition.leader, partition.leader_recovery_state), (2, LeaderRecoveryState::Recovering));
+    }
+}

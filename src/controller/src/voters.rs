@@ -1,0 +1,718 @@
+//! Changes of the quorum's voters as they are asked for from outside: AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter
+//! (`KafkaRaftClient.handleAddVoterRequest` and its like, `AddVoterHandler`, `RemoveVoterHandler`, `UpdateVoterHandler`).
+//!
+//! Owner: the controller thread. Pure: whoever asks a new voter for its versions is outside, and tells what came of it.
+//!
+//! Invariants
+//! - One change at a time; one whose time is over is forgotten when the next request comes.
+//! - Nothing here changes the quorum: what a request makes of the voters is for `RaftNode::change_voters`.
+
+use crate::raft::voters::{Voter, VoterSet};
+use ottla_base::clock::Now;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::Uuid;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The first version of `kraft.version` that has the voters in the log.
+const RECONFIGURABLE: i16 = 1;
+/// `Errors.REQUEST_TIMED_OUT.message()`.
+const TIMED_OUT: &str = "The request timed out.";
+
+/// Where a voter listens: (listener, host, port).
+pub type VoterEndpoint = (String, String, u16);
+
+/// What these decisions look at.
+#[derive(Clone, Copy, Debug)]
+pub struct Quorum<'a> {
+    /// `cluster.id`.
+    pub cluster_id: &'a str,
+    pub node_id: i32,
+    /// Whether this node leads.
+    pub is_leader: bool,
+    pub epoch: i32,
+    /// `kraft.version`.
+    pub kraft_version: i16,
+    /// All voters.
+    pub voters: &'a VoterSet,
+    /// The first of `controller.listener.names`: voters talk to each other there.
+    pub default_listener: &'a str,
+    /// Whether the leader can propose other voters.
+    pub readiness: Readiness,
+}
+
+/// Whether the voters can be changed now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    /// They can.
+    Ready,
+    /// The leader has not committed anything in its epoch.
+    NothingCommitted,
+    /// The last VotersRecord, at this offset, is not known to all yet.
+    Unsettled {
+        /// Of the record.
+        offset: i64,
+        /// End of what is committed.
+        high_watermark: i64,
+    },
+}
+
+/// A node with the directory that its vote belongs to (`ReplicaKey`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplicaKey {
+    /// Node id; not negative.
+    pub id: i32,
+    /// Not zero.
+    pub directory_id: Uuid,
+}
+
+impl ReplicaKey {
+    /// `None` when one of the two is not given.
+    fn of(id: i32, directory_id: Uuid) -> Option<ReplicaKey> {
+        (id >= 0 && !directory_id.is_nil()).then_some(ReplicaKey { id, directory_id })
+    }
+}
+
+impl fmt::Display for ReplicaKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_key(f, self.id, self.directory_id)
+    }
+}
+
+fn write_key(f: &mut impl fmt::Write, id: i32, directory_id: Uuid) -> fmt::Result {
+    let directory =
+        if directory_id.is_nil() { "<undefined>".to_owned() } else { ottla_base::ids::uuid_to_text(directory_id) };
+    write!(f, "ReplicaKey(id={id}, directoryId={directory})")
+}
+
+/// AddRaftVoter.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddVoter {
+    /// Of which cluster; `None`: of whichever.
+    pub cluster_id: Option<String>,
+    /// Node id.
+    pub voter_id: i32,
+    /// Its metadata directory.
+    pub directory_id: Uuid,
+    /// Its controller listeners.
+    pub endpoints: Vec<VoterEndpoint>,
+    /// Answer when the change is committed, not when it is proposed.
+    pub ack_when_committed: bool,
+}
+
+/// RemoveRaftVoter.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveVoter {
+    /// Of which cluster; `None`: of whichever.
+    pub cluster_id: Option<String>,
+    /// Node id.
+    pub voter_id: i32,
+    /// Its metadata directory.
+    pub directory_id: Uuid,
+}
+
+/// UpdateRaftVoter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UpdateVoter {
+    /// Of which cluster; `None`: of whichever.
+    pub cluster_id: Option<String>,
+    /// Of the leader, as the voter knows it.
+    pub leader_epoch: i32,
+    /// Node id.
+    pub voter_id: i32,
+    /// Its metadata directory.
+    pub directory_id: Uuid,
+    /// Its controller listeners.
+    pub endpoints: Vec<VoterEndpoint>,
+    /// Levels of `kraft.version` that it supports.
+    pub kraft_versions: (i16, i16),
+}
+
+/// The new voter is to be asked for its versions; what it says goes to [`VoterChanges::answered`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AskVoter {
+    /// Names this addition.
+    pub ticket: u64,
+    /// Where it listens.
+    pub host: String,
+    /// Where it listens.
+    pub port: u16,
+    /// What it may take to answer.
+    pub timeout_ms: u64,
+}
+
+/// What came of asking a voter for its versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VoterVersions {
+    /// Levels of `kraft.version` that it supports, if it says.
+    Supported(Option<(i16, i16)>),
+    /// It could not be reached, or refused to say.
+    Failed(KafkaError),
+    /// Nothing in time.
+    TimedOut,
+}
+
+#[derive(Debug)]
+enum Pending {
+    /// A new voter is asked for its versions.
+    Asking { ticket: u64, asked: AddVoter, deadline_ms: u64 },
+    /// A VotersRecord is on its way.
+    Committing { offset: i64, epoch: i32, deadline_ms: u64 },
+}
+
+impl Pending {
+    fn deadline_ms(&self) -> u64 {
+        match self {
+            Pending::Asking { deadline_ms, .. } | Pending::Committing { deadline_ms, .. } => *deadline_ms,
+        }
+    }
+}
+
+/// What is to be proposed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewVoters {
+    /// All voters from then on.
+    pub voters: VoterSet,
+    /// When the time for it is over, on the monotonic clock.
+    pub deadline_ms: u64,
+    /// Whoever asked waits until it is committed.
+    pub ack_when_committed: bool,
+}
+
+/// The change that is under way.
+#[derive(Debug, Default)]
+pub struct VoterChanges {
+    pending: Option<Pending>,
+    next_ticket: u64,
+}
+
+impl VoterChanges {
+    /// A new voter, if all is well so far. `timeout_ms` is what it may take to answer.
+    pub fn add(
+        &mut self,
+        quorum: Quorum<'_>,
+        asked: &AddVoter,
+        timeout_ms: u64,
+        now: Now,
+    ) -> Result<AskVoter, ApiError> {
+        check_cluster(quorum, asked.cluster_id.as_deref())?;
+        check_leader(quorum, quorum.epoch).map_err(|error| ApiError::new(error, ""))?;
+        let key = ReplicaKey::of(asked.voter_id, asked.directory_id)
+            .ok_or_else(|| invalid("Add voter request didn't include a valid voter"))?;
+        let endpoints = normalised(&asked.endpoints);
+        let Some((_, host, port)) = endpoints.iter().find(|(name, ..)| name == quorum.default_listener) else {
+            let listed: Vec<String> = endpoints
+                .iter()
+                .map(|(name, host, port)| format!("ListenerName({name})={host}/<unresolved>:{port}"))
+                .collect();
+            return Err(invalid(format!(
+                "Add voter request didn't include the endpoint (Endpoints(endpoints={{{}}})) for the default listener \
+                 ListenerName({})",
+                listed.join(", "),
+                quorum.default_listener
+            )));
+        };
+        self.check_idle(now)?;
+        check_high_watermark(quorum)?;
+        check_reconfigurable(quorum, "adding")?;
+        check_settled(quorum)?;
+        if quorum.voters.get(key.id).is_some() {
+            let text = format!("The voter id for {key} is already part of the set of voters {}.", keys(quorum.voters));
+            return Err(ApiError::new(KafkaError::DuplicateVoter, text));
+        }
+        self.next_ticket += 1;
+        let ticket = self.next_ticket;
+        let (host, port) = (host.clone(), *port);
+        let asked = AddVoter { endpoints, ..asked.clone() };
+        self.pending = Some(Pending::Asking { ticket, asked, deadline_ms: now.mono_ms.saturating_add(timeout_ms) });
+        Ok(AskVoter { ticket, host, port, timeout_ms })
+    }
+
+    /// What comes of an addition once its voter has been asked. `has_caught_up` is what the leader knows of it.
+    pub fn answered(
+        &mut self,
+        quorum: Quorum<'_>,
+        ticket: u64,
+        versions: VoterVersions,
+        has_caught_up: impl FnOnce(ReplicaKey) -> bool,
+        now: Now,
+    ) -> Result<NewVoters, ApiError> {
+        let timed_out = |text: String| Err(ApiError::new(KafkaError::RequestTimedOut, text));
+        let is_this =
+            |pending: &mut Pending| matches!(pending, Pending::Asking { ticket: known, .. } if *known == ticket);
+        let Some(Pending::Asking { asked, deadline_ms, .. }) = self.pending.take_if(is_this) else {
+            return timed_out(TIMED_OUT.into());
+        };
+        if now.mono_ms >= deadline_ms {
+            return timed_out(TIMED_OUT.into());
+        }
+        let key = ReplicaKey { id: asked.voter_id, directory_id: asked.directory_id };
+        // A leader that resigns forgets what was pending.
+        check_leader(quorum, quorum.epoch).map_err(|error| ApiError::new(error, ""))?;
+        let range = match versions {
+            VoterVersions::TimedOut => return timed_out(TIMED_OUT.into()),
+            VoterVersions::Failed(error) => {
+                let name = error.name();
+                return timed_out(format!(
+                    "Aborted add voter operation for since API_VERSIONS returned an error {name}"
+                ));
+            }
+            VoterVersions::Supported(range) => range,
+        };
+        let level = quorum.kraft_version;
+        let Some(kraft_versions) = range.filter(|(min, max)| (*min..=*max).contains(&level)) else {
+            // The first form lacks its bracket in Kafka too.
+            let range = range.map_or("(min: 0, max: 0)".into(), |(min, max)| format!("(min: {min}, max: {max}"));
+            return Err(invalid(format!(
+                "Aborted add voter operation for {key} since the kraft.version range {range} doesn't support the finalized \
+                 version {level}"
+            )));
+        };
+        if !has_caught_up(key) {
+            return timed_out(format!("Aborted add voter operation for {key} since it is lagging behind"));
+        }
+        check_settled(quorum)?;
+        let AddVoter { endpoints, ack_when_committed, .. } = asked;
+        let voter = Voter { id: key.id, directory_id: key.directory_id, endpoints, kraft_versions };
+        Ok(NewVoters { voters: quorum.voters.with(voter), deadline_ms, ack_when_committed })
+    }
+
+    /// The voters without one of them. The last one cannot be removed. `answers` is whether the leader hears of a voter. If too few of the
+    /// others did, none could ever be added again. (Kafka does not look.)
+    pub fn remove(
+        &mut self,
+        quorum: Quorum<'_>,
+        asked: &RemoveVoter,
+        timeout_ms: u64,
+        answers: impl Fn(&Voter) -> bool,
+        now: Now,
+    ) -> Result<NewVoters, ApiError> {
+        check_cluster(quorum, asked.cluster_id.as_deref())?;
+        check_leader(quorum, quorum.epoch).map_err(|error| ApiError::new(error, ""))?;
+        let key = ReplicaKey::of(asked.voter_id, asked.directory_id)
+            .ok_or_else(|| invalid("Remove voter request didn't include a valid voter"))?;
+        self.check_idle(now)?;
+        check_high_watermark(quorum)?;
+        check_reconfigurable(quorum, "removing")?;
+        check_settled(quorum)?;
+        let is_there = quorum.voters.get(key.id).is_some_and(|voter| voter.directory_id == key.directory_id);
+        if !is_there || quorum.voters.len() < 2 {
+            let text = format!("Cannot remove voter {key} from the set of voters {}", keys(quorum.voters));
+            return Err(ApiError::new(KafkaError::VoterNotFound, text));
+        }
+        let voters = quorum.voters.without(key.id);
+        let answering = voters.iter().filter(|voter| answers(voter)).count();
+        if 2 * answering <= voters.len() {
+            return Err(invalid(format!(
+                "Cannot remove voter {key}: {answering} of {} others answer, which is no majority.",
+                voters.len()
+            )));
+        }
+        let deadline_ms = now.mono_ms.saturating_add(timeout_ms);
+        Ok(NewVoters { voters, deadline_ms, ack_when_committed: true })
+    }
+
+    /// New voters were proposed, in a record at `offset`.
+    pub fn proposed(&mut self, offset: i64, epoch: i32, deadline_ms: u64) {
+        self.pending = Some(Pending::Committing { offset, epoch, deadline_ms });
+    }
+
+    /// What has come of new voters that were proposed. `settled` is the offset of the last VotersRecord that a majority knows to be
+    /// committed.
+    pub fn finished(&mut self, quorum: Quorum<'_>, settled: i64, now: Now) -> Option<Result<(), ApiError>> {
+        let Some(Pending::Committing { offset, epoch, deadline_ms }) = self.pending else { return None };
+        let result = if settled >= offset {
+            Ok(())
+        } else if !quorum.is_leader || quorum.epoch != epoch {
+            Err(ApiError::new(KafkaError::NotLeaderOrFollower, ""))
+        } else if now.mono_ms >= deadline_ms {
+            Err(ApiError::new(KafkaError::RequestTimedOut, TIMED_OUT))
+        } else {
+            return None;
+        };
+        self.pending = None;
+        Some(result)
+    }
+
+    /// The voters with what one of them says of itself; `None` when the log has it already, or does not hold the voters.
+    pub fn update(
+        &mut self,
+        quorum: Quorum<'_>,
+        asked: &UpdateVoter,
+        now: Now,
+    ) -> Result<Option<VoterSet>, KafkaError> {
+        self.refusal_to_update(quorum, asked, now)?;
+        // The leader does not tell itself. Kafka's raft thread takes that for a fault and ends the process.
+        if asked.voter_id == quorum.node_id {
+            return Err(KafkaError::InvalidRequest);
+        }
+        let voter = Voter {
+            id: asked.voter_id,
+            directory_id: asked.directory_id,
+            endpoints: normalised(&asked.endpoints),
+            kraft_versions: asked.kraft_versions,
+        };
+        // As long as the log does not name the voters, their registrations as controllers say the same.
+        let is_new = quorum.kraft_version >= RECONFIGURABLE && quorum.voters.get(voter.id) != Some(&voter);
+        Ok(is_new.then(|| quorum.voters.with(voter)))
+    }
+
+    fn refusal_to_update(&mut self, quorum: Quorum<'_>, asked: &UpdateVoter, now: Now) -> Result<(), KafkaError> {
+        check_cluster(quorum, asked.cluster_id.as_deref()).map_err(|error| error.error)?;
+        check_leader(quorum, asked.leader_epoch)?;
+        let key = ReplicaKey::of(asked.voter_id, asked.directory_id).ok_or(KafkaError::InvalidRequest)?;
+        let endpoints = normalised(&asked.endpoints);
+        let (min, max) = asked.kraft_versions;
+        let listens = endpoints.iter().any(|(name, ..)| name == quorum.default_listener);
+        if !listens || min < 0 || max < min {
+            return Err(KafkaError::InvalidRequest);
+        }
+        self.check_idle(now).and_then(|()| check_high_watermark(quorum)).map_err(|error| error.error)?;
+        if !(min..=max).contains(&quorum.kraft_version) {
+            return Err(KafkaError::InvalidRequest);
+        }
+        // Without the voters in the log their directories are not known for certain.
+        let is_same = |voter: &Voter| {
+            quorum.kraft_version < RECONFIGURABLE
+                || voter.directory_id.is_nil()
+                || voter.directory_id == key.directory_id
+        };
+        if quorum.kraft_version >= RECONFIGURABLE {
+            check_settled(quorum).map_err(|error| error.error)?;
+        }
+        if !quorum.voters.get(key.id).is_some_and(is_same) {
+            return Err(KafkaError::VoterNotFound);
+        }
+        Ok(())
+    }
+
+    fn check_idle(&mut self, now: Now) -> Result<(), ApiError> {
+        self.pending.take_if(|pending| now.mono_ms >= pending.deadline_ms());
+        match self.pending {
+            None => Ok(()),
+            Some(_) => Err(ApiError::new(
+                KafkaError::RequestTimedOut,
+                "Request timed out waiting for leader to handle previous voter change request",
+            )),
+        }
+    }
+}
+
+fn invalid(text: impl Into<String>) -> ApiError {
+    ApiError::new(KafkaError::InvalidRequest, text)
+}
+
+fn check_cluster(quorum: Quorum<'_>, given: Option<&str>) -> Result<(), ApiError> {
+    match given {
+        Some(id) if id != quorum.cluster_id => Err(ApiError::new(
+            KafkaError::InconsistentClusterId,
+            format!("The given id \"{id}\" doesn't match the cluster id \"{}\"", quorum.cluster_id),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// `KafkaRaftClient.validateLeaderOnlyRequest`.
+fn check_leader(quorum: Quorum<'_>, epoch: i32) -> Result<(), KafkaError> {
+    match epoch.cmp(&quorum.epoch) {
+        std::cmp::Ordering::Less => Err(KafkaError::FencedLeaderEpoch),
+        std::cmp::Ordering::Greater => Err(KafkaError::UnknownLeaderEpoch),
+        std::cmp::Ordering::Equal if !quorum.is_leader => Err(KafkaError::NotLeaderOrFollower),
+        std::cmp::Ordering::Equal => Ok(()),
+    }
+}
+
+fn check_high_watermark(quorum: Quorum<'_>) -> Result<(), ApiError> {
+    if quorum.readiness != Readiness::NothingCommitted {
+        return Ok(());
+    }
+    let text = "Request timed out waiting for leader to establish HWM and fence previous voter changes";
+    Err(ApiError::new(KafkaError::RequestTimedOut, text))
+}
+
+fn check_settled(quorum: Quorum<'_>) -> Result<(), ApiError> {
+    let Readiness::Unsettled { offset, high_watermark } = quorum.readiness else { return Ok(()) };
+    let text = format!(
+        "Request timed out waiting for voters to commit the latest voter change at Optional[{offset}] with HWM {high_watermark}"
+    );
+    Err(ApiError::new(KafkaError::RequestTimedOut, text))
+}
+
+fn check_reconfigurable(quorum: Quorum<'_>, doing: &str) -> Result<(), ApiError> {
+    if quorum.kraft_version >= RECONFIGURABLE {
+        return Ok(());
+    }
+    let text =
+        format!("Cluster doesn't support {doing} voter because the kraft.version feature is {}", quorum.kraft_version);
+    Err(ApiError::new(KafkaError::UnsupportedVersion, text))
+}
+
+/// Names in upper case, the last of several with the same one.
+fn normalised(endpoints: &[VoterEndpoint]) -> Vec<VoterEndpoint> {
+    let mut out: Vec<VoterEndpoint> = Vec::with_capacity(endpoints.len());
+    for (name, host, port) in endpoints {
+        let name = name.to_uppercase();
+        match out.iter_mut().find(|(known, ..)| *known == name) {
+            Some(known) => *known = (name, host.clone(), *port),
+            None => out.push((name, host.clone(), *port)),
+        }
+    }
+    out
+}
+
+fn keys(voters: &VoterSet) -> String {
+    let mut out = String::from("[");
+    for (at, voter) in voters.iter().enumerate() {
+        if at > 0 {
+            out.push_str(", ");
+        }
+        // Writing to a String cannot fail.
+        let _ = write_key(&mut out, voter.id, voter.directory_id);
+    }
+    out.push(']');
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const A: Uuid = Uuid::from_u128(0xa);
+    const B: Uuid = Uuid::from_u128(0xb);
+
+    fn at(mono_ms: u64) -> Now {
+        Now { mono_ms, wall_ms: 0, ahead_ms: 0 }
+    }
+
+    fn voters() -> VoterSet {
+        let endpoints = vec![("CONTROLLER".to_owned(), "here".to_owned(), 9093)];
+        VoterSet::new([Voter { id: 1, directory_id: A, endpoints, kraft_versions: (0, 1) }])
+    }
+
+    fn quorum(voters: &VoterSet, kraft_version: i16) -> Quorum<'_> {
+        Quorum {
+            cluster_id: "c",
+            node_id: 1,
+            is_leader: true,
+            epoch: 3,
+            kraft_version,
+            voters,
+            default_listener: "CONTROLLER",
+            readiness: Readiness::Ready,
+        }
+    }
+
+    fn new_voter(id: i32) -> AddVoter {
+        let endpoints = vec![("controller".to_owned(), "there".to_owned(), 9)];
+        AddVoter { cluster_id: None, voter_id: id, directory_id: B, endpoints, ack_when_committed: true }
+    }
+
+    fn told(error: ApiError) -> (KafkaError, String) {
+        (error.error, error.message.unwrap_or_default())
+    }
+
+    #[test]
+    fn an_addition_is_refused_for_the_reasons_of_kafka_in_its_order() {
+        let set = voters();
+        let mut changes = VoterChanges::default();
+        let mut refused =
+            |kraft, asked: AddVoter| told(changes.add(quorum(&set, kraft), &asked, 10, at(0)).unwrap_err());
+        let stranger = AddVoter { cluster_id: Some("x".into()), voter_id: -1, ..new_voter(2) };
+        let text = "The given id \"x\" doesn't match the cluster id \"c\"".to_owned();
+        assert_eq!(refused(0, stranger), (KafkaError::InconsistentClusterId, text));
+        let text = "Add voter request didn't include a valid voter".to_owned();
+        assert_eq!(refused(0, AddVoter { voter_id: -1, ..new_voter(2) }), (KafkaError::InvalidRequest, text.clone()));
+        let nowhere = AddVoter { directory_id: Uuid::nil(), ..new_voter(2) };
+        assert_eq!(refused(0, nowhere), (KafkaError::InvalidRequest, text));
+        let elsewhere = AddVoter { endpoints: vec![("other".into(), "h".into(), 1)], ..new_voter(2) };
+        let text = "Add voter request didn't include the endpoint (Endpoints(endpoints={ListenerName(OTHER)=h/<unresolved>:1})) \
+                    for the default listener ListenerName(CONTROLLER)";
+        assert_eq!(refused(0, elsewhere), (KafkaError::InvalidRequest, text.to_owned()));
+        let text = "Cluster doesn't support adding voter because the kraft.version feature is 0".to_owned();
+        assert_eq!(refused(0, new_voter(1)), (KafkaError::UnsupportedVersion, text));
+        let text = "The voter id for ReplicaKey(id=1, directoryId=AAAAAAAAAAAAAAAAAAAACw) is already part of the set of voters \
+                    [ReplicaKey(id=1, directoryId=AAAAAAAAAAAAAAAAAAAACg)].";
+        assert_eq!(refused(1, new_voter(1)), (KafkaError::DuplicateVoter, text.to_owned()));
+        let not_leading = Quorum { is_leader: false, ..quorum(&set, 1) };
+        let error = changes.add(not_leading, &new_voter(2), 10, at(0)).unwrap_err();
+        assert_eq!(told(error), (KafkaError::NotLeaderOrFollower, String::new()));
+    }
+
+    #[test]
+    fn a_new_voter_is_asked_and_added_if_it_has_caught_up() {
+        let set = voters();
+        let quorum = quorum(&set, 1);
+        let mut changes = VoterChanges::default();
+        let answers = [
+            (
+                VoterVersions::Failed(KafkaError::BrokerNotAvailable),
+                "for since API_VERSIONS returned an error BROKER_NOT_AVAILABLE",
+            ),
+            (VoterVersions::TimedOut, TIMED_OUT),
+            (
+                VoterVersions::Supported(None),
+                "the kraft.version range (min: 0, max: 0) doesn't support the finalized version 1",
+            ),
+            (
+                VoterVersions::Supported(Some((0, 0))),
+                "the kraft.version range (min: 0, max: 0 doesn't support the finalized version 1",
+            ),
+            (VoterVersions::Supported(Some((0, 1))), "AAAAAAAAAAAAAAAAAAAACw) since it is lagging behind"),
+        ];
+        for (versions, text) in answers {
+            let ask = changes.add(quorum, &new_voter(2), 10, at(0)).unwrap();
+            assert_eq!((ask.host.as_str(), ask.port), ("there", 9));
+            let (error, message) = told(changes.answered(quorum, ask.ticket, versions, |_| false, at(1)).unwrap_err());
+            let is_unsupported = matches!(versions, VoterVersions::Supported(range) if range != Some((0, 1)));
+            assert_eq!(error, if is_unsupported { KafkaError::InvalidRequest } else { KafkaError::RequestTimedOut });
+            assert!(message.ends_with(text), "{message}");
+        }
+        let ask = changes.add(quorum, &new_voter(2), 10, at(0)).unwrap();
+        let versions = VoterVersions::Supported(Some((0, 1)));
+        let key = ReplicaKey { id: 2, directory_id: B };
+        let new = changes.answered(quorum, ask.ticket, versions, |asked| asked == key, at(1)).unwrap();
+        let voter = new.voters.get(2).unwrap();
+        assert_eq!((new.voters.len(), new.deadline_ms, new.ack_when_committed), (2, 10, true));
+        assert_eq!((voter.directory_id, voter.kraft_versions), (B, (0, 1)));
+        assert_eq!(voter.endpoints, [("CONTROLLER".to_owned(), "there".to_owned(), 9)]);
+    }
+
+    #[test]
+    fn a_change_is_answered_when_it_is_settled_or_its_leader_or_its_time_is_gone() {
+        let set = voters().with(Voter { id: 2, directory_id: B, endpoints: Vec::new(), kraft_versions: (0, 1) });
+        let quorum = quorum(&set, 1);
+        let asked = RemoveVoter { cluster_id: None, voter_id: 2, directory_id: B };
+        let mut changes = VoterChanges::default();
+        let mut outcome = |quorum, settled, time| {
+            let new = changes.remove(self::quorum(&set, 1), &asked, 10, |_| true, at(0)).unwrap();
+            assert_eq!(new.voters, voters());
+            changes.proposed(7, 3, new.deadline_ms);
+            assert_eq!(changes.finished(self::quorum(&set, 1), 6, at(9)), None);
+            assert_eq!(
+                changes.remove(self::quorum(&set, 1), &asked, 10, |_| true, at(9)).unwrap_err().error,
+                KafkaError::RequestTimedOut
+            );
+            let result = changes.finished(quorum, settled, at(time)).unwrap();
+            assert_eq!(changes.finished(quorum, settled, at(time)), None);
+            result.map_err(|error| error.error)
+        };
+        assert_eq!(outcome(quorum, 7, 9), Ok(()));
+        assert_eq!(outcome(Quorum { is_leader: false, ..quorum }, 7, 9), Ok(()), "the leader itself was removed");
+        assert_eq!(outcome(Quorum { is_leader: false, ..quorum }, 6, 9), Err(KafkaError::NotLeaderOrFollower));
+        assert_eq!(outcome(Quorum { epoch: 4, ..quorum }, 6, 9), Err(KafkaError::NotLeaderOrFollower));
+        assert_eq!(outcome(quorum, 6, 10), Err(KafkaError::RequestTimedOut));
+    }
+
+    #[test]
+    fn nothing_changes_before_the_last_change_is_settled() {
+        let set = voters();
+        let refused = |readiness| {
+            let quorum = Quorum { readiness, ..quorum(&set, 1) };
+            told(VoterChanges::default().add(quorum, &new_voter(2), 10, at(0)).unwrap_err())
+        };
+        let text = "Request timed out waiting for leader to establish HWM and fence previous voter changes".to_owned();
+        assert_eq!(refused(Readiness::NothingCommitted), (KafkaError::RequestTimedOut, text));
+        let text = "Request timed out waiting for voters to commit the latest voter change at Optional[5] with HWM 4";
+        let unsettled = Readiness::Unsettled { offset: 5, high_watermark: 4 };
+        assert_eq!(refused(unsettled), (KafkaError::RequestTimedOut, text.to_owned()));
+    }
+
+    #[test]
+    fn one_change_at_a_time_and_none_for_longer_than_its_time() {
+        let set = voters();
+        let quorum = quorum(&set, 1);
+        let mut changes = VoterChanges::default();
+        let first = changes.add(quorum, &new_voter(2), 10, at(0)).unwrap();
+        let busy = "Request timed out waiting for leader to handle previous voter change request".to_owned();
+        let second = changes.add(quorum, &new_voter(3), 10, at(9)).unwrap_err();
+        assert_eq!(told(second), (KafkaError::RequestTimedOut, busy.clone()));
+        let remove = RemoveVoter { cluster_id: None, voter_id: 1, directory_id: A };
+        assert_eq!(
+            told(changes.remove(quorum, &remove, 10, |_| true, at(9)).unwrap_err()),
+            (KafkaError::RequestTimedOut, busy)
+        );
+        let third = changes.add(quorum, &new_voter(3), 10, at(10)).unwrap();
+        let versions = VoterVersions::Supported(Some((0, 1)));
+        let late = changes.answered(quorum, first.ticket, versions, |_| true, at(11));
+        assert_eq!(told(late.unwrap_err()), (KafkaError::RequestTimedOut, TIMED_OUT.to_owned()));
+        let of_third = changes.answered(quorum, third.ticket, versions, |_| false, at(11));
+        assert!(told(of_third.unwrap_err()).1.ends_with("lagging behind"));
+    }
+
+    #[test]
+    fn the_last_voter_is_not_removed() {
+        let set = voters();
+        let mut changes = VoterChanges::default();
+        for (id, directory_id, text) in
+            [(1, A, "1, directoryId=AAAAAAAAAAAAAAAAAAAACg"), (2, B, "2, directoryId=AAAAAAAAAAAAAAAAAAAACw")]
+        {
+            let asked = RemoveVoter { cluster_id: Some("c".into()), voter_id: id, directory_id };
+            let text = format!(
+                "Cannot remove voter ReplicaKey(id={text}) from the set of voters [ReplicaKey(id=1, \
+                 directoryId=AAAAAAAAAAAAAAAAAAAACg)]"
+            );
+            assert_eq!(
+                told(changes.remove(quorum(&set, 1), &asked, 10, |_| true, at(0)).unwrap_err()),
+                (KafkaError::VoterNotFound, text)
+            );
+        }
+        let asked = RemoveVoter { cluster_id: None, voter_id: 1, directory_id: A };
+        let text = "Cluster doesn't support removing voter because the kraft.version feature is 0".to_owned();
+        assert_eq!(
+            told(changes.remove(quorum(&set, 0), &asked, 10, |_| true, at(0)).unwrap_err()),
+            (KafkaError::UnsupportedVersion, text)
+        );
+    }
+
+    #[test]
+    fn nobody_is_removed_whom_the_others_need_for_a_majority() {
+        let voter = |id| Voter { id, directory_id: B, endpoints: Vec::new(), kraft_versions: (0, 1) };
+        let set = voters().with(voter(2)).with(voter(3));
+        let remove = |id| {
+            let asked = RemoveVoter { cluster_id: None, voter_id: id, directory_id: B };
+            VoterChanges::default().remove(quorum(&set, 1), &asked, 10, |voter| voter.id != 3, at(0))
+        };
+        assert_eq!(remove(3).unwrap().voters.len(), 2);
+        let (error, text) = told(remove(2).unwrap_err());
+        assert_eq!(error, KafkaError::InvalidRequest);
+        assert!(text.ends_with("1 of 2 others answer, which is no majority."), "{text}");
+    }
+
+    #[test]
+    fn a_voter_that_tells_where_it_is_is_checked() {
+        let set = voters();
+        let good = UpdateVoter {
+            cluster_id: None,
+            leader_epoch: 3,
+            voter_id: 1,
+            directory_id: A,
+            endpoints: vec![("controller".into(), "new".into(), 7)],
+            kraft_versions: (0, 1),
+        };
+        let check =
+            |kraft, asked: &UpdateVoter| VoterChanges::default().refusal_to_update(quorum(&set, kraft), asked, at(0));
+        assert_eq!(check(1, &good), Ok(()));
+        let itself = VoterChanges::default().update(quorum(&set, 1), &good, at(0));
+        assert_eq!(itself, Err(KafkaError::InvalidRequest));
+        let of_another = Quorum { node_id: 3, ..quorum(&set, 1) };
+        let updated = VoterChanges::default().update(of_another, &good, at(0)).unwrap().unwrap();
+        assert_eq!(updated.get(1).unwrap().endpoints, [("CONTROLLER".to_owned(), "new".to_owned(), 7)]);
+        let again = Quorum { voters: &updated, ..of_another };
+        assert_eq!(VoterChanges::default().update(again, &good, at(0)), Ok(None), "nothing new");
+        let other = UpdateVoter { directory_id: B, ..good.clone() };
+        assert_eq!(check(1, &other), Err(KafkaError::VoterNotFound));
+        assert_eq!(check(0, &other), Ok(()));
+        for (bad, error) in [
+            (UpdateVoter { leader_epoch: 2, ..good.clone() }, KafkaError::FencedLeaderEpoch),
+            (UpdateVoter { leader_epoch: 4, ..good.clone() }, KafkaError::UnknownLeaderEpoch),
+            (UpdateVoter { cluster_id: Some("x".into()), ..good.clone() }, KafkaError::InconsistentClusterId),
+            (UpdateVoter { voter_id: 2, ..good.clone() }, KafkaError::VoterNotFound),
+            (UpdateVoter { voter_id: -1, ..good.clone() }, KafkaError::InvalidRequest),
+            (UpdateVoter { endpoints: vec![], ..good.clone() }, KafkaError::InvalidRequest),
+            (UpdateVoter { kraft_versions: (1, 0), ..good.clone() }, KafkaError::InvalidRequest),
+            (UpdateVoter { kraft_versions: (0, 0), ..good.clone() }, KafkaError::InvalidRequest),
+        ] {
+            assert_eq!(check(1, &bad), Err(error), "{bad:?}");
+        }
+    }
+}

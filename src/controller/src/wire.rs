@@ -1,0 +1,168 @@
+//! What nodes ask the active controller, and its answers, with their bytes: MessagePack with the names of fields, so that a later release
+//! can add some.
+
+use crate::raft::voters::Voter;
+use crate::requests::{Request, Response};
+use crate::voters::{AddVoter, RemoveVoter};
+use bytes::{BufMut, BytesMut};
+use ottla_base::errors::ApiError;
+use ottla_base::ids::Uuid;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// What a node asks the active controller.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Question {
+    /// To decide.
+    Decide(Request),
+    /// What DescribeQuorum reports.
+    DescribeQuorum,
+    /// To change the voters.
+    ChangeVoters(VoterRequest),
+    /// A controller says who it is, and asks who leads.
+    Greet(Greeting),
+}
+
+/// The answer, of the kind that was asked for.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Answer {
+    /// To `Decide`.
+    Decided(Decided),
+    /// To `DescribeQuorum`.
+    Quorum(QuorumDescription),
+    /// To `ChangeVoters`.
+    VotersChanged(Result<(), ApiError>),
+    /// To `Greet`.
+    Leader(QuorumLeader),
+    /// No controller of this node takes questions.
+    NoController,
+}
+
+impl Question {
+    /// Appends its bytes.
+    pub fn encode(&self, out: &mut BytesMut) -> Result<(), String> {
+        encode(self, out)
+    }
+
+    /// Reads what [`Self::encode`] has written, here or in another release.
+    pub fn decode(bytes: &[u8]) -> Result<Question, String> {
+        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
+    }
+}
+
+impl Answer {
+    /// Appends its bytes.
+    pub fn encode(&self, out: &mut BytesMut) -> Result<(), String> {
+        encode(self, out)
+    }
+
+    /// Reads what [`Self::encode`] has written, here or in another release.
+    pub fn decode(bytes: &[u8]) -> Result<Answer, String> {
+        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
+    }
+}
+
+/// What Ottla's brokers and controllers add to Kafka's requests and responses, in a tagged field.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OwnFields {
+    /// In ApiVersions: the settings of the broker's authorizer, if it has one.
+    pub authorizer: Option<String>,
+    /// In its response: the controller has the same.
+    pub has_same_authorizer: bool,
+    /// In BrokerHeartbeat: directories that take no appends for now, because they are full or hang.
+    pub full_log_dirs: Vec<Uuid>,
+    /// In BrokerHeartbeat: directories that take no records of users' topics until there is room.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub short_log_dirs: Vec<Uuid>,
+    /// In BrokerHeartbeat: what replicas say of their logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_reports: Option<ottla_metadata::log_report::LogReports>,
+    /// In its response: the controller acts on them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub compares_logs: bool,
+    /// In AssignReplicasToDirs: the partitions whose logs were lost.
+    pub made_anew: Option<BTreeSet<(Uuid, i32)>>,
+    /// In a response: the offset of the last record that it depends on.
+    pub offset: Option<i64>,
+    /// In a response: why the request is refused.
+    pub message: Option<String>,
+}
+
+impl OwnFields {
+    pub fn encode(&self) -> Vec<u8> {
+        // Plain data can always be written to memory.
+        rmp_serde::to_vec_named(self).unwrap_or_default()
+    }
+
+    /// Reads what [`Self::encode`] has written, here or in another release.
+    pub fn decode(bytes: &[u8]) -> Result<OwnFields, String> {
+        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
+    }
+}
+
+fn encode(message: &impl Serialize, out: &mut BytesMut) -> Result<(), String> {
+    rmp_serde::encode::write_named(&mut out.writer(), message).map_err(|e| e.to_string())
+}
+
+/// A decided request: the answer, and the offset of the last record that it led to (−1 for none).
+pub type Decided = (Result<Response, ApiError>, i64);
+
+/// What a controller says of itself.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Greeting {
+    /// As the voter that it is, or would be.
+    pub voter: Voter,
+    /// `controller.quorum.auto.join.enable`: it wants a vote.
+    pub joins: bool,
+}
+
+/// What clients ask to change, from the first to the last step.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum VoterRequest {
+    /// AddRaftVoter.
+    Add(AddVoter),
+    /// RemoveRaftVoter.
+    Remove(RemoveVoter),
+}
+
+/// Who leads the quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumLeader {
+    /// Node id, −1 when there is none.
+    pub id: i32,
+    pub epoch: i32,
+    /// Its controller listeners: (listener, host, port).
+    pub endpoints: Vec<(String, String, u16)>,
+}
+
+/// One voter or observer of the quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumReplica {
+    /// Node id.
+    pub id: i32,
+    /// Its metadata directory; zero when not known.
+    pub directory_id: Uuid,
+    /// One past the last offset that it has.
+    pub log_end_offset: i64,
+    /// When it fetched last, milliseconds since the epoch; −1 unknown.
+    pub last_fetch_timestamp: i64,
+    /// When it had last caught up, milliseconds since the epoch; −1 unknown.
+    pub last_caught_up_timestamp: i64,
+}
+
+/// The state of the metadata quorum.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumDescription {
+    /// Node id, −1 when there is none.
+    pub leader_id: i32,
+    pub leader_epoch: i32,
+    /// One past the last committed offset.
+    pub high_watermark: i64,
+    /// Who votes.
+    pub voters: Vec<QuorumReplica>,
+    /// Who follows without a vote.
+    pub observers: Vec<QuorumReplica>,
+    /// Controller listeners of the voters: (node id, [(listener, host, port)]).
+    pub nodes: Vec<(i32, Vec<(String, String, u16)>)>,
+}

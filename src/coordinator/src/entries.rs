@@ -1,0 +1,112 @@
+//! What a coordinator appends as one batch: its records, or the marker that ends a transaction.
+
+use super::runtime::TransactionResult;
+use bytes::Bytes;
+use ottla_base::errors::KafkaError;
+use ottla_base::wire::WireError;
+use ottla_record::batch::{BatchBuilder, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE};
+use ottla_record::codec::CoordinatorRecordError;
+use ottla_record::compression::Compression;
+use ottla_record::control::end_transaction_batch;
+use ottla_storage::log::{AppendBatch, Producer, TxnCheck};
+use std::fmt::Debug;
+use std::io;
+
+/// A record of an internal topic.
+pub trait Record: Debug + Sized {
+    /// Of a batch outside transactions. It means nothing there, but Kafka's coordinators differ in it.
+    const BASE_SEQUENCE: i32 = NO_SEQUENCE;
+
+    /// Key and value as they are in the log. An error when a name is longer than the schema can say.
+    fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError>;
+
+    fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, CoordinatorRecordError>;
+
+    /// Whose record it is, for a log line: `group "orders"`.
+    fn owner(&self) -> String;
+}
+
+/// The end of a transaction, as each of its partitions gets it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Marker {
+    pub producer: Producer,
+    pub result: TransactionResult,
+    pub coordinator_epoch: i32,
+    pub transaction_version: i16,
+}
+
+impl Marker {
+    /// Its control batch, and what that is appended with.
+    pub fn batch(&self, wall_ms: i64) -> Result<(AppendBatch, TxnCheck), KafkaError> {
+        let Marker { producer, result, coordinator_epoch, transaction_version } = *self;
+        if producer.id < 0 || producer.epoch < 0 {
+            // Kafka's builder of batches throws.
+            return Err(KafkaError::UnknownServerError);
+        }
+        let commits = result == TransactionResult::Commit;
+        let built = end_transaction_batch(commits, producer.id, producer.epoch, coordinator_epoch, wall_ms);
+        Ok((appendable(built)?, TxnCheck::Marker { transaction_version }))
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub enum Entries<R> {
+    Records(Vec<R>),
+    /// One batch if the log takes it. Otherwise a batch may begin at each of these places: they ascend, and none is 0.
+    Divisible(Vec<R>, Vec<usize>),
+    /// Records that count once this producer's transaction commits.
+    Transactional(Vec<R>, Producer, TxnCheck),
+    Marker(Marker),
+}
+
+impl<R: Record> Entries<R> {
+    pub fn records(&self) -> &[R] {
+        match self {
+            Entries::Records(records) | Entries::Divisible(records, _) | Entries::Transactional(records, ..) => records,
+            Entries::Marker(_) => &[],
+        }
+    }
+
+    /// Whether they are tried again in smaller batches when the log refuses them with `error`.
+    pub fn are_divided_at(&self, error: KafkaError) -> bool {
+        error == KafkaError::RecordListTooLarge && matches!(self, Entries::Divisible(_, cuts) if !cuts.is_empty())
+    }
+
+    /// Takes away about the second half, if they can be divided.
+    pub(super) fn split_off(&mut self) -> Option<Entries<R>> {
+        let Entries::Divisible(records, cuts) = self else { return None };
+        let later = cuts.split_off(cuts.len() / 2);
+        let (at, later) = later.split_first()?;
+        Some(Entries::Divisible(records.split_off(*at), later.iter().map(|cut| cut - at).collect()))
+    }
+
+    /// The batch, and what it is appended with.
+    pub fn batch(&self, compression: Compression, wall_ms: i64) -> Result<(AppendBatch, TxnCheck), KafkaError> {
+        let mut builder = BatchBuilder::new(0);
+        let check = match self {
+            Entries::Marker(marker) => return marker.batch(wall_ms),
+            Entries::Records(_) | Entries::Divisible(..) => {
+                builder.producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH, R::BASE_SEQUENCE);
+                TxnCheck::None
+            }
+            Entries::Transactional(_, producer, _) if producer.id < 0 || producer.epoch < 0 => {
+                return Err(KafkaError::UnknownServerError);
+            }
+            Entries::Transactional(_, producer, check) => {
+                builder.producer(producer.id, producer.epoch, 0).transactional(true);
+                *check
+            }
+        };
+        builder.compression(compression);
+        for record in self.records() {
+            let (key, value) = record.encode().map_err(|_| KafkaError::UnknownServerError)?;
+            builder.append_kv(wall_ms, Some(&key), value.as_deref());
+        }
+        Ok((appendable(builder.build())?, check))
+    }
+}
+
+fn appendable(built: io::Result<Bytes>) -> Result<AppendBatch, KafkaError> {
+    built.ok().and_then(|bytes| AppendBatch::new(&bytes).ok()).ok_or(KafkaError::UnknownServerError)
+}

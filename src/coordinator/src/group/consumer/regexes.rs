@@ -1,0 +1,55 @@
+//! Subscriptions by regular expression. Resolving them takes long and needs the member's rights, so the broker does it
+//! beside the coordinator: a heartbeat's result asks for it, and the topics come back as a request.
+
+use super::ConsumerResult;
+use super::api::ResolvedRegexes;
+use super::group::{ConsumerGroup, ResolvedRegularExpression};
+use super::records::ConsumerChange;
+use crate::group::modern::{Change, Env, Existing, sorted_names};
+
+/// The least time between two resolutions for a group, as in Kafka. A resolution that takes longer counts as lost.
+const REFRESH_INTERVAL_MS_MIN: u32 = 10_000;
+
+impl ConsumerResult<'_> {
+    /// All regular expressions of the group if it is time to resolve them, else none.
+    pub(super) fn regexes_to_resolve(&mut self) -> Vec<String> {
+        let group = &mut self.group;
+        if group.kind.regexes.is_empty() || self.now.mono_ms < group.transient.kind.resolving_until_ms {
+            return Vec::new();
+        }
+        // All expressions are resolved together, so the first has the age of all.
+        let is_due = group.kind.resolved.values().next().is_none_or(|last| {
+            let age_ms = self.now.wall_ms.saturating_sub(last.timestamp);
+            let is_stale = group.kind.regexes.len() != group.kind.resolved.len()
+                || last.version < self.topics.renamed_at
+                || age_ms > self.config.consumer.regex_refresh_interval_ms;
+            is_stale && !(0..=REFRESH_INTERVAL_MS_MIN.into()).contains(&age_ms)
+        });
+        if !is_due {
+            return Vec::new();
+        }
+        group.transient.kind.resolving_until_ms = self.now.mono_ms + u64::from(REFRESH_INTERVAL_MS_MIN);
+        group.kind.regexes.iter().map(|(regex, _)| regex.to_string()).collect()
+    }
+}
+
+impl ConsumerGroup {
+    pub(crate) fn on_regexes_resolved(&mut self, resolved: ResolvedRegexes, env: &mut Env<'_, '_>) {
+        let mut result = ConsumerResult::new(self.clone(), env);
+        result.group.transient.kind.resolving_until_ms = 0;
+        let mut has_changed = false;
+        for (regex, topics) in resolved.topics {
+            if self.kind.regexes.of(regex.as_str()) == 0 {
+                continue;
+            }
+            let topics = sorted_names(topics);
+            has_changed |= self.kind.resolved.get(regex.as_str()).map_or(&[][..], |old| &old.topics) != topics;
+            let value =
+                ResolvedRegularExpression { topics, version: resolved.metadata_offset, timestamp: result.now.wall_ms };
+            result.record(Change::Own(ConsumerChange::RegularExpression(regex.into(), Some(value))));
+        }
+        // A member that has changed to an expression which matches nothing still has the target of its former one.
+        result.update_epoch(has_changed || result.has_unfit_targets());
+        result.append(Existing::Own(self), env);
+    }
+}

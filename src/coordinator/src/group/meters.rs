@@ -1,0 +1,39 @@
+//! What the group coordinator tells the metrics (`GroupCoordinatorMetrics`).
+
+use super::{GroupState, GroupType};
+use crate::group::modern::Partitions;
+use crate::meter::Meter;
+use std::sync::Arc;
+
+/// Events of all shards of a node. As in Kafka they count when they are decided, whatever the log makes of them.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct GroupMeters {
+    pub offset_commits: Meter,
+    pub offset_expirations: Meter,
+    /// Offsets that OffsetDelete has deleted.
+    pub offset_deletions: Meter,
+    /// Generations that became stable.
+    pub classic_rebalances: Meter,
+    /// New group epochs, here and in the two meters below. As in Kafka, an epoch for a member that goes does not count.
+    pub consumer_rebalances: Meter,
+    pub share_rebalances: Meter,
+    pub streams_rebalances: Meter,
+}
+
+/// The groups and offsets of one shard, counted for the metrics.
+#[derive(Debug, Default)]
+pub struct Census {
+    /// The type and the state of each group, at the high watermark.
+    pub groups: Vec<(GroupType, GroupState)>,
+    pub offsets: usize,
+}
+
+/// How far one group has read, for the metrics of lag.
+#[derive(Debug)]
+pub struct Progress {
+    pub group_id: Arc<str>,
+    /// Topic, partition and committed offset.
+    pub offsets: Vec<(Arc<str>, i32, i64)>,
+    /// Of a share group, whose offsets are with the share coordinators.
+    pub shared: Partitions,
+}

@@ -1,0 +1,102 @@
+//! Bugs that the simulation has to find. They are planted around the coordinator, in what it is asked and what it
+//! loads, so that it behaves as if it had them. No product code knows of them.
+
+use super::clients::{consumer_heartbeat, listed};
+use super::{SEEDS, World, outcome};
+use crate::group::CoordinatorRecord;
+use crate::group::api::GroupRequest;
+use crate::group::consumer::api::Heartbeat;
+use crate::group::modern::LEAVE_GROUP_STATIC_MEMBER_EPOCH;
+use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRecordValue as Value};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    /// Any heartbeat counts as the word that partitions are given up.
+    HandedOutBeforeRevoked,
+    /// What members have still to give up is not loaded.
+    RevocationsNotLoaded,
+    /// The previous epoch is taken without a look at what the member has.
+    PreviousEpochUnchecked,
+    /// Members that are loaded have no session until they are heard.
+    NoSessionAfterLoad,
+    /// A static member is replaced although it has not left.
+    ActiveStaticMemberReplaced,
+    /// The tombstone of a pattern is not loaded.
+    PatternTombstoneForgotten,
+    /// The coordinator hears of new and deleted topics only.
+    GrowthUnnoticed,
+    /// A member may commit with any epoch.
+    CommitEpochUnchecked,
+    /// A coordinator that is unloaded does not answer who waits.
+    ParkedRequestsForgotten,
+    /// Or it keeps its groups.
+    UnloadedGroupKept,
+}
+
+/// Each with the check that has to find it.
+const ALL: [(Bug, &str); 10] = [
+    (Bug::HandedOutBeforeRevoked, "a partition is used twice"),
+    (Bug::RevocationsNotLoaded, "a partition is used twice"),
+    (Bug::PreviousEpochUnchecked, "a stale request is taken: ConsumerHeartbeat"),
+    (Bug::NoSessionAfterLoad, "members are not those who live"),
+    (Bug::ActiveStaticMemberReplaced, "a static member is replaced while it is active"),
+    (Bug::PatternTombstoneForgotten, "the state is not that of the log"),
+    (Bug::GrowthUnnoticed, "not every partition has one owner"),
+    (Bug::CommitEpochUnchecked, "a stale request is taken: OffsetCommit"),
+    (Bug::ParkedRequestsForgotten, "requests are never answered"),
+    (Bug::UnloadedGroupKept, "memory is left"),
+];
+
+pub fn plant_in_record(bug: Option<Bug>, mut record: CoordinatorRecord) -> Option<CoordinatorRecord> {
+    match (bug, &record.key, &mut record.value) {
+        (Some(Bug::PatternTombstoneForgotten), Key::ConsumerGroupRegularExpression(_), None) => return None,
+        (Some(Bug::RevocationsNotLoaded), _, Some((Value::ConsumerGroupCurrentMemberAssignment(value), _))) => {
+            value.partitions_pending_revocation.clear()
+        }
+        _ => {}
+    }
+    Some(record)
+}
+
+impl World {
+    pub fn plant_in_request(&mut self, request: &mut GroupRequest) {
+        let (Some(bug), Some(group)) = (self.bug, self.group()) else { return };
+        let current = |member_id: &str| group.members.get(member_id).map(|member| &member.current);
+        match (bug, request) {
+            (Bug::HandedOutBeforeRevoked, GroupRequest::ConsumerHeartbeat(_, request)) => {
+                if let Some(current) = current(&request.member_id).filter(|it| it.epoch == request.member_epoch) {
+                    let assigned = current.assigned.all().iter().map(|one| (one.topic_id, one.partition));
+                    request.owned = Some(listed(&assigned.collect()));
+                }
+            }
+            (Bug::PreviousEpochUnchecked, GroupRequest::ConsumerHeartbeat(_, request)) => {
+                let is_previous = |epoch| epoch > 0 && epoch == request.member_epoch;
+                if let Some(current) = current(&request.member_id).filter(|it| is_previous(it.previous_epoch)) {
+                    request.member_epoch = current.epoch;
+                }
+            }
+            (Bug::CommitEpochUnchecked, GroupRequest::OffsetCommit(_, request)) => {
+                request.generation_id = current(&request.member_id).map_or(request.generation_id, |it| it.epoch);
+            }
+            (Bug::ActiveStaticMemberReplaced, GroupRequest::ConsumerHeartbeat(_, request))
+                if request.member_epoch == 0 && request.instance_id.is_some() =>
+            {
+                if let Some(old) = group.members.values().find(|it| it.metadata.instance_id == request.instance_id) {
+                    let (member_id, member_epoch) = (old.id.to_string(), LEAVE_GROUP_STATIC_MEMBER_EPOCH);
+                    self.send(consumer_heartbeat(Heartbeat { member_id, member_epoch, ..Heartbeat::clone(request) }));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn planted_bugs_of_consumer_groups_are_found() {
+    let is_found = |(bug, check): &(Bug, &str)| {
+        let seed = (0..SEEDS).find(|seed| outcome(*seed, Some(*bug), false).is_err_and(|why| why.contains(check)));
+        seed.inspect(|seed| println!("{bug:?} is found by seed {seed}")).is_some()
+    };
+    let missed: Vec<_> = ALL.into_iter().filter(|bug| !is_found(bug)).collect();
+    assert!(missed.is_empty(), "not found: {missed:?}");
+}

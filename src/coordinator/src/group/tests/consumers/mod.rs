@@ -1,0 +1,449 @@
+//! Consumers of both protocols against one coordinator, from a seed. `clients` has what they do, `checks` what must
+//! hold, and `bugs` what the checks have to find. This file has what happens around them: topics change, the log lags
+//! and refuses, and the coordinator is replaced by one that loads a log whose end may be lost and whose start may be
+//! compacted.
+//!
+//! `OTTLA_SEEDS` asks for more seeds. `OTTLA_SEED`, with `--nocapture`, prints what happens in one.
+
+mod bugs;
+mod checks;
+mod clients;
+
+use self::bugs::Bug;
+use self::clients::{Client, Commit};
+use super::fixture::{Fixture, G};
+use crate::entries::Record;
+use crate::group::api::*;
+use crate::group::consumer::api::ResolvedRegexes;
+use crate::group::consumer::{ConsumerConfig, ConsumerGroup};
+use crate::group::modern::{Bounded, MembershipConfig};
+use crate::group::{CoordinatorRecord, GroupConfig, GroupCoordinator, GroupShard};
+use crate::runtime::{NO_PRODUCER_ID, RequestToken, Shard, StateMachine};
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::{Uuid, random_uuid};
+use ottla_base::rng::Rng;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::loader::MetadataLoader;
+use ottla_record::generated::group::CoordinatorRecordKey as Key;
+use ottla_record::generated::metadata::{MetadataRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+const EVENTS: usize = 700;
+const SEEDS: u64 = 300;
+/// They have found partitions left without an owner: by a pattern that matches nothing, and by upgrades in the middle
+/// of a rebalance.
+const FINDERS: [u64; 4] = [2654, 7422, 7800, 7924];
+/// Patterns are prefixes of these.
+const TOPICS: [&str; 4] = ["a1", "a2", "b1", "b2"];
+const SESSION_MS: i32 = 12_000;
+const REBALANCE_MS: i32 = 9_000;
+/// The clean-up of offsets is the one timer that stays. It is never due.
+const NEVER_MS: u64 = 1 << 40;
+
+type Partition = (Uuid, i32);
+type Set = BTreeSet<Partition>;
+
+struct World {
+    f: Fixture,
+    config: GroupConfig,
+    rng: Rng,
+    bug: Option<Bug>,
+    traces: bool,
+    has_faults: bool,
+    clients: Vec<Client>,
+    metadata: MetadataLoader,
+    image: Arc<MetadataImage>,
+    /// Of all topics that there have been.
+    names: BTreeMap<Uuid, &'static str>,
+    /// Where the log may be committed, cut or compacted to: never within a batch.
+    batch_ends: BTreeSet<usize>,
+    unanswered: BTreeSet<RequestToken>,
+    /// Answers that the fixture has not seen.
+    unloaded: Vec<(RequestToken, GroupResponse)>,
+    regexes_to_resolve: VecDeque<Vec<String>>,
+    /// What clients have committed, to be sent again when it is stale.
+    commits: Vec<Commit>,
+    /// Whether a commit or heartbeat must be turned away for its sender's sake, or must not be.
+    is_stale: BTreeMap<RequestToken, bool>,
+    /// Ids of the static members that have said that they will be back.
+    paused: BTreeSet<String>,
+    was_consumer_group: bool,
+    upgrades: u32,
+    leaked: Vec<ConsumerGroup>,
+    seen: BTreeSet<&'static str>,
+}
+
+impl World {
+    fn new(seed: u64, bug: Option<Bug>, traces: bool) -> World {
+        let mut rng = Rng::from_seed(seed);
+        let fixed = |ms| Bounded { default: ms, min: ms, max: ms };
+        let consumer = ConsumerConfig {
+            membership: MembershipConfig {
+                session_timeout: fixed(SESSION_MS),
+                assignment_interval: fixed([0, 1_000, 4_000][rng.below(3) as usize]),
+                ..ConsumerConfig::default().membership
+            },
+            downgrades: !rng.one_in(6),
+            ..ConsumerConfig::default()
+        };
+        let config = GroupConfig {
+            initial_rebalance_delay_ms: rng.below(2) * 3_000,
+            // A classic group lets the timer of a member that has left, or is replaced, run out.
+            new_member_join_timeout_ms: 20_000,
+            offsets_retention_check_interval_ms: NEVER_MS,
+            consumer,
+            ..GroupConfig::default()
+        };
+        let (count, classic_of_4) = (2 + rng.below(5), rng.below(4));
+        let shared = rng.one_in(2).then(|| rng.next_u64());
+        let clients = (0..count).map(|_| Client::new(&mut rng, classic_of_4, shared)).collect();
+        let mut world = World {
+            f: Fixture::with(config.clone()),
+            config,
+            rng,
+            bug,
+            traces,
+            has_faults: true,
+            clients,
+            metadata: MetadataLoader::new(MetadataImage::empty()),
+            image: Arc::default(),
+            names: BTreeMap::new(),
+            batch_ends: BTreeSet::from([0]),
+            unanswered: BTreeSet::new(),
+            unloaded: Vec::new(),
+            regexes_to_resolve: VecDeque::new(),
+            commits: Vec::new(),
+            is_stale: BTreeMap::new(),
+            paused: BTreeSet::new(),
+            was_consumer_group: false,
+            upgrades: 0,
+            leaked: Vec::new(),
+            seen: BTreeSet::new(),
+        };
+        TOPICS[1..].iter().for_each(|name| world.change_topic(name));
+        world
+    }
+
+    fn saw(&mut self, what: &'static str) {
+        self.trace(format_args!("{what}"));
+        self.seen.insert(what);
+    }
+
+    fn trace(&self, what: std::fmt::Arguments<'_>) {
+        if self.traces {
+            println!("{} [{}/{}] {what}", self.f.now.mono_ms, self.f.high_watermark, self.f.log.len());
+        }
+    }
+
+    fn below(&mut self, bound: usize) -> usize {
+        self.rng.below(bound as u64) as usize
+    }
+
+    fn fails(&mut self, one_in: u64) -> bool {
+        self.has_faults && self.rng.one_in(one_in)
+    }
+
+    fn group(&self) -> Option<&ConsumerGroup> {
+        self.f.shard.state().consumer_group(G)
+    }
+
+    fn send(&mut self, mut request: GroupRequest) -> RequestToken {
+        self.trace(format_args!("> {request:?}"));
+        self.plant_in_request(&mut request);
+        let token = self.f.send(request);
+        self.unanswered.insert(token);
+        self.look();
+        token
+    }
+
+    /// After anything that may have written.
+    fn look(&mut self) {
+        self.batch_ends.insert(self.f.log.len());
+        let is_consumer_group = self.group().is_some();
+        match (std::mem::replace(&mut self.was_consumer_group, is_consumer_group), self.group()) {
+            (false, Some(group)) if group.members.values().any(|member| member.classic().is_some()) => {
+                self.saw("upgrade");
+                self.on_upgrade();
+            }
+            (false, Some(_)) => self.on_upgrade(),
+            (true, None) if self.member_count() > 0 => self.saw("downgrade"),
+            _ => {}
+        }
+    }
+
+    fn member_count(&self) -> usize {
+        let classic = self.f.shard.state().classic_group(G).map(|group| group.members.len());
+        self.group().map(|group| group.members.len()).or(classic).unwrap_or(0)
+    }
+
+    fn event(&mut self) {
+        let which = self.below(self.clients.len());
+        match self.rng.below(100) {
+            0..=54 => self.act(which),
+            55..=66 => {
+                let most = if self.rng.one_in(25) { 15_000 } else { 1_500 };
+                self.f.advance(self.rng.below(most));
+            }
+            67..=71 => self.commit(which),
+            72..=74 => self.commit_again(),
+            75 | 76 => self.heartbeat_of_the_past(which),
+            77..=83 => self.disturb(which),
+            84..=87 => self.match_patterns(),
+            88 => {
+                let name = TOPICS[self.below(TOPICS.len())];
+                self.change_topic(name);
+            }
+            89 => self.fail_over(),
+            90..=92 => {
+                let errors = [KafkaError::NotEnoughReplicas, KafkaError::KafkaStorageError];
+                self.f.refuse = (self.f.refuse.is_none() && self.rng.one_in(5)).then(|| errors[self.below(2)]);
+            }
+            93..=95 => self.f.commits_at_once = !self.rng.one_in(4),
+            96 if self.member_count() == 0 => drop(self.send(GroupRequest::DeleteGroups(vec![G.into()]))),
+            _ => {
+                let end = self.batch_end(self.f.high_watermark as usize, self.f.log.len());
+                self.f.commit_to(end as i64);
+            }
+        }
+        self.answers();
+        self.check();
+    }
+
+    fn batch_end(&mut self, from: usize, to: usize) -> usize {
+        let ends: Vec<usize> = self.batch_ends.range(from..=to).copied().collect();
+        if ends.is_empty() { to } else { ends[self.below(ends.len())] }
+    }
+
+    fn answers(&mut self) {
+        self.look();
+        loop {
+            let mut answers = std::mem::take(&mut self.unloaded);
+            answers.extend(self.f.take_all());
+            if answers.is_empty() {
+                return;
+            }
+            for (token, response) in answers {
+                self.trace(format_args!("< {token:?} {response:?}"));
+                self.check_answer(token, &response);
+                if let GroupResponse::ConsumerHeartbeat(Ok(heartbeat_result)) = &response
+                    && !heartbeat_result.regexes_to_resolve.is_empty()
+                {
+                    self.regexes_to_resolve.push_back(heartbeat_result.regexes_to_resolve.clone());
+                }
+                self.deliver(token, response);
+            }
+        }
+    }
+
+    /// It is made, grows, or goes.
+    fn change_topic(&mut self, name: &'static str) {
+        let (topic_id, count) = match self.image.topic(name).map(|topic| (topic.id, topic.partition_count())) {
+            Some((topic_id, count)) if count > 8 || self.rng.one_in(3) => {
+                self.saw("a topic goes");
+                self.apply(RemoveTopicRecord { topic_id }.into());
+                self.publish(true);
+                self.send(GroupRequest::TopicsDeleted(vec![DeletedTopic { name: name.into(), topic_id }]));
+                return;
+            }
+            Some(known) => known,
+            None => {
+                let topic_id = random_uuid(&mut self.rng);
+                if self.names.values().any(|old| *old == name) {
+                    self.saw("a topic comes back");
+                }
+                self.names.insert(topic_id, name);
+                self.apply(TopicRecord { name: name.into(), topic_id }.into());
+                (topic_id, 0)
+            }
+        };
+        for partition_id in (count as i32..).take(1 + self.below(4)) {
+            let (replicas, isr) = (vec![1], vec![1]);
+            self.apply(
+                PartitionRecord { topic_id, partition_id, replicas, isr, leader: 1, ..Default::default() }.into(),
+            );
+        }
+        if count > 0 {
+            self.saw("a topic grows");
+        }
+        self.publish(count == 0 || self.bug != Some(Bug::GrowthUnnoticed));
+    }
+
+    fn apply(&mut self, record: MetadataRecord) {
+        self.trace(format_args!("{record:?}"));
+        self.metadata.replay(&record, self.metadata.image().last_offset() + 1, 1, 0).unwrap();
+    }
+
+    fn publish(&mut self, tells: bool) {
+        self.image = self.metadata.publish().unwrap().0;
+        if tells {
+            self.f.shard.state_mut().on_metadata(&self.image);
+        }
+    }
+
+    /// As the broker does: one at a time, and some come to nothing.
+    fn match_patterns(&mut self) {
+        let Some(patterns) = self.regexes_to_resolve.pop_front().filter(|_| !self.fails(8)) else { return };
+        let matched = |pattern: String| {
+            let names = self.image.topics().map(|topic| topic.name.to_string());
+            let names = names.filter(|name| name.starts_with(&pattern)).collect();
+            (pattern, names)
+        };
+        let topics = patterns.into_iter().map(matched).collect();
+        self.saw("patterns are matched");
+        let metadata_offset = self.image.last_offset();
+        self.send(GroupRequest::ResolvedRegexes(ResolvedRegexes { group_id: G.into(), metadata_offset, topics }));
+    }
+
+    /// The offsets of the records that are left when the log is compacted up to `end`.
+    fn compacted(&self, end: usize, keeps_tombstones: bool) -> Vec<usize> {
+        let log = &self.f.log;
+        let last: BTreeMap<_, usize> = log[..end].iter().enumerate().map(|(offset, (key, _))| (key, offset)).collect();
+        let stays = |offset: usize| last[&log[offset].0] == offset && (keeps_tombstones || log[offset].1.is_some());
+        (0..log.len()).filter(|offset| *offset >= end || stays(*offset)).collect()
+    }
+
+    fn record(&self, offset: usize) -> CoordinatorRecord {
+        let (key, value) = &self.f.log[offset];
+        CoordinatorRecord::decode(key, value.as_deref()).unwrap()
+    }
+
+    fn load(&mut self, compacted_to: usize, bug: Option<Bug>) -> GroupShard {
+        let mut shard = Shard::new(GroupCoordinator::new(self.config.clone()), self.rng.fork(), 5_000);
+        shard.state_mut().on_metadata(&self.image);
+        assert!(shard.on_high_watermark(self.f.high_watermark, self.f.now).replies.is_empty());
+        let now = self.f.now.plus_ms(if bug == Some(Bug::NoSessionAfterLoad) { NEVER_MS } else { 0 });
+        let keeps_tombstones = self.rng.one_in(2);
+        for offset in self.compacted(compacted_to, keeps_tombstones) {
+            if let Some(record) = bugs::plant_in_record(bug, self.record(offset)) {
+                shard.replay(offset as i64, NO_PRODUCER_ID, record, now);
+            }
+        }
+        if let Some(last) = self.f.log.len().checked_sub(1) {
+            shard.skip(last as i64);
+        }
+        shard
+    }
+
+    fn fail_over(&mut self) {
+        let parked = self.f.shard.unload(self.f.now);
+        if self.bug != Some(Bug::ParkedRequestsForgotten) {
+            self.unloaded.extend(parked);
+        }
+        if self.bug == Some(Bug::UnloadedGroupKept) {
+            self.leaked.extend(self.group().cloned());
+        }
+        let end = self.batch_end(self.f.high_watermark as usize, self.f.log.len());
+        if end < self.f.log.len() {
+            self.saw("the end of the log is lost");
+            // The group may go back to a type that it had.
+            self.was_consumer_group &=
+                !(end..self.f.log.len()).any(|at| matches!(self.record(at).key, Key::GroupMetadata(_)));
+        }
+        self.f.log.truncate(end);
+        self.batch_ends.retain(|other| *other <= end);
+        let compacted_to = if self.rng.one_in(3) { 0 } else { self.batch_end(0, end) };
+        self.saw(if compacted_to == 0 { "fail over" } else { "fail over, compacted" });
+        // A coordinator serves when all that it has loaded is committed.
+        self.f.high_watermark = end as i64;
+        self.f.shard = self.load(compacted_to, self.bug);
+        if self.bug != Some(Bug::NoSessionAfterLoad) {
+            let outcome = self.f.shard.on_loaded(self.f.high_watermark, self.f.now);
+            self.f.settle(outcome);
+        }
+    }
+
+    /// Time passes, and everybody does what is due.
+    fn go_on(&mut self, seconds: usize) {
+        for _ in 0..seconds {
+            for which in 0..self.clients.len() {
+                self.act(which);
+                self.answers();
+                self.check_owners();
+            }
+            self.match_patterns();
+            self.f.advance(1_000);
+            self.answers();
+        }
+        self.check_replay();
+    }
+
+    fn run(mut self) -> World {
+        (0..EVENTS).for_each(|_| self.event());
+        self.saw("the faults end");
+        (self.has_faults, self.f.refuse, self.f.commits_at_once) = (false, None, true);
+        self.f.commit();
+        self.answers();
+        self.mend_clients();
+        self.go_on(50);
+        // Where only classic members are left, it is they who watch topics. As in Kafka, a consumer group that may not
+        // be downgraded also computes no targets for them until one joins again.
+        if self.clients.iter().all(|client| client.is_classic || !client.lives) {
+            self.clients.iter_mut().for_each(Client::join_again);
+            self.go_on(20);
+        }
+        self.check_healed();
+        for which in 0..self.clients.len() {
+            let says_so = !self.rng.one_in(3);
+            self.stop(which, says_so);
+            self.answers();
+        }
+        self.check_nothing_is_left();
+        self
+    }
+}
+
+/// What has happened, or the message of the check that has failed.
+fn outcome(seed: u64, bug: Option<Bug>, traces: bool) -> Result<BTreeSet<&'static str>, String> {
+    std::panic::catch_unwind(|| World::new(seed, bug, traces).run().seen).map_err(|panic| {
+        let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+        text.or(panic.downcast_ref::<String>().cloned()).unwrap_or_default()
+    })
+}
+
+#[test]
+fn any_schedule_keeps_partitions_with_one_owner_and_heals() {
+    let number = |name| std::env::var(name).ok().and_then(|n| n.parse::<u64>().ok());
+    if let Some(seed) = number("OTTLA_SEED") {
+        return assert_eq!(outcome(seed, None, true).err(), None);
+    }
+    let (mut seen, mut failed) = (BTreeSet::new(), Vec::new());
+    for seed in (0..number("OTTLA_SEEDS").unwrap_or(0).max(SEEDS)).chain(FINDERS) {
+        match outcome(seed, None, false) {
+            Ok(of_run) => seen.extend(of_run),
+            Err(why) => failed.push(format!("OTTLA_SEED={seed}: {why}")),
+        }
+    }
+    assert!(failed.is_empty(), "{} seeds fail:\n{}", failed.len(), failed.join("\n"));
+    let all = [
+        "upgrade",
+        "downgrade",
+        "fail over",
+        "fail over, compacted",
+        "the end of the log is lost",
+        "a topic grows",
+        "a topic goes",
+        "a topic comes back",
+        "patterns are matched",
+        "a request is lost",
+        "an answer is lost",
+        "the log fails a heartbeat",
+        "fenced",
+        "an instance id is taken",
+        "a static member is back",
+        "a previous epoch is taken",
+        "a stale request is refused",
+        "a commit of an older epoch is good",
+        "healed with both protocols",
+        "healed with a pattern",
+        "healed as a classic group",
+    ];
+    let missing: Vec<&str> = all.into_iter().filter(|what| !seen.contains(what)).collect();
+    assert!(missing.is_empty(), "never happened: {missing:?}");
+}
+
+#[test]
+fn a_seed_replays() {
+    let [first, second] = [7, 7].map(|seed| World::new(seed, None, false).run());
+    assert!(first.f.log == second.f.log && first.seen == second.seen);
+}

@@ -1,0 +1,80 @@
+//! Bugs that the simulation has to find. They are planted in what the coordinator is asked and what it loads.
+
+use super::{SEEDS, World, outcome};
+use crate::group::CoordinatorRecord;
+use crate::group::streams::StreamsGroup;
+use crate::group::streams::api::Heartbeat;
+use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRecordValue as Value};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    /// Any heartbeat counts as the word that tasks are closed.
+    HandedOutBeforeClosed,
+    /// What members have still to close is not loaded.
+    RevocationsNotLoaded,
+    /// Each thread counts as a process.
+    ProcessesIgnored,
+    /// A member that has missed an answer is not told its tasks again. Kafka 4.4.0 has this one.
+    MissedAnswerNotRepeated,
+    /// The coordinator hears of new topics only.
+    GrowthUnnoticed,
+    /// Only repartition topics are made.
+    ChangelogNotMade,
+    /// A member may commit with any epoch.
+    CommitEpochUnchecked,
+    /// The topology is loaded without its changelogs.
+    TopologyMisread,
+}
+
+/// Each with the check that has to find it.
+const ALL: [(Bug, &str); 8] = [
+    (Bug::HandedOutBeforeClosed, "a task is run twice"),
+    (Bug::RevocationsNotLoaded, "a task is run twice"),
+    (Bug::ProcessesIgnored, "a process has a task twice"),
+    (Bug::MissedAnswerNotRepeated, "a task is not run once"),
+    (Bug::GrowthUnnoticed, "a task is not run once"),
+    (Bug::ChangelogNotMade, "a task is not run once"),
+    (Bug::CommitEpochUnchecked, "a stale commit is taken"),
+    (Bug::TopologyMisread, "the state is not that of the log"),
+];
+
+/// What is replayed in addition to a record, after `group` is loaded.
+pub fn misread(bug: Option<Bug>, mut it: CoordinatorRecord, group: Option<&StreamsGroup>) -> Option<CoordinatorRecord> {
+    match (bug?, &it.key, &mut it.value.as_mut()?.0) {
+        (Bug::TopologyMisread, _, Value::StreamsGroupTopology(topology)) => {
+            topology.subtopologies[1].state_changelog_topics.clear();
+        }
+        (
+            Bug::RevocationsNotLoaded,
+            Key::StreamsGroupCurrentMemberAssignment(key),
+            Value::StreamsGroupCurrentMemberAssignment(current),
+        ) if group?.members.contains_key(key.member_id.as_str()) => current.active_tasks_pending_revocation.clear(),
+        _ => return None,
+    }
+    Some(it)
+}
+
+impl World {
+    pub fn plant(&self, request: &mut Heartbeat) {
+        let known = self.group().and_then(|group| group.members.get(request.member_id.as_str()));
+        match (self.bug, known.map(|member| &member.current).filter(|_| request.member_epoch > 0)) {
+            (Some(Bug::ProcessesIgnored), _) => request.process_id = Some(request.member_id.clone()),
+            (Some(Bug::HandedOutBeforeClosed), Some(current)) => request.owned = current.assigned.lists().map(Some),
+            (Some(Bug::MissedAnswerNotRepeated), Some(current)) if current.pending_revocation.is_empty() => {
+                let owned = request.owned.clone().map(Option::unwrap_or_default);
+                if current.assigned.has_all_of(&owned) && request.owned[0].is_some() {
+                    request.owned = current.assigned.lists().map(Some);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn planted_bugs_of_streams_groups_are_found() {
+    for (bug, check) in ALL {
+        let is_found = (0..SEEDS).any(|seed| outcome(seed, Some(bug)).is_err_and(|why| why.contains(check)));
+        assert!(is_found, "{bug:?} is not found");
+    }
+}

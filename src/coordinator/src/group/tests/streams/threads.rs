@@ -1,0 +1,146 @@
+//! What a thread of Kafka Streams does: it takes tasks at once, closes them when it gets to it, and says what it has
+//! when that changes.
+
+use super::super::fixture::{G, version};
+use super::{Bug, World, topology};
+use crate::group::api::{GroupRequest, GroupResponse};
+use crate::group::modern::{LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH};
+use crate::group::streams::api::{Heartbeat, HeartbeatResult, StatusCode};
+use crate::group::streams::tasks::{Role, Task, TaskLists, Tasks, entries};
+use crate::runtime::RequestToken;
+use ottla_base::errors::KafkaError;
+use ottla_base::rng::Rng;
+
+#[derive(Debug, Default)]
+pub struct Thread {
+    pub id: String,
+    pub process: String,
+    instance_id: Option<String>,
+    pub epoch: i32,
+    pub running: Tasks,
+    /// What it was last told to have.
+    told: Tasks,
+    /// What the coordinator knows that it has.
+    said: Option<Tasks>,
+    waits_for: Option<RequestToken>,
+    /// It was fenced and does not know yet. Only epochs keep it from doing harm.
+    pub is_zombie: bool,
+}
+
+impl Thread {
+    pub fn new(number: u64, rng: &mut Rng) -> Thread {
+        let instance_id = rng.one_in(3).then(|| format!("instance-{number}"));
+        Thread { id: format!("thread-{number}"), process: rng.below(4).to_string(), instance_id, ..Thread::default() }
+    }
+
+    pub fn close_tasks(&mut self) {
+        self.running = self.told.clone();
+    }
+
+    fn forget(&mut self) {
+        (self.epoch, self.running, self.told) = (0, Tasks::EMPTY, Tasks::EMPTY);
+        (self.said, self.waits_for, self.is_zombie) = (None, None, false);
+    }
+
+    fn heartbeat(&self, member_epoch: i32) -> Heartbeat {
+        let (joins, says_tasks) = (member_epoch == 0, self.said.as_ref() != Some(&self.running));
+        Heartbeat {
+            group_id: G.into(),
+            member_id: self.id.clone(),
+            member_epoch,
+            instance_id: self.instance_id.clone(),
+            rebalance_timeout_ms: if joins { 8_000 } else { -1 },
+            topology: joins.then(topology),
+            process_id: joins.then(|| self.process.clone()),
+            owned: self.running.lists().map(|list| (joins || says_tasks).then_some(list)),
+            ..Heartbeat::default()
+        }
+    }
+}
+
+fn tasks_of(lists: &TaskLists) -> Tasks {
+    let task = |role, id: &str, partition| Task { role, subtopology: id.into(), partition, epoch: 0 };
+    Tasks::new(entries(lists).flat_map(|(role, id, all)| all.iter().map(move |at| task(role, id, *at))).collect())
+}
+
+impl World {
+    fn send(&mut self, mut request: Heartbeat) -> RequestToken {
+        self.plant(&mut request);
+        self.f.send(GroupRequest::StreamsHeartbeat(version(1), Box::new(request)))
+    }
+
+    pub fn beat(&mut self, which: usize) {
+        if self.threads[which].waits_for.is_none() {
+            let token = self.send(self.threads[which].heartbeat(self.threads[which].epoch));
+            let thread = &mut self.threads[which];
+            (thread.waits_for, thread.said) = (Some(token), Some(thread.running.clone()));
+        }
+    }
+
+    /// It stops, with or without a word, and another takes its place.
+    pub fn restart(&mut self, which: usize) {
+        let (is_killed, thread) = (self.rng.one_in(3), &mut self.threads[which]);
+        thread.forget();
+        let last = thread.heartbeat(if thread.instance_id.is_some() {
+            LEAVE_GROUP_STATIC_MEMBER_EPOCH
+        } else {
+            LEAVE_GROUP_MEMBER_EPOCH
+        });
+        thread.id.push('+');
+        if !is_killed {
+            self.send(last);
+        }
+    }
+
+    pub fn deliver(&mut self) {
+        for (token, response) in self.f.take_all() {
+            let Some(which) = self.threads.iter().position(|thread| thread.waits_for == Some(token)) else { continue };
+            let GroupResponse::StreamsHeartbeat(answer) = response else { panic!("{response:?}") };
+            let (is_lost, thread) = (self.goes_wrong(10), &mut self.threads[which]);
+            thread.waits_for = None;
+            match answer.map_err(|error| error.error) {
+                _ if is_lost => {
+                    thread.said = None;
+                    self.seen.insert("an answer is lost");
+                }
+                Ok(heartbeat_result) => self.take(which, *heartbeat_result),
+                Err(KafkaError::FencedMemberEpoch | KafkaError::UnknownMemberId | KafkaError::GroupIdNotFound) => {
+                    thread.forget();
+                    self.seen.insert("a thread is fenced");
+                }
+                Err(
+                    KafkaError::CoordinatorNotAvailable | KafkaError::NotCoordinator | KafkaError::UnreleasedInstanceId,
+                ) => thread.said = None,
+                Err(error) => panic!("an answer that stops the application: {error:?}"),
+            }
+        }
+    }
+
+    fn take(&mut self, which: usize, heartbeat_result: HeartbeatResult) {
+        let thread = &mut self.threads[which];
+        if let Some(told) = heartbeat_result.tasks.as_ref().map(tasks_of) {
+            if told.all().iter().any(|task| task.role == Role::Active && thread.running.has_as(Role::Standby, task)) {
+                self.seen.insert("a standby takes over");
+            }
+            if thread.epoch == 0 && thread.instance_id.is_some() && thread.id.ends_with('+') && !told.is_empty() {
+                self.seen.insert("a static member is back");
+            }
+            let (_, to_close) = thread.running.split(&|task| Role::ALL.iter().any(|role| told.has_as(*role, task)));
+            (thread.running, thread.told) = (told.with(&to_close), told);
+        }
+        thread.epoch = heartbeat_result.member_epoch;
+        for status in heartbeat_result.status {
+            self.seen.extend(match status.code {
+                StatusCode::IncorrectlyPartitionedTopics => Some("topics do not fit"),
+                StatusCode::AssignmentDelayed => Some("the assignment is delayed"),
+                _ => None,
+            });
+        }
+        for topic in heartbeat_result.to_create {
+            let is_skipped = self.goes_wrong(3) || self.bug == Some(Bug::ChangelogNotMade) && topic.name == "log";
+            if !is_skipped && self.partitions(&topic.name) == 0 {
+                self.resize(&topic.name, topic.num_partitions);
+            }
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! A coordinator on its way: its partition is replayed in portions, then it waits until the followers have what it
+//! knows (`CoordinatorLoaderImpl`).
+//!
+//! Owner: whoever loads it, who reads the log and keeps the time: from [`Loading::next_offset`] on until there is none, then until
+//! [`Loading::is_ready`]. It may be given up at any moment.
+//!
+//! Invariants
+//! - Nothing is asked before the partition is replayed to its end.
+//! - A batch that is not as it was written fails the load: an offset that was never committed is not told.
+
+use super::entries::Record;
+use super::runtime::{NO_PRODUCER_ID, Shard, StateMachine, TransactionResult};
+use ottla_base::clock::Now;
+use ottla_record::batch::stream::for_each_record;
+use ottla_record::batch::{BatchError, BatchHeader, stored_batches, verify_stored_crc};
+use ottla_record::codec::CoordinatorRecordError;
+use ottla_record::control::ControlRecord;
+use ottla_storage::log::{LogSnapshot, ReadError};
+use thiserror::Error;
+
+/// How long followers may take until a coordinator goes on without them. With too few in-sync replicas the high watermark stands.
+const PATIENCE_MS: u64 = 2_000;
+/// What one batch may take when decompressed.
+const DECOMPRESSED_MAX: usize = 512 << 20;
+
+/// Why a partition cannot be loaded.
+#[derive(Debug, Error)]
+pub enum LoadError {
+    /// It could not be read from this offset on.
+    #[error("{1}")]
+    Read(i64, ReadError),
+    /// The batch that begins at this offset is not as it was written.
+    #[error("the batch at offset {0} cannot be read: {1}")]
+    Batch(i64, BatchError),
+    /// The record at this offset says nothing that makes sense.
+    #[error("the record at offset {0} cannot be read: {1}")]
+    Record(i64, CoordinatorRecordError),
+}
+
+impl LoadError {
+    /// Whether the load is to be tried again: a process that lacks descriptors or memory gets some, and a log that leaves service is led by
+    /// another node. What is wrong in the log stays so.
+    pub fn passes(&self) -> bool {
+        match self {
+            LoadError::Read(_, ReadError::Storage(_) | ReadError::OutOfRange { .. } | ReadError::Remote(_)) => true,
+            LoadError::Read(_, ReadError::Corrupt { .. } | ReadError::Lost { .. })
+            | LoadError::Batch(..)
+            | LoadError::Record(..) => false,
+        }
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Loading<S: StateMachine> {
+    shard: Shard<S>,
+    offset: i64,
+    end: i64,
+    /// When the last portion was replayed, on the monotonic clock.
+    replayed_ms: u64,
+}
+
+impl<S: StateMachine> Loading<S> {
+    /// Of a `shard` that knows nothing yet, from the log as it is when this replica begins to lead.
+    pub fn new(mut shard: Shard<S>, log: &LogSnapshot, now: Now) -> Self {
+        // What is committed is not kept twice. Nobody waits for anything yet.
+        let _ = shard.on_high_watermark(log.high_watermark, now);
+        Loading { shard, offset: log.log_start_offset, end: log.log_end_offset, replayed_ms: now.mono_ms }
+    }
+
+    /// From where to read the next portion, up to the log's end and at least one batch; `None` when there is none.
+    pub fn next_offset(&self) -> Option<i64> {
+        (self.offset < self.end).then_some(self.offset)
+    }
+
+    /// Replays the portion that was read from there. Its last batch may be cut; nothing at all is the log's end.
+    pub fn replay(&mut self, portion: &[u8], now: Now) -> Result<(), LoadError> {
+        self.replayed_ms = now.mono_ms;
+        let asked = self.offset;
+        if portion.is_empty() {
+            // Compacted away to the end (`CoordinatorLoaderImpl.shouldFetchNextBatch`).
+            self.pass(self.end);
+            return Ok(());
+        }
+        for batch in stored_batches(portion) {
+            let (header, range) = match batch {
+                Ok(batch) => batch,
+                // The read was cut by its size.
+                Err(BatchError::Truncated { .. }) => break,
+                Err(error) => return Err(LoadError::Batch(self.offset, error)),
+            };
+            self.replay_batch(&header, portion.get(range).unwrap_or_default(), now)?;
+            self.pass(header.next_offset());
+        }
+        if self.offset > asked {
+            return Ok(());
+        }
+        Err(LoadError::Batch(asked, BatchError::Truncated { needed: portion.len() + 1, left: portion.len() }))
+    }
+
+    fn pass(&mut self, offset: i64) {
+        self.offset = offset;
+        self.shard.skip(offset - 1);
+    }
+
+    fn replay_batch(&mut self, header: &BatchHeader, batch: &[u8], now: Now) -> Result<(), LoadError> {
+        let shard = &mut self.shard;
+        let base = header.base_offset;
+        verify_stored_crc(batch).map_err(|error| LoadError::Batch(base, error))?;
+        // Errors of a batch do not know where it lies.
+        let mut failed = None;
+        let replayed = for_each_record::<BatchError>(batch, DECOMPRESSED_MAX, |of, record| {
+            if header.is_control() {
+                let result = match ControlRecord::parse(&record) {
+                    Ok(ControlRecord::Commit { .. }) => TransactionResult::Commit,
+                    Ok(ControlRecord::Abort { .. }) => TransactionResult::Abort,
+                    // Others have no meaning in this topic; clients skip what they do not know, too.
+                    _ => return Ok(()),
+                };
+                shard.replay_end_transaction_marker(base, header.producer_id, result);
+                return Ok(());
+            }
+            let producer_id = if header.is_transactional() { header.producer_id } else { NO_PRODUCER_ID };
+            if let Some(key) = record.key.filter(|_| failed.is_none()) {
+                let at = of.record_offset(record.offset_delta);
+                let replayed = replay_encoded(shard, at, producer_id, (key, record.value), now);
+                failed = replayed.err().map(|error| LoadError::Record(at, error));
+            }
+            Ok(())
+        });
+        replayed.map_err(|error| LoadError::Batch(base, error))?;
+        failed.map_or(Ok(()), Err)
+    }
+
+    /// Whether the followers have everything that was replayed. What was acknowledged earlier may lie above the high watermark still, and whoever
+    /// reads offsets should not miss it.
+    pub fn is_replicated(&self, high_watermark: i64) -> bool {
+        self.shard.end_offset() <= high_watermark
+    }
+
+    /// Whether the coordinator may be asked, once there is nothing left to replay.
+    pub fn is_ready(&self, high_watermark: i64, now: Now) -> bool {
+        self.is_replicated(high_watermark) || now.mono_ms >= self.replayed_ms + PATIENCE_MS
+    }
+
+    /// The coordinator, which begins with [`Shard::on_loaded`].
+    pub fn into_shard(self) -> Shard<S> {
+        self.shard
+    }
+}
+
+/// Loading: replays one record as it is in the log. Records of types that are not known are skipped with a warning (they
+/// stay in the log); one that cannot be read is an error, and the partition cannot be served.
+pub fn replay_encoded<S: StateMachine>(
+    shard: &mut Shard<S>,
+    offset: i64,
+    producer_id: i64,
+    (key, value): (&[u8], Option<&[u8]>),
+    now: Now,
+) -> Result<(), CoordinatorRecordError> {
+    match S::Record::decode(key, value) {
+        Ok(record) => shard.replay(offset, producer_id, record, now),
+        Err(CoordinatorRecordError::UnknownType(record_type)) => {
+            tracing::warn!(
+                "Unknown record type {record_type} while loading a coordinator. Ignoring it. It could be a left over from an aborted upgrade."
+            );
+            shard.skip(offset);
+        }
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}

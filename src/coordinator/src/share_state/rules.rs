@@ -1,0 +1,140 @@
+//! What an operation is answered, and which record it needs: Kafka's checks in Kafka's order (`ShareCoordinatorShard`). Nothing is changed here.
+
+use super::api::*;
+use super::batches::combine;
+use super::records::{Change, Progress, Snapshot};
+use super::{Kept, ShareCoordinator};
+use ottla_base::errors::{ApiError, KafkaError};
+
+/// Of one share partition. Their snapshot takes 1 MB, which is all that the topic takes by default.
+const BATCHES_MAX: usize = 50_000;
+
+/// The summary of a share partition that has no state.
+const NO_STATE: StateSummary = StateSummary {
+    state_epoch: 0,
+    leader_epoch: 0,
+    start_offset: UNINITIALIZED_START_OFFSET,
+    delivery_complete_count: UNINITIALIZED_DELIVERY_COMPLETE_COUNT,
+};
+
+impl ShareCoordinator {
+    pub(super) fn decide(
+        &self,
+        key: &SharePartitionKey,
+        operation: Operation,
+        wall_ms: i64,
+    ) -> Result<(Answer, Option<Change>), ApiError> {
+        not_negative("partition id", key.partition)?;
+        let kept = self.partitions.get(key);
+        let exists = || require(self.image.partition(key.topic_id, key.partition).is_some(), UNKNOWN);
+        match operation {
+            Operation::Initialize { state_epoch, start_offset } => {
+                not_negative("state epoch", state_epoch)?;
+                require(kept.is_none_or(|kept| kept.state_epoch <= state_epoch), KafkaError::FencedStateEpoch)?;
+                exists()?;
+                if kept.is_none() && self.is_full() {
+                    return Err(no_room());
+                }
+                Ok((Answer::Done, Some(beginning(kept, state_epoch, start_offset, wall_ms))))
+            }
+            Operation::Read { leader_epoch } => {
+                not_negative("leader epoch", leader_epoch)?;
+                let kept = led(kept, leader_epoch, "Read")?;
+                exists()?;
+                let Snapshot { progress, state_epoch, .. } = &kept.state;
+                let (state_epoch, start_offset) = (*state_epoch, progress.start_offset);
+                let fence = (kept.leader_epoch != leader_epoch)
+                    .then(|| self.change(kept, Progress { leader_epoch, batches: Vec::new(), ..*progress }, wall_ms));
+                Ok((Answer::State(ShareState { state_epoch, start_offset, batches: progress.batches.clone() }), fence))
+            }
+            Operation::Write(update) => {
+                not_negative("leader epoch", update.leader_epoch)?;
+                not_negative("state epoch", update.state_epoch)?;
+                let kept = led(kept, update.leader_epoch, "Write")?;
+                require(kept.state_epoch <= update.state_epoch, KafkaError::FencedStateEpoch)?;
+                exists()?;
+                let progress = progress_of(&kept.state.progress, &update);
+                self.check_room(&kept.state.progress.batches, &progress)?;
+                Ok((Answer::Done, Some(self.change(kept, progress, wall_ms))))
+            }
+            Operation::Delete => exists().map(|()| (Answer::Done, kept.map(|_| Change::Tombstone))),
+            Operation::Summary => exists().map(|()| (Answer::Summary(kept.map_or(NO_STATE, summary)), None)),
+        }
+    }
+
+    /// An update, or a snapshot that has it when there have been enough of them.
+    fn change(&self, kept: &Kept, update: Progress, wall_ms: i64) -> Change {
+        if kept.updates < self.config.updates_per_snapshot {
+            return Change::Update(update);
+        }
+        let batches = combine(&kept.state.progress.batches, &update.batches, update.start_offset);
+        Change::Snapshot(Snapshot {
+            progress: Progress { snapshot_epoch: update.snapshot_epoch.wrapping_add(1), batches, ..update },
+            state_epoch: kept.state.state_epoch,
+            create_timestamp: wall_ms,
+            write_timestamp: wall_ms,
+        })
+    }
+
+    fn is_full(&self) -> bool {
+        self.config.memory.used() >= self.config.memory.limit()
+    }
+
+    /// What takes no more than before is never turned away.
+    fn check_room(&self, so_far: &[StateBatch], update: &Progress) -> Result<(), ApiError> {
+        let allowed = if self.is_full() { 0 } else { BATCHES_MAX }.max(so_far.len());
+        // Each new batch may cut another one in two, and each old one a new one.
+        let fits = 2 * (so_far.len() + update.batches.len()) <= allowed
+            || combine(so_far, &update.batches, update.start_offset).len() <= allowed;
+        if fits { Ok(()) } else { Err(no_room()) }
+    }
+}
+
+const UNKNOWN: KafkaError = KafkaError::UnknownTopicOrPartition;
+
+fn require(holds: bool, otherwise: KafkaError) -> Result<(), ApiError> {
+    if holds { Ok(()) } else { Err(ApiError::bare(otherwise)) }
+}
+
+fn not_negative(name: &str, value: i32) -> Result<(), ApiError> {
+    match value {
+        0.. => Ok(()),
+        _ => Err(ApiError::new(KafkaError::InvalidRequest, format!("The {name} cannot be a negative number."))),
+    }
+}
+
+fn no_room() -> ApiError {
+    ApiError::new(KafkaError::CoordinatorNotAvailable, "The share coordinator has no room for more state.")
+}
+
+/// The state, for a leader that no later one has fenced.
+fn led<'a>(kept: Option<&'a Kept>, leader_epoch: i32, verb: &str) -> Result<&'a Kept, ApiError> {
+    let kept = kept.ok_or_else(|| {
+        let text = format!("{verb} operation on uninitialized share partition not allowed.");
+        ApiError::new(KafkaError::InvalidRequest, text)
+    })?;
+    require(kept.leader_epoch <= leader_epoch, KafkaError::FencedLeaderEpoch).map(|()| kept)
+}
+
+fn beginning(kept: Option<&Kept>, state_epoch: i32, start_offset: i64, wall_ms: i64) -> Change {
+    let is_known = start_offset != UNINITIALIZED_START_OFFSET;
+    let progress = Progress {
+        snapshot_epoch: kept.map_or(0, |kept| kept.state.progress.snapshot_epoch.wrapping_add(1)),
+        start_offset,
+        delivery_complete_count: if is_known { 0 } else { UNINITIALIZED_DELIVERY_COMPLETE_COUNT },
+        ..Progress::default()
+    };
+    Change::Snapshot(Snapshot { progress, state_epoch, create_timestamp: wall_ms, write_timestamp: wall_ms })
+}
+
+/// Neither the start offset nor the count that belongs to it goes back, for writes may overtake each other. Only a read changes the leader epoch.
+fn progress_of(now: &Progress, update: &StateUpdate) -> Progress {
+    let (start_offset, delivery_complete_count) =
+        (now.start_offset, now.delivery_complete_count).max((update.start_offset, update.delivery_complete_count));
+    Progress { start_offset, delivery_complete_count, batches: combine(&[], &update.batches, start_offset), ..*now }
+}
+
+fn summary(kept: &Kept) -> StateSummary {
+    let Progress { leader_epoch, start_offset, delivery_complete_count, .. } = kept.state.progress;
+    StateSummary { state_epoch: kept.state.state_epoch, leader_epoch, start_offset, delivery_complete_count }
+}

@@ -1,0 +1,91 @@
+//! What the transaction coordinator is asked, what it answers, and what it asks of others. Without wire versions.
+
+use crate::entries::Marker;
+use crate::runtime::{RequestToken, TransactionResult};
+use ottla_base::errors::KafkaError;
+use ottla_storage::log::Producer;
+use std::sync::Arc;
+
+/// Transactions know topics by name.
+pub type TopicPartition = (Arc<str>, i32);
+
+/// The `transaction.version` from which on each transaction has an epoch of its own, and leaders add partitions (KIP-890).
+pub const EPOCH_BUMP_VERSION: i16 = 2;
+
+/// What is asked about one transactional id. `version` is the transaction protocol of the client: 0 or 2.
+#[derive(Clone, Debug)]
+pub enum Operation {
+    /// `expected` is named by a producer that wants to go on with a new epoch (KIP-360).
+    InitProducerId {
+        timeout_ms: i32,
+        expected: Option<Producer>,
+    },
+    AddPartitions {
+        producer: Producer,
+        partitions: Vec<TopicPartition>,
+        version: i16,
+    },
+    /// Whether these have been added.
+    Verify {
+        producer: Producer,
+        partitions: Vec<TopicPartition>,
+    },
+    End {
+        producer: Producer,
+        result: TransactionResult,
+        version: i16,
+    },
+}
+
+/// Only operations are answered.
+#[derive(Clone, Debug)]
+pub enum TransactionRequest {
+    Operation(Arc<str>, Operation),
+    /// The same without waiting for markers.
+    Impatient(Arc<str>, Operation),
+    /// What came of [`Call::WriteMarkers`], for each of its partitions.
+    MarkersWritten(MarkerCall, Vec<KafkaError>),
+    /// What came of [`Call::NewProducerId`].
+    NewProducerId(Option<RequestToken>, Result<i64, KafkaError>),
+}
+
+/// What an operation came to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    Done,
+    /// What the producer goes on with.
+    Producer(Producer),
+    /// For each partition that was named, whether it is in the transaction.
+    Verified(Vec<bool>),
+}
+
+pub type TransactionResponse = Result<Answer, KafkaError>;
+
+/// The code for each of the `count` partitions that were to be added or verified.
+pub fn partition_errors(response: TransactionResponse, count: usize) -> Vec<KafkaError> {
+    let code = |is_added| if is_added { KafkaError::None } else { KafkaError::TransactionAbortable };
+    match response {
+        Ok(Answer::Verified(added)) => added.into_iter().map(code).collect(),
+        other => vec![other.err().unwrap_or(KafkaError::None); count],
+    }
+}
+
+/// The shell answers each, with an error if it takes too long.
+#[derive(Clone, Debug)]
+pub enum Call {
+    WriteMarkers(MarkerCall),
+    /// For the request that waits for it, if any.
+    NewProducerId(Option<RequestToken>),
+}
+
+/// A marker for the partitions that one broker leads.
+#[derive(Clone, Debug)]
+pub struct MarkerCall {
+    pub broker: i32,
+    pub marker: Marker,
+    /// Sorted.
+    pub partitions: Vec<TopicPartition>,
+    pub transactional_id: Arc<str>,
+    /// Of the record that decided the transaction. Before version 2 the markers of two transactions can be equal.
+    pub decided_offset: i64,
+}

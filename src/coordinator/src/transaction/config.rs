@@ -1,0 +1,33 @@
+//! What the transaction coordinator reads from the broker's configuration. Kafka's defaults.
+
+use crate::memory::Memory;
+use std::sync::Arc;
+
+/// About two million transactional ids. Flink takes new ones for each checkpoint.
+const BYTES_MAX: usize = 1 << 30;
+
+#[derive(Clone, Debug)]
+pub struct TransactionConfig {
+    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: time-outs take effect at its multiples.
+    pub abort_interval_ms: u64,
+    /// `transactional.id.expiration.ms`.
+    pub id_expiration_ms: i64,
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`.
+    pub expiration_interval_ms: u64,
+    /// `add.partitions.to.txn.retry.backoff.max.ms`: how long a request waits for the markers of the last transaction.
+    pub markers_wait_ms: u64,
+    /// For all shards of the node. The last quarter is kept for the partitions of ids that exist.
+    pub memory: Arc<Memory>,
+}
+
+impl Default for TransactionConfig {
+    fn default() -> Self {
+        TransactionConfig {
+            abort_interval_ms: 10_000,
+            id_expiration_ms: 7 * 24 * 3_600_000,
+            expiration_interval_ms: 3_600_000,
+            markers_wait_ms: 100,
+            memory: Arc::new(Memory::new(BYTES_MAX)),
+        }
+    }
+}

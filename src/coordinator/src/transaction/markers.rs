@@ -1,0 +1,88 @@
+//! The markers of one decided transaction on their way to its partitions (`TransactionMarkerChannelManager`).
+//!
+//! Invariant: a marker is sent to a partition again only after the last try has ended.
+
+use super::api::{MarkerCall, TopicPartition};
+use ottla_base::errors::KafkaError;
+use ottla_metadata::MetadataImage;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The pause before a failed marker is sent again doubles from the one to the other.
+const BACKOFF_MS_MIN: u64 = 4;
+const BACKOFF_MS_MAX: u64 = 250;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Markers {
+    unsent: BTreeSet<TopicPartition>,
+    sent: BTreeSet<TopicPartition>,
+    backoff_ms: u64,
+}
+
+impl Markers {
+    pub fn new(partitions: &[TopicPartition]) -> Markers {
+        Markers { unsent: partitions.iter().cloned().collect(), sent: BTreeSet::new(), backoff_ms: 0 }
+    }
+
+    pub fn are_written(&self) -> bool {
+        self.unsent.is_empty() && self.sent.is_empty()
+    }
+
+    pub fn has_unsent(&self) -> bool {
+        !self.unsent.is_empty()
+    }
+
+    pub fn lacks(&self, partition: &TopicPartition) -> bool {
+        self.unsent.contains(partition) || self.sent.contains(partition)
+    }
+
+    /// What is to be sent now, by leader. A partition without one waits; one that was deleted needs no marker.
+    pub fn send(&mut self, image: &MetadataImage) -> BTreeMap<i32, Vec<TopicPartition>> {
+        let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
+        self.unsent.retain(|partition| {
+            let Some(found) = image.topic(&partition.0).and_then(|topic| topic.partition(partition.1)) else {
+                return false;
+            };
+            if found.leader >= 0 {
+                by_leader.entry(found.leader).or_default().push(partition.clone());
+                self.sent.insert(partition.clone());
+            }
+            found.leader < 0
+        });
+        by_leader
+    }
+
+    pub fn answered(&mut self, call: &MarkerCall, errors: &[KafkaError]) {
+        for (partition, error) in call.partitions.iter().zip(errors) {
+            let Some(partition) = self.sent.take(partition) else { continue };
+            match error {
+                KafkaError::None => {}
+                // No try would succeed. If another coordinator has gone on, this one cannot record the end anyway.
+                KafkaError::InvalidProducerEpoch => tracing::warn!(
+                    "{}-{} knows a later epoch of transactionalId {:?}, and takes no marker for epoch {}",
+                    partition.0,
+                    partition.1,
+                    call.transactional_id,
+                    call.marker.producer.epoch
+                ),
+                _ => {
+                    if (BACKOFF_MS_MAX / 2..BACKOFF_MS_MAX).contains(&self.backoff_ms) {
+                        tracing::info!(
+                            "The marker of transactionalId {:?} for {}-{} has failed with {}, and is sent until it is written",
+                            call.transactional_id,
+                            partition.0,
+                            partition.1,
+                            error.name()
+                        );
+                    }
+                    self.unsent.insert(partition);
+                }
+            }
+        }
+    }
+
+    pub fn next_backoff_ms(&mut self) -> u64 {
+        self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+        self.backoff_ms
+    }
+}

@@ -1,0 +1,442 @@
+//! The transaction coordinator of one partition of `__transaction_state`.
+//!
+//! Modules in reading order: [`api`], `config`, [`records`] (one transactional id), `rules` (what an operation makes of it), `markers`,
+//! this file (what waits for what). Run by [`super::runtime::Shard`].
+//!
+//! Invariants
+//! - Decisions see the end of the log. An answer leaves when the record that it depends on is committed.
+//! - Markers leave when the record that decides the transaction is committed, however long that takes.
+//! - Until all its markers are written, nothing else is recorded for a transactional id.
+//!
+//! Deliberately not here: existence of topics, wire versions, two-phase commit (Kafka 4.4 does not offer it either).
+
+pub mod api;
+mod config;
+mod markers;
+pub mod records;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub use config::TransactionConfig;
+pub use records::{Transaction, TransactionRecord, TransactionState};
+pub use rules::LAST_EPOCH;
+
+use self::api::{Answer, Call, MarkerCall, Operation, TopicPartition, TransactionRequest, TransactionResponse};
+use self::markers::Markers;
+use self::rules::{Rules, Step};
+use super::entries::Marker;
+use super::memory::Held;
+use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFailure, operation_error};
+use ottla_base::errors::KafkaError;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::features::TRANSACTION_VERSION;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Until a transaction that has timed out is aborted again, if the log refused it or a producer id was missing.
+const ABORT_RETRY_MS: u64 = 1_000;
+/// Tombstones in one batch, at first: with the longest ids it stays below the default of `max.message.bytes`.
+const TOMBSTONES_AT_ONCE: usize = 30;
+/// What a transactional id takes in memory beside its name and its partitions.
+const ID_BYTES: usize = 320;
+
+type Id = Arc<str>;
+type TransactionCx<'a> = Cx<'a, TransactionCoordinator>;
+
+/// The state of one shard.
+#[derive(Debug)]
+pub struct TransactionCoordinator {
+    config: TransactionConfig,
+    /// The leader epoch in which it was loaded.
+    epoch: i32,
+    image: Arc<MetadataImage>,
+    ids: BTreeMap<Id, Known>,
+    high_watermark: i64,
+    /// Decisions that the high watermark has not passed, by offset.
+    uncommitted: BTreeMap<i64, Id>,
+    parked: BTreeMap<RequestToken, Parked>,
+    /// Those of them that wait for markers.
+    awaiting_markers: BTreeSet<(Id, RequestToken)>,
+    unused_producer_ids: Vec<i64>,
+    /// Halved whenever the log refuses a batch of them as too large.
+    tombstones_at_once: usize,
+}
+
+#[derive(Debug)]
+struct Known {
+    transaction: Transaction,
+    /// Of its last record.
+    offset: i64,
+    /// From when its decision is committed until it is complete.
+    markers: Option<Box<Markers>>,
+    _memory: Held,
+}
+
+#[derive(Debug)]
+struct Parked {
+    id: Id,
+    operation: Operation,
+    /// Until when it may wait for markers.
+    deadline_ms: u64,
+}
+
+/// What a write is for, if its failure has a consequence.
+#[derive(Clone, Copy, Debug)]
+pub enum Followup {
+    /// It aborts a transaction for this InitProducerId.
+    Fence(RequestToken),
+    /// It has so many tombstones.
+    Expiry(usize),
+}
+
+/// Names a timer.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TimerKey {
+    /// The periodic removal of unused ids.
+    Expiry,
+    /// An open transaction times out, or the markers of a decided one are sent.
+    Transaction(Id),
+    /// A request is decided again.
+    Parked(RequestToken),
+}
+
+impl TransactionCoordinator {
+    /// A coordinator that knows nothing yet.
+    pub fn new(config: TransactionConfig, leader_epoch: i32, image: Arc<MetadataImage>) -> TransactionCoordinator {
+        TransactionCoordinator {
+            config,
+            epoch: leader_epoch,
+            image,
+            ids: BTreeMap::new(),
+            high_watermark: 0,
+            uncommitted: BTreeMap::new(),
+            parked: BTreeMap::new(),
+            awaiting_markers: BTreeSet::new(),
+            unused_producer_ids: Vec::new(),
+            tombstones_at_once: TOMBSTONES_AT_ONCE,
+        }
+    }
+
+    /// DescribeTransactions: without the partitions that have their marker.
+    pub fn describe(&self, id: &str) -> Option<Transaction> {
+        let known = self.ids.get(id)?;
+        let mut transaction = known.transaction.clone();
+        transaction
+            .partitions
+            .retain(|partition| known.markers.as_ref().is_none_or(|markers| markers.lacks(partition)));
+        Some(transaction)
+    }
+
+    /// Every transactional id, at the end of the log.
+    pub fn transactions(&self) -> impl Iterator<Item = (&Arc<str>, &Transaction)> {
+        self.ids.iter().map(|(id, known)| (id, &known.transaction))
+    }
+
+    fn level(&self) -> i16 {
+        self.image.feature_level(TRANSACTION_VERSION)
+    }
+
+    fn known_and_rules(&mut self, id: &str, cx: &TransactionCx<'_>) -> (Option<&Transaction>, Rules<'_>) {
+        let rules =
+            Rules { wall_ms: cx.now.wall_ms, level: self.level(), unused_producer_ids: &mut self.unused_producer_ids };
+        (self.ids.get(id).map(|known| &known.transaction), rules)
+    }
+
+    /// `parked` is told if the log refuses it.
+    fn write(&self, id: &Id, transaction: Transaction, parked: Option<RequestToken>, cx: &mut TransactionCx<'_>) {
+        cx.write(vec![TransactionRecord::new(id, transaction, self.level())], Replay::Yes, parked.map(Followup::Fence));
+    }
+
+    fn operate(&mut self, token: RequestToken, asked: Parked, cx: &mut TransactionCx<'_>) {
+        let id = &asked.id;
+        if !self.has_room_for(&asked) {
+            tracing::warn!(
+                "transactionalId {id:?} is refused: transactions take {} bytes of memory",
+                self.config.memory.used()
+            );
+            return cx.reply(token, Err(KafkaError::CoordinatorNotAvailable));
+        }
+        let (known, mut rules) = self.known_and_rules(id, cx);
+        match rules.decide(known, &asked.operation) {
+            Err(error) => self.answer(token, id, Err(error), cx),
+            Ok(Step::Answer(answer)) => self.answer(token, id, Ok(answer), cx),
+            Ok(Step::Write(next, answer)) => {
+                if let (TransactionState::Empty, Answer::Producer(producer)) = (next.state, &answer) {
+                    tracing::info!(
+                        "Initialized transactionalId {} with producerId {} and producer epoch {}",
+                        id.escape_debug(),
+                        producer.id,
+                        producer.epoch
+                    );
+                }
+                self.write(id, next, None, cx);
+                cx.reply_when_committed(token, Ok(answer));
+            }
+            Ok(Step::Fence(aborted)) => {
+                self.write(id, aborted, Some(token), cx);
+                self.await_markers(token, asked, cx);
+            }
+            Ok(Step::AwaitMarkers) => self.await_markers(token, asked, cx),
+            Ok(Step::AwaitProducerId) => {
+                cx.call(Call::NewProducerId(Some(token)));
+                self.parked.insert(token, asked);
+            }
+        }
+    }
+
+    fn has_room_for(&self, asked: &Parked) -> bool {
+        let (used, limit) = (self.config.memory.used(), self.config.memory.limit());
+        match asked.operation {
+            Operation::InitProducerId { .. } => used < limit / 4 * 3 || self.ids.contains_key(&asked.id),
+            Operation::AddPartitions { .. } => used < limit,
+            Operation::Verify { .. } | Operation::End { .. } => true,
+        }
+    }
+
+    fn answer(&self, token: RequestToken, id: &str, response: TransactionResponse, cx: &mut TransactionCx<'_>) {
+        match self.ids.get(id) {
+            Some(known) if known.offset < self.high_watermark => cx.reply(token, response),
+            _ => cx.reply_when_committed(token, response),
+        }
+    }
+
+    fn await_markers(&mut self, token: RequestToken, asked: Parked, cx: &mut TransactionCx<'_>) {
+        if cx.now.mono_ms >= asked.deadline_ms {
+            return cx.reply(token, Err(KafkaError::ConcurrentTransactions));
+        }
+        cx.timers.schedule(TimerKey::Parked(token), asked.deadline_ms, ());
+        self.awaiting_markers.insert((Arc::clone(&asked.id), token));
+        self.parked.insert(token, asked);
+    }
+
+    /// Decides a parked request again, or refuses it with `error`.
+    fn resume(&mut self, token: RequestToken, error: Option<KafkaError>, cx: &mut TransactionCx<'_>) {
+        let Some(asked) = self.parked.remove(&token) else { return };
+        self.awaiting_markers.remove(&(Arc::clone(&asked.id), token));
+        cx.timers.cancel(&TimerKey::Parked(token));
+        match error {
+            Some(error) => cx.reply(token, Err(error)),
+            None => self.operate(token, asked, cx),
+        }
+    }
+
+    fn time_out(&mut self, id: &Id, cx: &mut TransactionCx<'_>) {
+        let (Some(known), mut rules) = self.known_and_rules(id, cx) else { return };
+        // The record ends this timer.
+        cx.schedule(TimerKey::Transaction(Arc::clone(id)), ABORT_RETRY_MS, ());
+        let Some(aborted) = rules.fence(known) else { return cx.call(Call::NewProducerId(None)) };
+        tracing::info!("Rolling back the transaction of transactionalId {id:?} due to timeout");
+        self.write(id, aborted, None, cx);
+    }
+
+    fn send_markers(&mut self, id: &Id, cx: &mut TransactionCx<'_>) {
+        let Some(Known { transaction, offset, markers, .. }) = self.ids.get_mut(id) else { return };
+        let Transaction { state: TransactionState::Prepare(result), producer, client_version, .. } = *transaction
+        else {
+            return;
+        };
+        let marker = Marker { producer, result, coordinator_epoch: self.epoch, transaction_version: client_version };
+        let markers = markers.get_or_insert_with(|| Box::new(Markers::new(&transaction.partitions)));
+        for (broker, partitions) in markers.send(&self.image) {
+            let transactional_id = Arc::clone(id);
+            cx.call(Call::WriteMarkers(MarkerCall {
+                broker,
+                marker,
+                partitions,
+                transactional_id,
+                decided_offset: *offset,
+            }));
+        }
+        self.complete_or_retry(id, cx);
+    }
+
+    fn markers_written(&mut self, call: &MarkerCall, errors: &[KafkaError], cx: &mut TransactionCx<'_>) {
+        if let Some(Known { offset, markers: Some(markers), .. }) = self.ids.get_mut(&call.transactional_id)
+            && (*offset, self.epoch) == (call.decided_offset, call.marker.coordinator_epoch)
+        {
+            markers.answered(call, errors);
+            self.complete_or_retry(&call.transactional_id, cx);
+        }
+    }
+
+    fn complete_or_retry(&mut self, id: &Id, cx: &mut TransactionCx<'_>) {
+        let Some(Known { markers: Some(markers), .. }) = self.ids.get_mut(id) else { return };
+        let are_written = markers.are_written();
+        // The record ends this timer, unless the log refuses it.
+        if are_written || markers.has_unsent() {
+            cx.schedule(TimerKey::Transaction(Arc::clone(id)), markers.next_backoff_ms(), ());
+        }
+        if are_written
+            && let (Some(known), rules) = self.known_and_rules(id, cx)
+            && let TransactionState::Prepare(result) = known.state
+        {
+            let complete = rules.complete(known, result);
+            self.write(id, complete, None, cx);
+        }
+    }
+
+    fn expire_ids(&self, cx: &mut TransactionCx<'_>) {
+        let until_ms = cx.now.wall_ms.saturating_sub(self.config.id_expiration_ms);
+        let is_unused = |it: &Transaction| {
+            matches!(it.state, TransactionState::Empty | TransactionState::Complete(_)) && it.update_ms <= until_ms
+        };
+        let unused: Vec<&Id> = self.transactions().filter(|(_, it)| is_unused(it)).map(|(id, _)| id).collect();
+        for ids in unused.chunks(self.tombstones_at_once) {
+            let tombstones = ids.iter().map(|id| TransactionRecord { transactional_id: Arc::clone(id), value: None });
+            cx.write(tombstones.collect(), Replay::Yes, Some(Followup::Expiry(ids.len())));
+        }
+        self.schedule_expiry(cx);
+    }
+
+    fn expire_fewer_at_once(&mut self, refused: usize, cx: &mut TransactionCx<'_>) {
+        // Otherwise it has been halved already, for another batch of the same round.
+        if (2..=self.tombstones_at_once).contains(&refused) {
+            self.tombstones_at_once = refused / 2;
+            tracing::info!(
+                "{refused} tombstones of transactional ids exceed max.message.bytes; {} are written at a time",
+                self.tombstones_at_once
+            );
+            cx.schedule(TimerKey::Expiry, 0, ());
+        }
+    }
+
+    fn schedule_expiry(&self, cx: &mut TransactionCx<'_>) {
+        cx.schedule(TimerKey::Expiry, self.config.expiration_interval_ms.max(1), ());
+    }
+
+    /// When a transaction that has just begun, or was just loaded, times out. Later steps of the wall clock do not move it.
+    fn timeout_deadline_ms(&self, open: &Transaction, env: &ReplayEnv<'_, Self>) -> u64 {
+        let age_ms = env.now.wall_ms.saturating_sub(open.start_ms).max(0);
+        let left_ms = u64::try_from(i64::from(open.timeout_ms).saturating_sub(age_ms)).unwrap_or(0);
+        (env.now.mono_ms + left_ms + 1).next_multiple_of(self.config.abort_interval_ms.max(1))
+    }
+}
+
+impl StateMachine for TransactionCoordinator {
+    type Record = TransactionRecord;
+    type Request = TransactionRequest;
+    type Response = TransactionResponse;
+    type TimerKey = TimerKey;
+    type TimerTask = ();
+    type Followup = Followup;
+    type Call = Call;
+
+    fn on_metadata(&mut self, image: &Arc<MetadataImage>) {
+        if !Arc::ptr_eq(&self.image, image) {
+            self.image = Arc::clone(image);
+        }
+    }
+
+    fn timer_steps(&self, key: &TimerKey) -> usize {
+        if *key == TimerKey::Expiry { self.ids.len() } else { 1 }
+    }
+
+    fn handle(&mut self, token: RequestToken, request: TransactionRequest, cx: &mut TransactionCx<'_>) {
+        match request {
+            TransactionRequest::Operation(id, operation) => {
+                let deadline_ms = cx.now.mono_ms.saturating_add(self.config.markers_wait_ms);
+                self.operate(token, Parked { id, operation, deadline_ms }, cx);
+            }
+            TransactionRequest::Impatient(id, operation) => {
+                self.operate(token, Parked { id, operation, deadline_ms: 0 }, cx)
+            }
+            TransactionRequest::MarkersWritten(call, errors) => self.markers_written(&call, &errors, cx),
+            TransactionRequest::NewProducerId(waiting, result) => {
+                self.unused_producer_ids.extend(result);
+                if let Some(token) = waiting {
+                    self.resume(token, result.err(), cx);
+                }
+            }
+        }
+    }
+
+    fn replay(&mut self, offset: i64, _: i64, record: TransactionRecord, env: &mut ReplayEnv<'_, Self>) {
+        let (id, now_ms) = (record.transactional_id, env.now.mono_ms);
+        let timer = TimerKey::Transaction(Arc::clone(&id));
+        let before = self.ids.remove(&id);
+        if let Some(before) = &before {
+            self.uncommitted.remove(&before.offset);
+        }
+        let Some((transaction, _)) = record.value else {
+            env.timers.cancel(&timer);
+            return;
+        };
+        let goes_on = |before: Known| {
+            (before.transaction.state, before.transaction.start_ms) == (transaction.state, transaction.start_ms)
+        };
+        match transaction.state {
+            TransactionState::Ongoing if before.is_some_and(goes_on) => {}
+            TransactionState::Ongoing => env.timers.schedule(timer, self.timeout_deadline_ms(&transaction, env), ()),
+            TransactionState::Prepare(_) if offset < self.high_watermark => env.timers.schedule(timer, now_ms, ()),
+            TransactionState::Prepare(_) => {
+                env.timers.cancel(&timer);
+                self.uncommitted.insert(offset, Arc::clone(&id));
+            }
+            TransactionState::Empty | TransactionState::Complete(_) => {
+                env.timers.cancel(&timer);
+                // By timers, so that each sees what the one before has written.
+                let waiting = self.awaiting_markers.range((Arc::clone(&id), RequestToken(0))..);
+                for (_, token) in waiting.take_while(|(of, _)| *of == id) {
+                    env.timers.schedule(TimerKey::Parked(*token), now_ms, ());
+                }
+            }
+        }
+        let bytes = ID_BYTES + id.len() + transaction.partitions.len() * size_of::<TopicPartition>();
+        self.ids.insert(id, Known { transaction, offset, markers: None, _memory: self.config.memory.hold(bytes) });
+    }
+
+    fn on_decided(&mut self, followup: Followup, result: Result<(), WriteFailure>, cx: &mut TransactionCx<'_>) {
+        match (followup, result.map_err(WriteFailure::error)) {
+            (Followup::Fence(parked), Err(error)) => self.resume(parked, Some(operation_error(error)), cx),
+            (Followup::Expiry(count), Err(KafkaError::RecordListTooLarge | KafkaError::MessageTooLarge)) => {
+                self.expire_fewer_at_once(count, cx);
+            }
+            _ => {}
+        }
+    }
+
+    fn on_high_watermark(&mut self, high_watermark: i64, env: &mut ReplayEnv<'_, Self>) {
+        self.high_watermark = high_watermark;
+        while let Some(decided) = self.uncommitted.first_entry().filter(|decided| *decided.key() < high_watermark) {
+            env.timers.schedule(TimerKey::Transaction(decided.remove()), env.now.mono_ms, ());
+        }
+    }
+
+    fn on_timer(&mut self, key: TimerKey, (): (), cx: &mut TransactionCx<'_>) {
+        let is_open = |id| self.ids.get(id).is_some_and(|known| known.transaction.state == TransactionState::Ongoing);
+        match &key {
+            TimerKey::Expiry => self.expire_ids(cx),
+            TimerKey::Transaction(id) if is_open(id) => self.time_out(id, cx),
+            TimerKey::Transaction(id) => self.send_markers(id, cx),
+            TimerKey::Parked(token) => self.resume(*token, None, cx),
+        }
+    }
+
+    fn on_time_skipped(&mut self, cx: &mut TransactionCx<'_>) {
+        for (id, open) in self.transactions().filter(|(_, it)| it.state == TransactionState::Ongoing) {
+            if cx.now.wall_ms.saturating_sub(open.start_ms) >= open.timeout_ms.into() {
+                cx.schedule(TimerKey::Transaction(Arc::clone(id)), 0, ());
+            }
+        }
+        cx.schedule(TimerKey::Expiry, 0, ());
+    }
+
+    fn is_finishing(&self) -> bool {
+        self.transactions().any(|(_, it)| matches!(it.state, TransactionState::Prepare(_)))
+    }
+
+    fn on_loaded(&mut self, cx: &mut TransactionCx<'_>) {
+        self.schedule_expiry(cx);
+    }
+
+    fn on_unloaded(&mut self, cx: &mut TransactionCx<'_>) {
+        for token in std::mem::take(&mut self.parked).into_keys() {
+            cx.reply(token, Err(KafkaError::NotCoordinator));
+        }
+    }
+
+    fn error_response(_: TransactionResponse, error: KafkaError) -> TransactionResponse {
+        Err(operation_error(error))
+    }
+}

@@ -1,0 +1,106 @@
+//! The index against a plain reading of all entries. Kafka's own class is compared in `tests/security/oracle.rs`.
+
+use super::host::{Hosts, java_text};
+use super::*;
+use crate::MetadataImage;
+use ottla_base::ids::Uuid;
+use ottla_base::rng::Rng;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+fn pick<T: Copy>(rng: &mut Rng, from: &[T]) -> T {
+    from[rng.below(from.len() as u64) as usize]
+}
+
+fn name(rng: &mut Rng) -> String {
+    (0..=rng.below(3)).map(|_| pick(rng, &['a', 'b', '*', 'ä', 'ö'])).collect()
+}
+
+#[test]
+fn entries_that_come_and_go_are_decided_as_if_all_were_read() {
+    let (rng, alice, address) = (&mut Rng::from_seed(7), Principal::user("alice"), IpAddr::from([10, 0, 0, 1]));
+    let (mut image, mut authorizer) = (MetadataImage::empty(), Authorizer::new([], true));
+    let mut outcomes = [0, 0];
+    for _ in 0..3000 {
+        let id = Uuid::from_u128(rng.below(24).into());
+        let record = AccessControlEntryRecord {
+            id,
+            resource_type: ResourceType::Topic.code(),
+            resource_name: name(rng),
+            pattern_type: pick(rng, &[PatternType::Literal, PatternType::Prefixed]).code(),
+            principal: pick(rng, &["User:alice", "User:bob", "User:*"]).into(),
+            host: WILDCARD.into(),
+            operation: Operation::Read.code(),
+            permission_type: pick(rng, &[Permission::Allow, Permission::Deny]).code(),
+        };
+        if rng.one_in(2) {
+            image.acls.remove(&id)
+        } else {
+            image.acls.insert(id, Arc::new(record))
+        };
+        authorizer.follow(&image);
+        let asked = name(rng);
+        let filter = Filter { name: Some(asked.clone()), pattern_type: PatternType::Match, ..Filter::ANY };
+        let mut matching: Vec<_> =
+            image.acls().map(|record| Acl::of(record)).filter(|acl| filter.matches(acl)).collect();
+        if asked.starts_with(WILDCARD) {
+            // Kafka's authorizer has no wildcard for such a name.
+            matching.retain(|acl| acl.pattern_type == PatternType::Prefixed || acl.name == asked);
+        }
+        let has = |permission| matching.iter().any(|acl| acl.principal != "User:bob" && acl.permission == permission);
+        let expected = matching.is_empty() || has(Permission::Allow) && !has(Permission::Deny);
+        let rule = authorizer.decide(&alice, address, Operation::Read, Resource::Topic(&asked));
+        assert_eq!(rule.allows(), expected, "{asked} {matching:?}");
+        outcomes[usize::from(expected)] += 1;
+    }
+    assert!(outcomes.iter().all(|count| *count > 300), "{outcomes:?}");
+}
+
+#[test]
+fn the_operations_on_a_resource_are_those_that_are_allowed_one_by_one() {
+    let (rng, alice, address) = (&mut Rng::from_seed(8), Principal::user("alice"), IpAddr::from([10, 0, 0, 1]));
+    let (mut image, mut seen) = (MetadataImage::empty(), std::collections::BTreeSet::new());
+    let mut authorizers =
+        [Authorizer::new([], true), Authorizer::new([], false), Authorizer::new([alice.clone()], false)];
+    for _ in 0..2000 {
+        let id = Uuid::from_u128(rng.below(40).into());
+        let record = AccessControlEntryRecord {
+            id,
+            resource_type: ResourceType::Topic.code(),
+            resource_name: name(rng),
+            pattern_type: pick(rng, &[PatternType::Literal, PatternType::Prefixed]).code(),
+            principal: pick(rng, &["User:alice", "User:bob", "User:*"]).into(),
+            host: pick(rng, &[WILDCARD, "10.0.0.1", "10.0.0.2"]).into(),
+            operation: pick(rng, Operation::VALUES).code(),
+            permission_type: pick(rng, &[Permission::Allow, Permission::Allow, Permission::Deny]).code(),
+        };
+        image.acls.insert(id, Arc::new(record));
+        let asked = name(rng);
+        for authorizer in &mut authorizers {
+            authorizer.follow(&image);
+            let allows = |operation| authorizer.decide(&alice, address, operation, Resource::Topic(&asked)).allows();
+            let expected = ResourceType::Topic.operation_bits(allows);
+            assert_eq!(authorizer.allowed_operations(&alice, address, Resource::Topic(&asked)), expected);
+            seen.insert(expected);
+        }
+    }
+    assert!(seen.len() > 20, "{seen:?}");
+}
+
+#[test]
+fn hosts_are_texts_in_the_form_of_java_or_ranges() {
+    for (pattern, address, contains) in [
+        ("10.0.0.1", "10.0.0.1", true),
+        ("10.0.0.0/31", "10.0.0.1", true),
+        ("10.0.0.0/31", "10.0.0.2", false),
+        ("0.0.0.0/0", "::1", false),
+        ("::/0", "::1", true),
+        ("0:0:0:0:0:0:0:1", "::1", true),
+        ("::1", "::1", false),
+        ("localhost", "127.0.0.1", false),
+    ] {
+        assert_eq!(Hosts::of(pattern).contains(address.parse().unwrap()), contains, "{pattern} {address}");
+    }
+    assert_eq!(java_text("::ffff:10.0.0.1".parse().unwrap()), "10.0.0.1");
+    assert_eq!(Hosts::range("10.0.0.0/33"), Err("Value [33] not in range [0,32]".into()));
+}

@@ -1,0 +1,52 @@
+//! Log reports: what a broker's heartbeat tells the controller of its replicas' logs, so that the best log can lead.
+
+use ottla_base::ids::Uuid;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The leader epochs that a report names at most. Logs that part before these are compared by their last epochs alone.
+pub const EPOCHS_MAX: usize = 8;
+
+/// The reports in one heartbeat at most, some 2 MB. Damage goes first. The others follow as their partitions get leaders.
+pub const REPORTS_MAX: usize = 20_000;
+
+/// The reports of one broker, by topic and partition.
+pub type LogReports = BTreeMap<(Uuid, i32), LogReport>;
+
+/// The state of one replica's log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LogReport {
+    /// The partition's leader epoch as the replica knows it. A report counts in that epoch only.
+    pub leader_epoch: i32,
+    /// How many offsets below the log's end are lost.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lost: i64,
+    /// The replica fetches lost offsets, and so does not keep up with its leader.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_repairing: bool,
+    /// The replica believes to be in the ISR. The controller knows better; a change here makes the broker report at once.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_in_sync: bool,
+    /// The leader lacks records that this replica knows to be committed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub refuses_truncation: bool,
+    /// Only without a leader: then the log does not change.
+    pub end: Option<LogEnd>,
+}
+
+/// How far a log reaches.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogEnd {
+    pub offset: i64,
+    /// The last leader epochs that have records, each with its first offset.
+    pub epochs: Vec<(i32, i64)>,
+    /// All below is committed.
+    pub committed: i64,
+    /// If this replica was the last leader, nothing from here on is committed.
+    pub uncommitted: i64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,580 @@
+//! What the controller is asked and what it answers: plain data. Between nodes it travels as serde writes it: names of
+//! fields and variants are part of the protocol between releases, and a new field needs a default.
+
+use crate::acl::{Acl, Filter};
+use crate::{ConfigResource, Endpoint, VersionRange};
+use bytes::Bytes;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::Uuid;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// A request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Request {
+    /// A broker starts (62).
+    RegisterBroker(RegisterBroker),
+    /// A broker is alive (63).
+    BrokerHeartbeat(BrokerHeartbeat),
+    /// Another node was refused where a broker listened: its process has ended.
+    FenceRefusingBroker {
+        broker_id: i32,
+        /// The life that was looked for.
+        broker_epoch: i64,
+    },
+    /// Forget a broker (64).
+    UnregisterBroker { broker_id: i32 },
+    /// A controller starts (70).
+    RegisterController(RegisterController),
+    /// Forget a controller (94).
+    UnregisterController { controller_id: i32 },
+    /// CreateTopics (19).
+    CreateTopics(CreateTopics),
+    /// DeleteTopics (20).
+    DeleteTopics(DeleteTopics),
+    /// CreatePartitions (37).
+    CreatePartitions(CreatePartitions),
+    /// IncrementalAlterConfigs (44).
+    IncrementalAlterConfigs(IncrementalAlterConfigs),
+    /// AlterConfigs (33).
+    AlterConfigs(AlterConfigs),
+    /// A block of producer ids (67).
+    AllocateProducerIds {
+        /// The broker that asks.
+        broker_id: i32,
+        broker_epoch: i64,
+    },
+    /// ElectLeaders (43).
+    ElectLeaders(ElectLeaders),
+    /// AlterPartitionReassignments.
+    AlterPartitionReassignments(AlterPartitionReassignments),
+    /// The leader of a partition changes its ISR (56).
+    AlterPartition(AlterPartition),
+    /// A broker says in which directories its replicas are (73).
+    AssignReplicasToDirs(AssignReplicasToDirs),
+    /// AlterClientQuotas (49).
+    AlterClientQuotas(AlterClientQuotas),
+    /// AlterUserScramCredentials (51).
+    AlterUserScramCredentials(AlterUserScramCredentials),
+    /// UpdateFeatures (57).
+    UpdateFeatures(UpdateFeatures),
+    /// CreateAcls (30).
+    CreateAcls(Vec<Acl>),
+    /// DeleteAcls (31).
+    DeleteAcls(Vec<Filter>),
+    /// CreateDelegationToken (38).
+    CreateToken(CreateToken),
+    /// RenewDelegationToken (39) and ExpireDelegationToken (40).
+    ChangeToken(ChangeToken),
+}
+
+/// An answer, of the kind that its request asks for.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Response {
+    /// Nothing but success.
+    Done,
+    /// To RegisterBroker.
+    BrokerRegistered {
+        /// The epoch to use from now on.
+        broker_epoch: i64,
+    },
+    /// To BrokerHeartbeat.
+    BrokerHeartbeat(BrokerHeartbeatReply),
+    /// To CreateTopics.
+    CreateTopics(Vec<CreatableTopicResult>),
+    /// To DeleteTopics.
+    DeleteTopics(Vec<DeletableTopicResult>),
+    /// To CreatePartitions: name and result.
+    CreatePartitions(Vec<(String, ApiError)>),
+    /// To IncrementalAlterConfigs and AlterConfigs.
+    IncrementalAlterConfigs(Vec<(ConfigResource, ApiError)>),
+    /// To AllocateProducerIds.
+    ProducerIds {
+        /// First id of the block.
+        first_producer_id: i64,
+        /// How many ids it has.
+        count: i32,
+    },
+    /// To ElectLeaders: topic → (partition, result).
+    ElectLeaders(Vec<(String, Vec<(i32, ApiError)>)>),
+    /// To AlterPartitionReassignments: per topic, per partition.
+    AlterPartitionReassignments(Vec<(String, Vec<(i32, ApiError)>)>),
+    /// To AlterPartition.
+    AlterPartition(Vec<AlterPartitionResult>),
+    /// To AssignReplicasToDirs: directory → topic → (partition, code).
+    AssignReplicasToDirs(ByDirectory<(i32, KafkaError)>),
+    /// To AlterClientQuotas, one for each distinct entity.
+    AlterClientQuotas(Vec<(BTreeMap<String, Option<String>>, ApiError)>),
+    /// To AlterUserScramCredentials: user and result.
+    AlterUserScramCredentials(Vec<(String, ApiError)>),
+    /// To CreateAcls, in its order.
+    CreateAcls(Vec<ApiError>),
+    /// To DeleteAcls: what each filter has removed.
+    DeleteAcls(Vec<Result<Vec<Acl>, ApiError>>),
+    /// To CreateToken. Times are since the epoch.
+    TokenCreated { id: String, hmac: Hmac, issue_ms: i64, expiry_ms: i64, max_ms: i64 },
+    /// To ChangeToken.
+    TokenChanged { expiry_ms: i64 },
+}
+
+/// CreateDelegationToken. Principals are written as `User:alice`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CreateToken {
+    pub owner: String,
+    pub requester: String,
+    pub renewers: Vec<String>,
+    /// 0 and less: as long as is allowed.
+    pub lifetime_ms_max: i64,
+}
+
+/// RenewDelegationToken and ExpireDelegationToken.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ChangeToken {
+    pub change: TokenChange,
+    /// Who asks.
+    pub principal: String,
+    pub hmac: Hmac,
+    pub period_ms: i64,
+}
+
+/// They differ in what a negative period means: as long as is allowed, or at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TokenChange {
+    Renew,
+    Expire,
+}
+
+/// Of a delegation token. `Debug` does not show it.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Hmac(pub Bytes);
+
+impl fmt::Debug for Hmac {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[hidden]")
+    }
+}
+
+/// AlterUserScramCredentials.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct AlterUserScramCredentials {
+    /// (user, mechanism), in the order of the request; duplicates included.
+    pub deletions: Vec<(String, i8)>,
+    /// In the order of the request; duplicates included.
+    pub upsertions: Vec<ScramUpsertion>,
+}
+
+/// A credential as a client makes it of a password. `Debug` does not show it.
+#[derive(Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct ScramUpsertion {
+    pub user: String,
+    /// `ScramMechanism.type`: 1 SCRAM-SHA-256, 2 SCRAM-SHA-512.
+    pub mechanism: i8,
+    /// How often the password was hashed.
+    pub iterations: i32,
+    /// With what.
+    pub salt: Bytes,
+    /// What came out.
+    pub salted_password: Bytes,
+    /// The stored key and the server key, in place of the salted password: a credential that is put back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<(Bytes, Bytes)>,
+}
+
+impl fmt::Debug for ScramUpsertion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ScramUpsertion { user, mechanism, iterations, .. } = self;
+        f.debug_struct("ScramUpsertion")
+            .field("user", user)
+            .field("mechanism", mechanism)
+            .field("iterations", iterations)
+            .finish_non_exhaustive()
+    }
+}
+
+/// UpdateFeatures.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct UpdateFeatures {
+    /// In the order of the request; duplicates included.
+    pub updates: Vec<FeatureUpdate>,
+    /// Decide, but change nothing.
+    pub validate_only: bool,
+}
+
+/// What is to become of one feature.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct FeatureUpdate {
+    /// Its name.
+    pub feature: String,
+    /// The level that it is to have.
+    pub level: i16,
+    /// Which way it may go; `None` for what Kafka does not know either.
+    pub upgrade_type: Option<UpgradeType>,
+}
+
+/// `FeatureUpdate.UpgradeType`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UpgradeType {
+    /// Not down.
+    Upgrade,
+    /// Down, where nothing is lost.
+    SafeDowngrade,
+    /// Down, whatever is lost.
+    UnsafeDowngrade,
+}
+
+impl UpgradeType {
+    /// From the request's number.
+    pub fn from_code(code: i8) -> Option<UpgradeType> {
+        match code {
+            1 => Some(UpgradeType::Upgrade),
+            2 => Some(UpgradeType::SafeDowngrade),
+            3 => Some(UpgradeType::UnsafeDowngrade),
+            _ => None,
+        }
+    }
+}
+
+/// AlterClientQuotas.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AlterClientQuotas {
+    /// In the order of the request.
+    pub alterations: Vec<ClientQuotaAlteration>,
+    /// Host names of `ip` entities that could not be resolved.
+    pub unknown_hosts: BTreeSet<String>,
+    /// Decide, but change nothing.
+    pub validate_only: bool,
+}
+
+/// What is to become of one entity's quotas.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ClientQuotaAlteration {
+    /// Entity type → name, `None` for the default.
+    pub entity: BTreeMap<String, Option<String>>,
+    /// Key → new value, `None` to remove it.
+    pub ops: Vec<(String, Option<f64>)>,
+}
+
+/// `BrokerRegistrationRequest`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RegisterBroker {
+    /// Node id.
+    pub broker_id: i32,
+    /// The cluster it believes to be in.
+    pub cluster_id: String,
+    /// This life of the process.
+    pub incarnation_id: Uuid,
+    /// (listener name, endpoint), in the order of the configuration.
+    pub listeners: Vec<(String, Endpoint)>,
+    /// Supported levels by feature, in the broker's order.
+    pub features: Vec<(String, VersionRange)>,
+    pub rack: Option<String>,
+    /// Ids of the log directories that are online.
+    pub log_dirs: Vec<Uuid>,
+    /// The epoch of the previous life if it ended cleanly, else -1. `None` from brokers that cannot tell.
+    pub previous_broker_epoch: Option<i64>,
+    /// The broker lives in this very process: an earlier life under its id is over, and no session is waited for.
+    pub same_process: bool,
+}
+
+/// `ControllerRegistrationRequest`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RegisterController {
+    /// Node id.
+    pub controller_id: i32,
+    /// This life of the process.
+    pub incarnation_id: Uuid,
+    /// (listener name, endpoint).
+    pub listeners: Vec<(String, Endpoint)>,
+    /// Supported levels by feature.
+    pub features: Vec<(String, VersionRange)>,
+}
+
+/// `BrokerHeartbeatRequest`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BrokerHeartbeat {
+    /// Node id.
+    pub broker_id: i32,
+    /// Epoch it was given.
+    pub broker_epoch: i64,
+    /// Offset of the last metadata record that it has applied.
+    pub current_metadata_offset: i64,
+    /// It wants to be (or to stay) fenced.
+    pub want_fence: bool,
+    /// It wants to stop.
+    pub want_shut_down: bool,
+    /// Directories that failed.
+    pub offline_log_dirs: Vec<Uuid>,
+    /// Directories that take no appends until there is room. Kafka's brokers have none: theirs fail.
+    #[serde(default)]
+    pub full_log_dirs: Vec<Uuid>,
+    /// Directories that take no records of users' topics until there is room.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub short_log_dirs: Vec<Uuid>,
+    /// Directories that take no new partitions; `None` when not known yet.
+    pub cordoned_log_dirs: Option<Vec<Uuid>>,
+    /// `None` from brokers of Apache Kafka and of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_reports: Option<crate::log_report::LogReports>,
+}
+
+/// Answer to a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokerHeartbeatReply {
+    /// The broker has applied its own registration.
+    pub is_caught_up: bool,
+    pub is_fenced: bool,
+    pub in_controlled_shutdown: bool,
+    /// It may stop now.
+    pub should_shut_down: bool,
+    /// The controller acts on the broker's log reports.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compares_logs: bool,
+}
+
+/// `CreateTopicsRequest`.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct CreateTopics {
+    /// In the order of the request; duplicates included.
+    pub topics: Vec<CreatableTopic>,
+    /// Check only.
+    pub validate_only: bool,
+}
+
+/// One topic to create.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CreatableTopic {
+    pub name: String,
+    /// How many partitions, or -1 for the default.
+    pub num_partitions: i32,
+    /// How many replicas, or -1 for the default.
+    pub replication_factor: i16,
+    /// (partition, brokers), instead of counts.
+    pub assignments: Vec<(i32, Vec<i32>)>,
+    /// Configurations to set.
+    pub configs: Vec<(String, Option<String>)>,
+}
+
+impl CreatableTopic {
+    /// A topic with counts.
+    pub fn new(name: impl Into<String>, num_partitions: i32, replication_factor: i16) -> CreatableTopic {
+        CreatableTopic {
+            name: name.into(),
+            num_partitions,
+            replication_factor,
+            assignments: Vec::new(),
+            configs: Vec::new(),
+        }
+    }
+}
+
+/// Result for one topic.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CreatableTopicResult {
+    pub name: String,
+    /// Its id; zero on an error.
+    pub topic_id: Uuid,
+    /// What happened.
+    pub error: ApiError,
+    /// How many partitions it has; -1 on an error.
+    pub num_partitions: i32,
+    /// How many replicas the first partition has; -1 on an error.
+    pub replication_factor: i16,
+}
+
+/// `DeleteTopicsRequest`.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct DeleteTopics {
+    /// (name, id), one of them absent or zero.
+    pub topics: Vec<(Option<String>, Uuid)>,
+}
+
+/// Result for one topic.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DeletableTopicResult {
+    /// Its name, where it is known.
+    pub name: Option<String>,
+    /// Its id, or zero.
+    pub topic_id: Uuid,
+    /// What happened.
+    pub error: ApiError,
+}
+
+/// `CreatePartitionsRequest`.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct CreatePartitions {
+    /// In the order of the request; duplicates included.
+    pub topics: Vec<CreatePartitionsTopic>,
+    /// Check only.
+    pub validate_only: bool,
+}
+
+/// One topic to extend.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CreatePartitionsTopic {
+    pub name: String,
+    /// How many partitions it is to have in all.
+    pub count: i32,
+    /// Brokers of each new partition.
+    pub assignments: Option<Vec<Vec<i32>>>,
+}
+
+/// `AlterConfigOp.OpType`, in the order of its numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OpType {
+    /// Set a value.
+    Set,
+    /// Go back to the default.
+    Delete,
+    /// Add to a list.
+    Append,
+    /// Take from a list.
+    Subtract,
+}
+
+impl OpType {
+    /// From the request's number.
+    pub fn from_id(id: i8) -> Option<OpType> {
+        match id {
+            0 => Some(OpType::Set),
+            1 => Some(OpType::Delete),
+            2 => Some(OpType::Append),
+            3 => Some(OpType::Subtract),
+            _ => None,
+        }
+    }
+
+    /// Kafka's name.
+    pub fn name(self) -> &'static str {
+        match self {
+            OpType::Set => "SET",
+            OpType::Delete => "DELETE",
+            OpType::Append => "APPEND",
+            OpType::Subtract => "SUBTRACT",
+        }
+    }
+}
+
+/// `IncrementalAlterConfigsRequest`, loggers excepted.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct IncrementalAlterConfigs {
+    /// In the order of the request; duplicates included.
+    pub resources: Vec<(ConfigResource, Vec<AlterConfigOp>)>,
+    /// Check only.
+    pub validate_only: bool,
+    /// Who has looked at it before.
+    pub via: Via,
+}
+
+/// The way that a request came to the controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Via {
+    /// Through a broker, which has made the checks that only a broker can make.
+    #[default]
+    Broker,
+    /// From a client of the controller's own listener.
+    ControllerListener,
+}
+
+/// `AlterConfigsRequest`.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct AlterConfigs {
+    /// What each resource is to have, in the order of the request; duplicates included.
+    pub resources: Vec<(ConfigResource, BTreeMap<String, String>)>,
+    /// Check only.
+    pub validate_only: bool,
+    /// Who has looked at it before.
+    pub via: Via,
+}
+
+/// One change to one key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AlterConfigOp {
+    /// The key.
+    pub name: String,
+    /// What to do.
+    pub op: OpType,
+    /// The value; `None` for Delete.
+    pub value: Option<String>,
+}
+
+/// `ElectLeadersRequest`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ElectLeaders {
+    /// 0 preferred, 1 unclean.
+    pub election_type: i8,
+    /// Topic → partitions; `None` for all.
+    pub topic_partitions: Option<Vec<(String, Vec<i32>)>>,
+}
+
+/// `AlterPartitionReassignmentsRequest`.
+#[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
+pub struct AlterPartitionReassignments {
+    /// Topic → (partition, replicas); `None` cancels.
+    pub topics: Vec<(String, Vec<(i32, Option<Vec<i32>>)>)>,
+    /// Whether a partition may get more or fewer replicas than it has (KIP-860).
+    pub allow_replication_factor_change: bool,
+}
+
+/// `AlterPartitionRequest`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AlterPartition {
+    /// The leader that asks.
+    pub broker_id: i32,
+    pub broker_epoch: i64,
+    /// What it wants.
+    pub partitions: Vec<AlterPartitionData>,
+}
+
+/// One partition of an AlterPartition.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AlterPartitionData {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    /// Epoch that the leader leads in.
+    pub leader_epoch: i32,
+    /// (broker, its epoch or -1).
+    pub new_isr: Vec<(i32, i64)>,
+    /// 0 recovered, 1 recovering.
+    pub leader_recovery_state: i8,
+    /// Epoch of the partition that the change is based on.
+    pub partition_epoch: i32,
+}
+
+/// Result for one partition.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AlterPartitionResult {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    /// New state, or the reason why not.
+    pub result: Result<AlteredPartition, KafkaError>,
+}
+
+/// State of a partition after AlterPartition.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AlteredPartition {
+    pub leader_id: i32,
+    pub leader_epoch: i32,
+    /// In-sync replicas.
+    pub isr: Vec<i32>,
+    /// 0 recovered, 1 recovering.
+    pub leader_recovery_state: i8,
+    pub partition_epoch: i32,
+}
+
+/// `AssignReplicasToDirsRequest`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AssignReplicasToDirs {
+    /// The broker that asks.
+    pub broker_id: i32,
+    pub broker_epoch: i64,
+    /// Directory → topic → partitions.
+    pub directories: ByDirectory<i32>,
+    /// Those of them, by topic and partition, whose logs were not there any more and were made anew. `None` from a broker that does
+    /// not say: then a directory that it has no more took the log along.
+    #[serde(default)]
+    pub made_anew: Option<BTreeSet<(Uuid, i32)>>,
+}
+
+/// Directory → topic → partitions, or something for each of them.
+pub type ByDirectory<T> = Vec<(Uuid, Vec<(Uuid, Vec<T>)>)>;

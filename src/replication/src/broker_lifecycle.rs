@@ -1,0 +1,473 @@
+//! A broker's life at its controller (`BrokerLifecycleManager`): it registers, catches up with its own registration, tells which logs it
+//! has lost, is unfenced, says that it lives, and hands over when it stops.
+//!
+//! Owner: one task of the broker. Pure: [`BrokerLifecycle::next`] says what the controller is to be asked, and when; a shell does that, and
+//! tells what has come of it, and what else has happened.
+//!
+//! Invariants
+//! - One question at a time. Otherwise a heartbeat of a broker that serves might be heard after the one by which it has left, and it would be
+//!   elected when it is gone.
+//! - A broker does not ask to be unfenced before the controller knows which logs it has made anew: an empty one might lead.
+//! - Whoever is to stop does so in bounded time, and soon if no controller answers.
+
+#[cfg(test)]
+mod tests;
+
+use crate::partition::report::{LogReport, LogReports, REPORTS_MAX};
+use ottla_base::clock::Now;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::Uuid;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::requests::{BrokerHeartbeat, BrokerHeartbeatReply, Response};
+
+/// Until a refused registration is tried again. The session of an earlier life of this broker may be in its way.
+const REGISTER_AGAIN_MS: u64 = 100;
+/// For how long after a start something that its last life has sent may still arrive.
+const FORMER_LIFE_MS_MAX: u64 = 60_000;
+/// Until the controller is asked again after the first answer that was of no use; each pause is twice the one before.
+const RETRY_MS: u64 = 10;
+/// How long a broker that is to stop waits for an answer before it stops anyway.
+const SILENCE_MS_MAX: u64 = 1_000;
+/// How long the controller may take to hand this broker's partitions to others.
+const HANDOVER_MS_MAX: u64 = 30_000;
+/// Until the controller is asked again whether all others know their new leaders.
+const HANDOVER_INTERVAL_MS: u64 = 5;
+
+/// How far a broker has come (`BrokerState`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Phase {
+    /// It has not begun.
+    NotRunning,
+    /// It registers, and catches up with the metadata up to there.
+    Starting,
+    /// It waits to be unfenced, and to have applied that.
+    Recovery,
+    /// It is in service.
+    Running,
+    /// Still so, until others have taken over.
+    PendingControlledShutdown,
+    /// The controller is asked nothing any more.
+    ShuttingDown,
+}
+
+/// Why a life is over.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// Nothing depends on this broker any more.
+    HandedOver,
+    /// Nobody else could lead its partitions in time.
+    NotTakenOver,
+    /// No controller answers, as for the last nodes of a cluster that stops.
+    NoController,
+    /// The controller does not want to register it, or to let it go.
+    Refused(ApiError),
+}
+
+/// What the configuration says.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// `initial.broker.registration.timeout.ms`.
+    pub registration_ms: u64,
+    /// `broker.heartbeat.interval.ms`.
+    pub heartbeat_ms: u64,
+    /// `broker.session.timeout.ms`.
+    pub session_ms: u64,
+}
+
+/// Log directories that are not as they should be.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Directories {
+    /// They have failed.
+    pub offline: Vec<Uuid>,
+    /// They take no appends until there is room.
+    pub full: Vec<Uuid>,
+    /// Log directories that take no records of users' topics until there is room.
+    pub short: Vec<Uuid>,
+    /// They take no new partitions.
+    pub cordoned: Vec<Uuid>,
+}
+
+/// What the controller is asked.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Question {
+    /// To register this life.
+    Register,
+    /// To take note of it, or to let it go.
+    Heartbeat(BrokerHeartbeat),
+}
+
+/// What is to be done now.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// To ask the active controller, and to tell [`BrokerLifecycle::answered`] what it says. A question before this one is given up.
+    Ask {
+        /// Of the question.
+        number: u64,
+        question: Question,
+        /// How long to wait for the answer.
+        within_ms: u64,
+    },
+    /// Nothing for so long, unless something happens.
+    Wait {
+        /// Milliseconds.
+        ms: u64,
+    },
+    /// Nothing: it has not begun, or is over.
+    Nothing,
+}
+
+/// What a question that is under way is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wish {
+    Register,
+    Live,
+    Leave,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Asked {
+    number: u64,
+    wish: Wish,
+    since_ms: u64,
+    until_ms: u64,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct BrokerLifecycle {
+    id: i32,
+    limits: Limits,
+    phase: Phase,
+    end: Option<End>,
+    /// Of the registration; −1 before.
+    epoch: i64,
+    must_register: bool,
+    /// When the controller has to have done so, at a start.
+    register_until_ms: u64,
+    /// When it had for the first time.
+    registered_ms: Option<u64>,
+    asked: Option<Asked>,
+    number: u64,
+    /// Nothing is asked before, unless there is news.
+    due_ms: u64,
+    /// There is something that the controller should hear of at once.
+    has_news: bool,
+    pause_ms: u64,
+    /// When the last question was sent that was answered.
+    heard_ms: u64,
+    /// As the controller has said last.
+    is_fenced: bool,
+    /// What it was unfenced by.
+    unfenced_at: Option<i64>,
+    /// Offset of the last record that this node has applied.
+    applied: i64,
+    /// The controller does not know of all logs that were made anew.
+    has_unreported_losses: bool,
+    directories: Directories,
+    log_reports: LogReports,
+    /// When a broker that is to stop does so at the latest.
+    leave_until_ms: u64,
+    /// The same if nobody answers.
+    silent_until_ms: u64,
+    /// How long a broker that is to stop waits for an answer.
+    silence_ms_max: u64,
+}
+
+impl BrokerLifecycle {
+    /// One that has not begun.
+    pub fn new(id: i32, limits: Limits) -> BrokerLifecycle {
+        BrokerLifecycle {
+            id,
+            limits,
+            phase: Phase::NotRunning,
+            end: None,
+            epoch: -1,
+            must_register: true,
+            register_until_ms: 0,
+            registered_ms: None,
+            asked: None,
+            number: 0,
+            due_ms: 0,
+            has_news: false,
+            pause_ms: RETRY_MS,
+            heard_ms: 0,
+            is_fenced: true,
+            unfenced_at: None,
+            applied: -1,
+            has_unreported_losses: false,
+            directories: Directories::default(),
+            log_reports: LogReports::new(),
+            leave_until_ms: 0,
+            silent_until_ms: 0,
+            silence_ms_max: SILENCE_MS_MAX,
+        }
+    }
+
+    /// How far it has come.
+    pub fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    /// Why it is over, if it is.
+    pub fn end(&self) -> Option<&End> {
+        self.end.as_ref()
+    }
+
+    /// Of the broker's registration; −1 before.
+    pub fn epoch(&self) -> i64 {
+        self.epoch
+    }
+
+    /// Whether its session has ended, as far as it can tell itself: others lead its partitions, probably.
+    pub fn is_cut_off(&self, now: Now) -> bool {
+        self.registered_ms.is_some() && now.mono_ms.saturating_sub(self.heard_ms) > self.limits.session_ms
+    }
+
+    // ---- what happens ----
+
+    /// It begins.
+    pub fn start(&mut self, now: Now) {
+        self.phase = Phase::Starting;
+        self.register(now.mono_ms);
+    }
+
+    /// This node has applied metadata. `has_unreported_losses`: logs that were not there at the start or cannot be opened, and that the controller has not been told of.
+    pub fn applied(&mut self, image: &MetadataImage, has_unreported_losses: bool) {
+        self.applied = image.last_offset();
+        // Below a certain level the controller does not want to know of directories, and so not of what is in them.
+        self.has_unreported_losses = has_unreported_losses
+            && image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported());
+        // One that is to stop waits until everybody knows the new leaders, which heartbeats tell.
+        self.has_news |=
+            !self.is_fenced && image.brokers().any(|broker| broker.in_controlled_shutdown && broker.id != self.id);
+        self.go_on();
+    }
+
+    /// The controller knows of all logs that were made anew.
+    pub fn recreated_logs_reported(&mut self) {
+        self.has_unreported_losses = false;
+        self.go_on();
+    }
+
+    /// A log directory has failed, is full, has room again, …
+    pub fn directories_are(&mut self, directories: Directories) {
+        self.has_news |= self.directories != directories;
+        self.directories = directories;
+    }
+
+    /// What a replica has last reported.
+    pub fn log_report(&self, partition: (Uuid, i32)) -> Option<&LogReport> {
+        self.log_reports.get(&partition)
+    }
+
+    /// What a replica has to report has changed.
+    pub fn log_is(&mut self, partition: (Uuid, i32), report: Option<LogReport>) {
+        match report {
+            // A broker that starts sends all of them when it asks to be unfenced.
+            Some(report) => {
+                self.has_news |= self.phase != Phase::Starting && self.log_reports.get(&partition) != Some(&report);
+                self.log_reports.insert(partition, report);
+            }
+            // The controller acts on a report of damage as long as it has it.
+            None => self.has_news |= self.log_reports.remove(&partition).is_some_and(|report| report.lost > 0),
+        }
+    }
+
+    /// The controllers take seconds to elect a leader, as Kafka's do. A stop waits for an answer as long as a session lasts.
+    pub fn expect_slow_elections(&mut self) {
+        self.silence_ms_max = self.limits.session_ms.clamp(SILENCE_MS_MAX, HANDOVER_MS_MAX);
+    }
+
+    /// It is to stop.
+    pub fn stop(&mut self, now: Now) {
+        match self.phase {
+            Phase::PendingControlledShutdown | Phase::ShuttingDown => return,
+            _ if self.epoch < 0 => return self.end_with(End::HandedOver),
+            _ => {}
+        }
+        self.phase = Phase::PendingControlledShutdown;
+        self.has_news = true;
+        self.leave_until_ms = now.mono_ms + HANDOVER_MS_MAX;
+        self.silent_until_ms = now.mono_ms + self.silence_ms_max;
+        if let Some(asked) = &mut self.asked {
+            asked.until_ms = asked.until_ms.min(self.silent_until_ms);
+        }
+    }
+
+    // ---- asking ----
+
+    /// What is to be done.
+    pub fn next(&mut self, now: Now) -> Step {
+        let now_ms = now.mono_ms;
+        if let Some(asked) = self.asked {
+            if now_ms < asked.until_ms {
+                return Step::Wait { ms: asked.until_ms - now_ms };
+            }
+            self.answered(asked.number, Err(ApiError::bare(KafkaError::RequestTimedOut)), -1, now);
+        }
+        let (wish, until_ms) = match self.phase {
+            Phase::NotRunning | Phase::ShuttingDown => return Step::Nothing,
+            Phase::PendingControlledShutdown => (Wish::Leave, self.silent_until_ms),
+            Phase::Starting | Phase::Recovery if self.must_register => (Wish::Register, self.register_until_ms),
+            _ if self.must_register => (Wish::Register, now_ms + self.limits.heartbeat_ms),
+            _ => (Wish::Live, now_ms + self.limits.heartbeat_ms),
+        };
+        let is_at_once = self.has_news && wish != Wish::Register;
+        if now_ms < self.due_ms && !is_at_once {
+            return Step::Wait { ms: self.due_ms - now_ms };
+        }
+        self.number += 1;
+        self.has_news = false;
+        self.asked = Some(Asked { number: self.number, wish, since_ms: now_ms, until_ms });
+        let question = match wish {
+            Wish::Register => Question::Register,
+            Wish::Live | Wish::Leave => Question::Heartbeat(self.heartbeat(wish)),
+        };
+        Step::Ask { number: self.number, question, within_ms: until_ms.saturating_sub(now_ms) }
+    }
+
+    fn heartbeat(&self, wish: Wish) -> BrokerHeartbeat {
+        BrokerHeartbeat {
+            broker_id: self.id,
+            broker_epoch: self.epoch,
+            current_metadata_offset: self.applied,
+            want_fence: self.phase == Phase::Starting,
+            want_shut_down: wish == Wish::Leave,
+            offline_log_dirs: self.directories.offline.clone(),
+            full_log_dirs: self.directories.full.clone(),
+            short_log_dirs: self.directories.short.clone(),
+            cordoned_log_dirs: Some(self.directories.cordoned.clone()),
+            log_reports: Some(self.first_log_reports()),
+        }
+    }
+
+    fn first_log_reports(&self) -> LogReports {
+        let with_end = |has_end: bool| self.log_reports.iter().filter(move |(_, it)| it.end.is_some() == has_end);
+        with_end(false).chain(with_end(true)).take(REPORTS_MAX).map(|(key, report)| (*key, report.clone())).collect()
+    }
+
+    /// What has come of a question, REQUEST_TIMED_OUT if nothing has. The answer depends on the metadata up to `offset`.
+    pub fn answered(&mut self, number: u64, result: Result<Response, ApiError>, offset: i64, now: Now) {
+        // One that was given up counts no more.
+        let Some(asked) = self.asked.take_if(|asked| asked.number == number) else { return };
+        let now_ms = now.mono_ms;
+        if result.is_ok() {
+            self.heard_ms = asked.since_ms;
+        }
+        let unexpected = ApiError::bare(KafkaError::UnknownServerError);
+        match (asked.wish, result) {
+            (Wish::Register, Ok(Response::BrokerRegistered { broker_epoch })) => self.registered(broker_epoch, now_ms),
+            (Wish::Register, result) => self.not_registered(result.err().unwrap_or(unexpected), now_ms),
+            (Wish::Live, Ok(Response::BrokerHeartbeat(reply))) => self.lives(reply, offset, now_ms),
+            (Wish::Live, result) => self.is_unheard(&result.err().unwrap_or(unexpected), now_ms),
+            (Wish::Leave, Ok(Response::BrokerHeartbeat(reply))) if reply.should_shut_down => {
+                self.end_with(End::HandedOver)
+            }
+            (Wish::Leave, Ok(Response::BrokerHeartbeat(_))) if now_ms > self.leave_until_ms => {
+                self.end_with(End::NotTakenOver)
+            }
+            (Wish::Leave, Ok(Response::BrokerHeartbeat(_))) => {
+                self.due_ms = now_ms + HANDOVER_INTERVAL_MS;
+                self.silent_until_ms = self.due_ms + self.silence_ms_max;
+            }
+            (Wish::Leave, Err(error)) if error.error == KafkaError::RequestTimedOut => self.end_with(End::NoController),
+            (Wish::Leave, result) => self.end_with(End::Refused(result.err().unwrap_or(unexpected))),
+        }
+    }
+
+    // ---- registering ----
+
+    fn register(&mut self, now_ms: u64) {
+        self.must_register = true;
+        self.due_ms = now_ms;
+        self.register_until_ms = now_ms + self.limits.registration_ms;
+    }
+
+    fn registered(&mut self, epoch: i64, now_ms: u64) {
+        self.epoch = epoch;
+        self.must_register = false;
+        self.registered_ms.get_or_insert(now_ms);
+        self.is_fenced = true;
+        self.unfenced_at = None;
+        self.pause_ms = RETRY_MS;
+        self.back_off(now_ms);
+        self.go_on();
+    }
+
+    fn not_registered(&mut self, error: ApiError, now_ms: u64) {
+        let is_starting = matches!(self.phase, Phase::Starting | Phase::Recovery);
+        let again_ms = now_ms + REGISTER_AGAIN_MS;
+        // Kafka's brokers try again after these too, but only another configuration helps.
+        let is_final = matches!(
+            error.error,
+            KafkaError::InconsistentClusterId | KafkaError::UnsupportedVersion | KafkaError::InvalidRegistration
+        );
+        if !is_starting {
+            // The next heartbeat tells whether it has to.
+            self.must_register = false;
+            self.due_ms = now_ms + self.limits.heartbeat_ms;
+        } else if !is_final && again_ms < self.register_until_ms {
+            self.due_ms = again_ms;
+        } else {
+            self.end_with(End::Refused(error));
+        }
+    }
+
+    // ---- being in service ----
+
+    /// Goes as far as is allowed by what this node has applied and the controller knows.
+    fn go_on(&mut self) {
+        if self.epoch < 0 || self.applied < self.epoch {
+            return;
+        }
+        if self.phase == Phase::Starting && !self.has_unreported_losses {
+            self.phase = Phase::Recovery;
+            self.pause_ms = RETRY_MS;
+            self.has_news = true;
+        }
+        if self.phase == Phase::Recovery && self.unfenced_at.is_some_and(|offset| offset <= self.applied) {
+            self.phase = Phase::Running;
+        }
+        self.has_news |= self.is_fenced && self.phase != Phase::Starting && self.asked.is_none();
+    }
+
+    fn lives(&mut self, reply: BrokerHeartbeatReply, offset: i64, now_ms: u64) {
+        self.is_fenced = reply.is_fenced;
+        if reply.is_fenced {
+            return self.back_off(now_ms);
+        }
+        self.pause_ms = RETRY_MS;
+        self.due_ms = now_ms + self.limits.heartbeat_ms;
+        self.unfenced_at.get_or_insert(offset);
+        self.go_on();
+    }
+
+    /// The pauses become longer, up to the interval of heartbeats.
+    fn back_off(&mut self, now_ms: u64) {
+        self.pause_ms = self.pause_ms.min(self.limits.heartbeat_ms);
+        self.due_ms = now_ms + self.pause_ms;
+        self.pause_ms *= 2;
+    }
+
+    /// A heartbeat was refused, or nobody has taken it.
+    fn is_unheard(&mut self, error: &ApiError, now_ms: u64) {
+        let is_young = |since_ms| now_ms.saturating_sub(since_ms) < FORMER_LIFE_MS_MAX;
+        let is_starting = matches!(self.phase, Phase::Starting | Phase::Recovery);
+        match error.error {
+            // The registration of a former life has come late, and taken the place of this one's. Later it is an operator, or another process of
+            // this id, who has.
+            KafkaError::StaleBrokerEpoch if is_starting || self.registered_ms.is_some_and(is_young) => {
+                self.register(now_ms);
+            }
+            // It has been looked for all the time.
+            KafkaError::RequestTimedOut => self.due_ms = now_ms + RETRY_MS,
+            _ => self.due_ms = now_ms + self.limits.heartbeat_ms,
+        }
+    }
+
+    fn end_with(&mut self, end: End) {
+        self.phase = Phase::ShuttingDown;
+        self.end = Some(end);
+        self.asked = None;
+    }
+}

@@ -1,0 +1,13 @@
+//! A broker's replicas, and who reads them.
+//!
+//! [`partition`] is one replica as leader or follower. [`fetch_session`] remembers what a consumer or follower fetches,
+//! and [`share_partition`] what a share group holds. [`broker_lifecycle`] registers the broker and sends its heartbeats.
+//! [`progress`] says when a leader must hand over.
+//!
+//! Pure and synchronous: an input and `Now` go in, effects come out.
+
+pub mod broker_lifecycle;
+pub mod fetch_session;
+pub mod partition;
+pub mod progress;
+pub mod share_partition;

@@ -1,0 +1,326 @@
+//! What a follower makes of its leader's answers (`AbstractFetcherThread`, `ReplicaFetcherThread`).
+//!
+//! Logs that have parted are told by leader epochs in the fetch itself (KIP-595): the follower says of which epoch its last
+//! record is, the leader answers where that epoch ends with it, and the follower cuts what lies beyond.
+//!
+//! Invariants
+//! - The high watermark follows the leader's only with records that the leader has confirmed: an answer that tells of
+//!   parted logs moves nothing (KAFKA-14704).
+//! - A compacted log that ends below the leader's high watermark keeps what lies above its own only if the leader's next
+//!   batch is of the same epoch.
+//! - Committed records are not deleted on a leader's word. The follower refuses while the controller may still elect a better
+//!   log, and otherwise keeps them aside.
+//! - An answer counts only for the role, epoch and position that it was asked for.
+
+use super::misfit::{LogEnd, first_misfit};
+use super::{FetchWait, Partition, ReadBound, Role};
+use bytes::Bytes;
+use ottla_base::clock::Now;
+use ottla_record::batch::BatchHeader;
+use ottla_storage::log::{AppendError, EpochCache, LogError, OffsetAndEpoch, ReadError, StorageError};
+use std::ops::Range;
+use thiserror::Error;
+
+/// Where a follower goes on reading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FetchPosition {
+    /// Whom it follows.
+    pub leader: i32,
+    /// In which epoch.
+    pub leader_epoch: i32,
+    /// The next record that it needs.
+    pub fetch_offset: i64,
+    /// Epoch of its last record; `None` of an empty log.
+    pub last_fetched_epoch: Option<i32>,
+    pub log_start_offset: i64,
+    /// The follower has refused one answer for this offset, and asks again at once.
+    pub is_confirming: bool,
+}
+
+/// A leader's answer to a fetch, without an error.
+#[derive(Clone, Debug)]
+pub struct Fetched {
+    /// Whole batches, the last one possibly cut.
+    pub records: Bytes,
+    /// The leader's.
+    pub high_watermark: i64,
+    /// The leader's.
+    pub log_start_offset: i64,
+    /// Where the logs part, if they do: the leader's end of the epoch that it knows.
+    pub diverging: Option<OffsetAndEpoch>,
+}
+
+/// What a follower does next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Follow {
+    /// It goes on reading.
+    On,
+    /// It has to cut its log to this offset first ([`Partition::truncate`]), after the checkpoint of its recovery point was
+    /// lowered to it: what replaces the cut part is not on the medium.
+    Truncate(i64),
+    /// Nothing has come of the answer, and the same fetch would get the same: it is left out for a while.
+    Wait,
+    /// It has fetched lost offsets, and has to put them in place ([`Partition::begin_replacement`]).
+    Repair,
+}
+
+/// Why a follower cannot go on.
+#[derive(Debug, Error)]
+pub enum FollowError {
+    /// Its log refused the records.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    /// Its log cannot be changed.
+    #[error(transparent)]
+    Log(#[from] LogError),
+}
+
+impl FollowError {
+    /// What the disk said, if that is the reason.
+    pub fn storage(&self) -> Option<&StorageError> {
+        match self {
+            FollowError::Append(AppendError::Storage(error)) => Some(error),
+            FollowError::Append(_) => None,
+            FollowError::Log(error) => error.storage(),
+        }
+    }
+}
+
+impl<P, F: FetchWait> Partition<P, F> {
+    /// Where this replica goes on reading from its leader; `None` unless it follows one.
+    pub fn fetch_position(&self) -> Option<FetchPosition> {
+        let Role::Follower { epoch, leader } = self.role else { return None };
+        if leader < 0 || self.log.is_offline() || self.repair.is_replacing {
+            return None;
+        }
+        let (repair_offset, end) = (self.repair_offset(), self.log.log_end_offset());
+        // The epoch of a lost offset may not be known here.
+        let is_settled =
+            repair_offset.is_some() || self.repair.is_end_confirmed && self.log.lost().overlaps(end - 1..end);
+        let fetch_offset = repair_offset.unwrap_or(end);
+        Some(FetchPosition {
+            leader,
+            leader_epoch: epoch,
+            fetch_offset,
+            last_fetched_epoch: self.log.latest_epoch().filter(|_| !is_settled),
+            log_start_offset: self.log.log_start_offset(),
+            is_confirming: self.repair.misfit.is_some_and(|misfit| misfit.is_refused_at(fetch_offset)),
+        })
+    }
+
+    /// Takes over what the leader answered to a fetch from `asked`.
+    pub fn on_fetched(&mut self, asked: &FetchPosition, fetched: &Fetched, now: Now) -> Result<Follow, FollowError> {
+        if self.fetch_position() != Some(*asked) {
+            return Ok(Follow::On);
+        }
+        if self.repair_offset().is_some() {
+            return self.on_repair_fetched(asked, fetched, now);
+        }
+        if let Some(theirs) = fetched.diverging {
+            let offset = self.truncation_offset(theirs);
+            return Ok(self.cut_at(offset, fetched.log_start_offset, fetched.high_watermark));
+        }
+        if let Some(follow) = self.doubt(asked, fetched) {
+            return Ok(follow);
+        }
+        (self.repair.is_end_confirmed, self.refuses_truncation) = (true, false);
+        let (before, misfit) = (self.log.log_end_offset(), self.repair.misfit);
+        let records = self.fitting(asked, fetched, self.log.latest_epoch());
+        if !records.is_empty() {
+            let appended = self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now);
+            if asked.is_confirming && self.log.log_end_offset() == before {
+                // The first batch stays confirmed. Otherwise the position would change in turns, and end each backoff.
+                self.repair.misfit = misfit;
+            }
+            appended?;
+        }
+        // What is committed once stays so: a new leader may know less of it than this replica.
+        let high_watermark = fetched.high_watermark.min(self.log.log_end_offset()).max(self.log.high_watermark());
+        let moved = high_watermark > self.log.high_watermark();
+        self.log.set_high_watermark(high_watermark);
+        self.log.increment_log_start_offset(fetched.log_start_offset.min(high_watermark))?;
+        if self.log.log_end_offset() > before || moved {
+            self.wake(ReadBound::HighWatermark, u64::MAX);
+            self.wake(ReadBound::LastStableOffset, u64::MAX);
+        }
+        self.check_follower();
+        Ok(Follow::On)
+    }
+
+    /// A leader that has copied a compacted log takes an epoch to begin at the first batch that was left of it. So it does not see that the
+    /// epoch before goes on for too long here. What is not known to be committed is then copied again. That risks nothing: who ends below
+    /// the leader's high watermark may not lead anyway.
+    fn doubt(&self, asked: &FetchPosition, fetched: &Fetched) -> Option<Follow> {
+        let (committed, end) = (self.log.high_watermark(), asked.fetch_offset);
+        if !self.log.config().compact || committed == end || fetched.high_watermark <= end {
+            return None;
+        }
+        if fetched.records.is_empty() {
+            return Some(Follow::On);
+        }
+        let next = BatchHeader::parse_stored(&fetched.records).ok()?;
+        (next.partition_leader_epoch > asked.last_fetched_epoch?).then_some(Follow::Truncate(committed))
+    }
+
+    /// What is taken of the fetched records for now ([`super::misfit`]). `epoch` is that of the record before them.
+    pub(super) fn fitting(&mut self, asked: &FetchPosition, fetched: &Fetched, epoch: Option<i32>) -> Bytes {
+        let (records, start) = (&fetched.records, self.log.log_start_offset().max(fetched.log_start_offset));
+        let end = LogEnd {
+            offset: asked.fetch_offset,
+            epoch: epoch.filter(|_| start < asked.fetch_offset),
+            leader_epoch: asked.leader_epoch,
+            high_watermark: fetched.high_watermark,
+            has_gaps: self.log.config().compact || self.repair.has_confirmed_gap,
+        };
+        let misfit = first_misfit(records, end, self.repair.misfit);
+        self.repair.misfit = misfit.map(|(_, misfit)| misfit).or(self.repair.misfit);
+        let taken = records.slice(..misfit.map_or(records.len(), |(position, _)| position));
+        self.repair.has_confirmed_gap |= BatchHeader::parse_stored(&taken).is_ok_and(|it| it.base_offset > end.offset);
+        taken
+    }
+
+    fn append_fetched(&mut self, fetched: &Fetched, leader_epoch: i32, now: Now) -> Result<(), FollowError> {
+        let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
+        // What lies before the leader's start is of no use here either.
+        let has_nothing = start == end || end <= fetched.log_start_offset;
+        match self.log.append_as_follower(&fetched.records, leader_epoch, now) {
+            // The leader's log starts inside a batch (DeleteRecords; KAFKA-6975): this one has to begin with that batch too.
+            Err(AppendError::UnexpectedAppendOffset { first_offset, last_offset, .. })
+                if has_nothing && first_offset < end && last_offset >= end =>
+            {
+                self.log.truncate_fully_and_start_at(first_offset, Some(end), now)?;
+                if let Err(error) = self.log.append_as_follower(&fetched.records, leader_epoch, now) {
+                    // The disk is full, say. It has nothing as before, and ends where it did.
+                    self.log.truncate_fully_and_start_at(end, None, now)?;
+                    return Err(error.into());
+                }
+            }
+            other => {
+                other?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Where this log parts from the leader's (`getOffsetTruncationState`). When this replica does not know the epoch that the
+    /// leader named either, the next fetch tells more.
+    fn truncation_offset(&self, theirs: OffsetAndEpoch) -> i64 {
+        let end = self.log.log_end_offset();
+        match self.log.end_offset_for_epoch(theirs.epoch) {
+            Some(ours) if ours.epoch == theirs.epoch => ours.offset.min(theirs.offset).min(end),
+            Some(ours) => ours.offset.min(end),
+            None => theirs.offset.min(end),
+        }
+    }
+
+    /// What to cut so that this log ends at `offset`. If it would end before it starts, it begins where the leader's does: from
+    /// `offset` on (`UnifiedLog.truncateTo`) it would lack what the leader has before, and could lead without that. One that ends where it
+    /// starts has seen everything before deleted: it stays there, for it may be in sync, and would lead with offsets that were given away.
+    fn cut_at(&mut self, offset: i64, leader_start: i64, leader_high_watermark: i64) -> Follow {
+        let committed = self.log.high_watermark();
+        // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to give way.
+        let may_be_replaced = self.peers.controller_compares_logs()
+            && !self.standing.is_leader_unclean
+            && !self.allows_unclean_election
+            && leader_high_watermark <= offset;
+        let refuses = offset < committed && may_be_replaced;
+        if !std::mem::replace(&mut self.refuses_truncation, refuses) && refuses {
+            tracing::error!(
+                "Not truncating {} to offset {offset}: its leader lacks the committed records up to {committed}. The controller \
+                 is asked for another leader.",
+                self.log.dir().display()
+            );
+        }
+        if refuses {
+            return Follow::Wait;
+        }
+        self.repair.is_end_confirmed = false;
+        let offset = if offset < self.log.log_end_offset() { self.log.end_without_loss(offset) } else { offset };
+        let is_outside = offset < self.log.local_start_offset() && leader_start >= 0;
+        Follow::Truncate(if is_outside { offset.min(leader_start) } else { offset })
+    }
+
+    /// The leader has nothing at the offset that was asked for: its log lies from `start` to `end`.
+    pub fn on_out_of_range(
+        &mut self,
+        asked: &FetchPosition,
+        start: i64,
+        end: i64,
+        now: Now,
+    ) -> Result<Follow, FollowError> {
+        if self.fetch_position() != Some(*asked) {
+            return Ok(Follow::On);
+        }
+        if self.repair_offset().is_some() {
+            // The leader has deleted the lost offsets, so this replica need not have them either.
+            let has_moved = self.log.increment_log_start_offset(start.min(self.log.high_watermark()))?;
+            return Ok(if has_moved { Follow::On } else { self.pass(0..start.max(asked.fetch_offset + 1)) });
+        }
+        if end < asked.fetch_offset {
+            // Only an unclean leader can have less than its follower.
+            return Ok(self.cut_at(end, start, end));
+        }
+        if start > asked.fetch_offset {
+            self.log.truncate_fully_and_start_at(start, None, now)?;
+            self.check_follower();
+        } else if let Some(offset) = self.last_batch_beyond(asked.leader_epoch).filter(|offset| *offset >= start) {
+            // The leader would never confirm that epoch, and has the offsets.
+            self.repair.is_end_confirmed = false;
+            return Ok(Follow::Truncate(offset));
+        }
+        Ok(Follow::On)
+    }
+
+    /// Where the last batch begins, if it alone claims a later epoch than `leader_epoch`. No CRC covers that field, and a
+    /// recovery has no later batch to compare it with.
+    fn last_batch_beyond(&mut self, leader_epoch: i32) -> Option<i64> {
+        let offset = self.log.epochs().entries().iter().find(|entry| entry.epoch > leader_epoch)?.start_offset;
+        let end = self.log.log_end_offset();
+        let is_last = match self.log.snapshot().read(offset, 1, end, true) {
+            Ok(plan) => BatchHeader::parse_stored(&plan.read_all().ok()?).ok()?.next_offset() == end,
+            Err(error) => matches!(error, ReadError::Lost { offsets, .. } if offsets.end == end),
+        };
+        is_last.then_some(offset)
+    }
+
+    /// The leader has the offset that was asked for in remote storage only. This log begins anew, with `remote` there.
+    pub fn start_behind_remote(
+        &mut self,
+        asked: &FetchPosition,
+        remote: Range<i64>,
+        (epochs, producers): (EpochCache, &[u8]),
+        now: Now,
+    ) -> Result<(), FollowError> {
+        if self.fetch_position() != Some(*asked) || self.log.config().tiering.is_none() {
+            return Ok(());
+        }
+        if self.repair_offset().is_some() {
+            // Retention drops the damaged segments once they are known to be in remote storage. The rest of the log stays.
+            self.repair.patch = None;
+            self.pass(0..remote.end.max(asked.fetch_offset + 1));
+            return Ok(());
+        }
+        self.log.start_behind_remote(remote, epochs, producers, now)?;
+        self.check_follower();
+        Ok(())
+    }
+
+    /// Cuts the log as [`Follow::Truncate`] said, unless the replica has another role or epoch by now.
+    pub fn truncate(&mut self, asked: &FetchPosition, offset: i64, now: Now) -> Result<(), FollowError> {
+        if self.fetch_position() != Some(*asked) {
+            return Ok(());
+        }
+        if offset < self.log.high_watermark() {
+            tracing::warn!(
+                "Truncating {} to offset {offset} below high watermark {}. The records are kept aside.",
+                self.log.dir().display(),
+                self.log.high_watermark()
+            );
+            self.log.truncate_keeping_aside(offset, now)?;
+        } else {
+            self.log.truncate_to(offset, now)?;
+        }
+        self.check_follower();
+        Ok(())
+    }
+}

@@ -1,0 +1,363 @@
+//! What a leader knows of its followers, and which of them are in sync (`Partition`, `Replica`, `PartitionState`).
+//!
+//! The leader proposes a changed ISR, the controller decides (AlterPartition, KIP-497). While a proposal is on its way the
+//! *maximal* ISR counts for the high watermark: whoever is in sync now, and whoever may be once the answer has come.
+//!
+//! Invariants
+//! - One proposal at a time. One that was refused because the leader's view is old stays until metadata brings the new one.
+//! - Metadata that brings a state that the controller has answered before is no news: a proposal that is based on that state
+//!   still counts. (Kafka forgets it, and the high watermark may pass somebody who is about to join.)
+//! - Whom the controller has taken out of the ISR is waited for again only after it has caught up anew. (Kafka waits for up to
+//!   `replica.lag.time.max.ms` as long as its broker lives.)
+//! - A follower is proposed when it has everything below the high watermark *and* below the start of the leader's epoch: what
+//!   the leader before had acknowledged, it has too.
+//! - A leader proposes an ISR without itself only if all that it has acknowledged is committed, and acknowledges
+//!   nothing alone until it knows the outcome ([`crate::progress`]).
+
+use super::Leadership;
+use super::peers::Peers;
+use crate::progress::Followers;
+use ottla_base::clock::Now;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::requests::AlteredPartition;
+use std::collections::BTreeMap;
+
+/// A fetch of a follower, as the leader has answered it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FollowerFetch {
+    pub broker: i32,
+    /// Its epoch; −1 from brokers that do not tell.
+    pub broker_epoch: i64,
+    /// The leader's epoch in which it asked.
+    pub leader_epoch: i32,
+    /// It has everything below.
+    pub log_end_offset: i64,
+    pub log_start_offset: i64,
+    /// Where the leader's log ended when it was read for this fetch.
+    pub leader_end: i64,
+}
+
+/// What a leader knows about one of the other replicas (`ReplicaState`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Follower {
+    /// Its log's end, as far as its fetches have shown; −1 before the first.
+    pub log_end_offset: i64,
+    /// Its log's start; −1 before the first fetch.
+    pub log_start_offset: i64,
+    /// The epoch in which it fetched; −1 when it does not tell, none before the first fetch.
+    pub broker_epoch: Option<i64>,
+    /// The leader's end at its last fetch: once it has as much, it had caught up then.
+    leader_end_at_last_fetch: i64,
+    last_fetch_mono_ms: u64,
+    last_caught_up_mono_ms: Option<u64>,
+}
+
+impl Follower {
+    fn new(in_sync: bool, now: Now) -> Follower {
+        Follower {
+            log_end_offset: -1,
+            log_start_offset: -1,
+            broker_epoch: None,
+            leader_end_at_last_fetch: -1,
+            last_fetch_mono_ms: 0,
+            // Who was in sync gets the whole time to show itself.
+            last_caught_up_mono_ms: in_sync.then_some(now.mono_ms),
+        }
+    }
+
+    /// `end` is the leader's now. It may have grown since it was read.
+    fn fetched(&mut self, fetch: FollowerFetch, end: i64, now: Now) {
+        let caught_up = if fetch.log_end_offset >= fetch.leader_end {
+            Some(now.mono_ms)
+        } else if self.leader_end_at_last_fetch >= 0 && fetch.log_end_offset >= self.leader_end_at_last_fetch {
+            Some(self.last_fetch_mono_ms)
+        } else {
+            None
+        };
+        self.last_caught_up_mono_ms = self.last_caught_up_mono_ms.max(caught_up);
+        self.log_end_offset = fetch.log_end_offset.min(end);
+        self.log_start_offset = fetch.log_start_offset;
+        self.broker_epoch = Some(fetch.broker_epoch);
+        self.leader_end_at_last_fetch = fetch.leader_end;
+        self.last_fetch_mono_ms = now.mono_ms;
+    }
+
+    fn is_caught_up(&self, leader_end: i64, lag_ms_max: u64, now: Now) -> bool {
+        let lately = |at: u64| now.mono_ms.saturating_sub(at) <= lag_ms_max;
+        self.log_end_offset == leader_end || self.last_caught_up_mono_ms.is_some_and(lately)
+    }
+}
+
+/// An ISR that the controller is asked for (`AlterPartitionItem`).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IsrProposal {
+    /// The epoch that the leader leads in.
+    pub leader_epoch: i32,
+    /// The partition epoch that it is based on.
+    pub partition_epoch: i32,
+    /// (broker, the epoch in which it has fetched or −1).
+    pub isr: Vec<(i32, i64)>,
+}
+
+/// What becomes of a proposal that was answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProposalFate {
+    /// It is settled, or metadata will settle it.
+    Settled,
+    /// The same is to be asked again.
+    Again,
+}
+
+/// What a leader's own replica says to a change of the ISR.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Own {
+    pub id: i32,
+    /// Where its log ends.
+    pub end: i64,
+    /// No record that was acknowledged with acks=1 lies above the high watermark.
+    pub is_all_acknowledged_committed: bool,
+    pub min_insync_replicas: usize,
+}
+
+/// The state of a leader.
+#[derive(Clone, Debug)]
+pub(super) struct LeaderState {
+    pub epoch: i32,
+    partition_epoch: i32,
+    pub start_offset: i64,
+    isr: Vec<i32>,
+    /// The ISR that the controller was asked for.
+    proposed: Option<Vec<i32>>,
+    replicas: usize,
+    /// When a follower last fetched, or this replica began to lead.
+    pub followed_ms: u64,
+    /// The controller has refused to let the followers take over, and none has fetched since.
+    is_handover_refused: bool,
+    pub followers: BTreeMap<i32, Follower>,
+}
+
+impl LeaderState {
+    /// Begins to lead, or (with `known`, of the same epoch) goes on with what metadata says now.
+    pub fn new(
+        leadership: &Leadership,
+        local_id: i32,
+        known: Option<LeaderState>,
+        start: i64,
+        now: Now,
+    ) -> LeaderState {
+        let proposed =
+            known.as_ref().filter(|leader| leader.knows(leadership)).and_then(|leader| leader.proposed.clone());
+        let mut followers = BTreeMap::new();
+        for id in leadership.replicas.iter().copied().filter(|id| *id != local_id) {
+            let before = known.as_ref().and_then(|leader| leader.followers.get(&id)).copied();
+            let mut follower = before.unwrap_or_else(|| Follower::new(leadership.isr.contains(&id), now));
+            if !leadership.isr.contains(&id) && known.as_ref().is_some_and(|leader| leader.isr.contains(&id)) {
+                // The controller knows why, a full disk say: it may be alive and not fetch for long.
+                follower.last_caught_up_mono_ms = None;
+            }
+            followers.insert(id, follower);
+        }
+        LeaderState {
+            epoch: leadership.epoch,
+            partition_epoch: leadership.partition_epoch,
+            start_offset: start,
+            isr: leadership.isr.clone(),
+            proposed,
+            replicas: leadership.replicas.len(),
+            followed_ms: known.filter(|it| !it.followers.is_empty()).map_or(now.mono_ms, |it| it.followed_ms),
+            is_handover_refused: false,
+            followers,
+        }
+    }
+
+    /// What the controller has agreed to last.
+    pub fn isr(&self) -> &[i32] {
+        &self.isr
+    }
+
+    /// Whether this is the state that the controller has answered last. (The replicas are in metadata only.)
+    pub fn knows(&self, leadership: &Leadership) -> bool {
+        self.epoch == leadership.epoch && self.partition_epoch == leadership.partition_epoch
+    }
+
+    /// Whether metadata of this partition epoch says nothing new.
+    pub fn knows_later_than(&self, leadership: &Leadership) -> bool {
+        self.epoch == leadership.epoch && self.partition_epoch > leadership.partition_epoch
+    }
+
+    /// `min.insync.replicas` as far as there are replicas.
+    pub fn effective_min_isr(&self, min_insync_replicas: usize) -> usize {
+        min_insync_replicas.min(self.replicas)
+    }
+
+    fn is_in_maximal_isr(&self, id: i32) -> bool {
+        self.isr.contains(&id) || self.proposed.as_ref().is_some_and(|isr| isr.contains(&id))
+    }
+
+    /// A follower has fetched; false when it is not one.
+    pub fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: Now) -> bool {
+        if fetch.leader_epoch != self.epoch {
+            // It was held up over a change of leaders, and its log may have been cut since.
+            return false;
+        }
+        match self.followers.get_mut(&fetch.broker) {
+            // A request of a former life that was held up.
+            Some(follower) if fetch.broker_epoch != -1 && Some(fetch.broker_epoch) < follower.broker_epoch => false,
+            Some(follower) => {
+                follower.fetched(fetch, leader_end, now);
+                (self.followed_ms, self.is_handover_refused) = (now.mono_ms, false);
+                true
+            }
+            None => false,
+        }
+    }
+
+    /// How far the in-sync replicas have come, the leader (`local_end`) among them. Who has caught up and is about to join is
+    /// waited for too: it could not join while the high watermark runs ahead of it.
+    pub fn replicated_end(&self, local_end: i64, leader_end: i64, peers: &Peers, now: Now) -> i64 {
+        let mut end = local_end;
+        for (id, follower) in &self.followers {
+            if follower.log_end_offset < end
+                && (self.is_in_maximal_isr(*id)
+                    || follower.is_caught_up(leader_end, peers.lag_ms_max(), now)
+                        && peers.is_eligible(*id, follower.broker_epoch))
+            {
+                end = follower.log_end_offset;
+            }
+        }
+        end
+    }
+
+    /// Proposes to take a follower in that has caught up.
+    pub fn expand(&mut self, id: i32, high_watermark: i64, peers: &Peers, local_id: i32) -> Option<IsrProposal> {
+        let follower = self.followers.get(&id)?;
+        let is_in_sync = follower.log_end_offset >= high_watermark && follower.log_end_offset >= self.start_offset;
+        if self.proposed.is_some()
+            || self.isr.contains(&id)
+            || !is_in_sync
+            || !peers.is_eligible(id, follower.broker_epoch)
+        {
+            return None;
+        }
+        let mut isr = self.isr.clone();
+        isr.push(id);
+        Some(self.propose(isr, local_id))
+    }
+
+    /// Proposes to leave out who has not caught up for too long, or the leader itself if no in-sync follower reaches
+    /// it.
+    pub fn shrink(&mut self, own: Own, peers: &Peers, now: Now) -> Option<IsrProposal> {
+        let (local_id, leader_end) = (own.id, own.end);
+        if self.proposed.is_some() {
+            return None;
+        }
+        let is_in_sync = |id: &i32| {
+            *id == local_id
+                || self.followers.get(id).is_some_and(|f| f.is_caught_up(leader_end, peers.lag_ms_max(), now))
+        };
+        let isr: Vec<i32> = self.isr.iter().copied().filter(is_in_sync).collect();
+        if isr.len() == self.isr.len() {
+            return None;
+        }
+        let isr = self.successors(own, peers, now).unwrap_or(isr);
+        Some(self.propose(isr, local_id))
+    }
+
+    /// The in-sync followers, if they are to take over.
+    fn successors(&self, own: Own, peers: &Peers, now: Now) -> Option<Vec<i32>> {
+        let in_sync = || self.followers.iter().filter(|(id, _)| self.isr.contains(id));
+        // Followers that lose their leader together pass the limit a moment apart.
+        let is_silent = |it: &Follower| now.mono_ms.saturating_sub(it.last_fetch_mono_ms) > peers.lag_ms_max() / 2;
+        let followers = Followers {
+            count: in_sync().count(),
+            silent_and_alive: in_sync().filter(|(id, it)| is_silent(it) && peers.is_active(**id)).count(),
+            have_all_acknowledged: own.is_all_acknowledged_committed,
+            min_isr: self.effective_min_isr(own.min_insync_replicas),
+        };
+        (followers.take_over() && !self.is_handover_refused).then(|| in_sync().map(|(id, _)| *id).collect())
+    }
+
+    /// Whether the controller was asked for an ISR without this leader, and may have granted it.
+    pub fn is_handing_over(&self, local_id: i32) -> bool {
+        self.proposed.as_ref().is_some_and(|isr| !isr.contains(&local_id))
+    }
+
+    /// The controller keeps this leader: it is one of Kafka or of an older release, or no follower can lead.
+    pub fn handover_refused(&mut self) {
+        (self.proposed, self.is_handover_refused) = (None, true);
+    }
+
+    fn propose(&mut self, mut isr: Vec<i32>, local_id: i32) -> IsrProposal {
+        // The order that tools show. Kafka proposes a set of integers.
+        isr.sort_unstable();
+        let epoch_of = |id: i32| match self.followers.get(&id) {
+            Some(follower) if id != local_id => follower.broker_epoch.unwrap_or(-1),
+            _ => -1,
+        };
+        let proposal = IsrProposal {
+            leader_epoch: self.epoch,
+            partition_epoch: self.partition_epoch,
+            isr: isr.iter().map(|id| (*id, epoch_of(*id))).collect(),
+        };
+        self.proposed = Some(isr);
+        proposal
+    }
+
+    /// Whether the answer to `proposal` is still waited for.
+    pub fn is_proposing(&self, proposal: &IsrProposal) -> bool {
+        self.proposed.is_some()
+            && self.epoch == proposal.leader_epoch
+            && self.partition_epoch == proposal.partition_epoch
+    }
+
+    /// The controller has answered (`handleAlterPartitionUpdate`, `handleAlterPartitionError`).
+    pub fn answered(&mut self, proposal: &IsrProposal, answer: Result<AlteredPartition, KafkaError>) -> ProposalFate {
+        if !self.is_proposing(proposal) {
+            return ProposalFate::Settled;
+        }
+        match answer {
+            Ok(agreed) => {
+                // Another leader epoch comes with metadata.
+                if agreed.leader_epoch == self.epoch && agreed.partition_epoch >= self.partition_epoch {
+                    self.isr = agreed.isr;
+                    self.partition_epoch = agreed.partition_epoch;
+                    self.proposed = None;
+                }
+                ProposalFate::Settled
+            }
+            // The wish itself was wrong by now: the next fetch may lead to another.
+            Err(KafkaError::OperationNotAttempted | KafkaError::IneligibleReplica) => {
+                self.proposed = None;
+                ProposalFate::Settled
+            }
+            Err(
+                KafkaError::UnknownTopicOrPartition
+                | KafkaError::UnknownTopicId
+                | KafkaError::FencedLeaderEpoch
+                | KafkaError::InvalidUpdateVersion
+                | KafkaError::InvalidRequest
+                | KafkaError::NewLeaderElected,
+            ) => ProposalFate::Settled,
+            Err(_) => ProposalFate::Again,
+        }
+    }
+
+    /// In-sync followers whose log holds `offset`, the most caught up first.
+    pub fn readable_at(&self, offset: i64) -> Vec<i32> {
+        let holds = |follower: &Follower| follower.log_start_offset <= offset && offset <= follower.log_end_offset;
+        let mut found: Vec<(i64, i32)> = self
+            .followers
+            .iter()
+            .filter(|(id, follower)| self.isr.contains(id) && follower.log_start_offset >= 0 && holds(follower))
+            .map(|(id, follower)| (-follower.log_end_offset, *id))
+            .collect();
+        found.sort_unstable();
+        found.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// The lowest start of all logs, the leader's included, of replicas that are alive (`lowWatermarkIfLeader`).
+    pub fn low_watermark(&self, local_start: i64, peers: &Peers) -> i64 {
+        let alive = self.followers.iter().filter(|(id, _)| peers.is_active(**id));
+        alive.map(|(_, follower)| follower.log_start_offset).fold(local_start, i64::min)
+    }
+}

@@ -1,0 +1,641 @@
+//! One replica of a partition: its log, its role, its high watermark, and who waits for what.
+//!
+//! Owner: whoever drains the partition's inbox (`broker::replica`); one owner at a time, no lock inside. Readers use the
+//! [`PartitionView`] that the owner publishes.
+//!
+//! Invariants
+//! - The high watermark never goes back within a leader epoch, never passes the log's end, and does not advance while
+//!   fewer than the effective `min.insync.replicas` are in the ISR (KIP-966).
+//! - An append with acks=all is answered only when the high watermark has passed it.
+//! - Nothing is appended by a replica that does not lead.
+//! - What `flush.messages` wants on the medium counts for the high watermark when it is there: Kafka flushes inside the
+//!   append, before the high watermark moves.
+//!
+//! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`] (what
+//! a follower makes of its leader's answers), [`fetcher`] (when it asks again), `repair` (of lost offsets), [`report`]
+//! (for the controller), `misfit` (fetched batches that are doubted), `serving` (what a reader is checked for), `space`
+//! (full disks), [`peers`], `invariants`.
+//!
+//! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
+
+use ottla_base::clock::Now;
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::Uuid;
+use ottla_metadata::requests::AlteredPartition;
+use ottla_storage::log::append::AppendRequest;
+use ottla_storage::log::{
+    AppendBatch, AppendError, AppendInfo, AppendOrigin, FlushToken, Log, LogError, LogSnapshot, Producer, TxnCheck,
+};
+use smallvec::SmallVec;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use thiserror::Error;
+
+pub mod fetcher;
+pub mod follower;
+#[cfg(test)]
+mod handover_tests;
+mod invariants;
+pub mod leader;
+mod misfit;
+pub mod peers;
+mod repair;
+#[cfg(test)]
+mod repair_tests;
+#[cfg(test)]
+mod replication_tests;
+pub mod report;
+mod restore;
+mod serving;
+mod space;
+#[cfg(test)]
+mod tests;
+
+pub use follower::{FetchPosition, Fetched, Follow, FollowError};
+pub use leader::{FollowerFetch, IsrProposal, ProposalFate};
+pub use peers::Peers;
+
+use leader::{LeaderState, Own};
+use repair::RepairState;
+use report::Standing;
+
+/// Somebody who waits for records to become readable.
+pub trait FetchWait {
+    /// `bytes` more became readable in this partition. True when nobody waits any longer.
+    fn on_readable(&self, bytes: u64) -> bool;
+    /// Whether nobody waits any longer.
+    fn is_done(&self) -> bool;
+}
+
+/// Up to where a reader may read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadBound {
+    /// A read_uncommitted consumer.
+    HighWatermark,
+    /// A read_committed consumer.
+    LastStableOffset,
+    /// A follower.
+    LogEndOffset,
+}
+
+/// Whose acknowledgement a producer waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Acks {
+    /// Nobody's beyond the leader's (acks 0 and 1).
+    Leader,
+    /// Every in-sync replica's (acks −1).
+    All,
+}
+
+/// A request to append batches to this partition, with the token by which it is answered.
+#[derive(Debug)]
+pub struct PartitionAppend<P> {
+    /// Validated batches; they succeed or fail together.
+    pub batches: SmallVec<[AppendBatch; 1]>,
+    /// Who appends.
+    pub origin: AppendOrigin,
+    pub txn: TxnCheck,
+    /// What is waited for.
+    pub acks: Acks,
+    /// Handed back with the result.
+    pub token: P,
+}
+
+impl<P> PartitionAppend<P> {
+    /// Whether a client is answered before followers have its records. Coordinators wait for the high watermark
+    /// themselves.
+    fn is_acknowledged_at_once(&self) -> bool {
+        self.acks == Acks::Leader && self.origin == AppendOrigin::Client
+    }
+}
+
+/// Why an append failed.
+#[derive(Debug, Error)]
+pub enum AppendFailure {
+    /// This replica does not lead.
+    #[error("this replica does not lead the partition")]
+    NotLeader,
+    /// Fewer replicas than `min.insync.replicas` are in sync; nothing was appended.
+    #[error("The size of the current ISR {isr:?} is insufficient to satisfy the min.isr requirement of {min_isr}")]
+    NotEnoughReplicas {
+        isr: Vec<i32>,
+        /// What is required.
+        min_isr: usize,
+    },
+    /// The log refused it.
+    #[error(transparent)]
+    Log(#[from] AppendError),
+}
+
+/// The result of an append.
+pub type AppendResult = Result<AppendInfo, AppendFailure>;
+
+/// What role a replica has.
+#[derive(Clone, Debug)]
+enum Role {
+    Leader(LeaderState),
+    Follower {
+        epoch: i32,
+        leader: i32,
+    },
+    /// Known, but not told yet who leads.
+    Waiting,
+}
+
+/// What metadata says about the partition that this replica leads.
+#[derive(Clone, Debug)]
+pub struct Leadership {
+    /// The leader epoch.
+    pub epoch: i32,
+    /// The partition epoch: it tells which of two states is the newer one.
+    pub partition_epoch: i32,
+    /// In-sync replicas.
+    pub isr: Vec<i32>,
+    /// All replicas.
+    pub replicas: Vec<i32>,
+}
+
+/// A published look at a replica, for readers.
+#[derive(Clone, Debug)]
+pub struct PartitionView {
+    pub topic_id: Uuid,
+    pub log: Arc<LogSnapshot>,
+    /// The epoch it leads or follows in; −1 before it was told.
+    pub leader_epoch: i32,
+    /// Whether it leads.
+    pub is_leader: bool,
+    /// Where its epoch began, when it leads.
+    pub leader_start_offset: i64,
+    pub is_compacted: bool,
+}
+
+impl PartitionView {
+    /// Whether nothing has changed between the two.
+    pub fn is_same(&self, other: &PartitionView) -> bool {
+        Arc::ptr_eq(&self.log, &other.log)
+            && self.leader_epoch == other.leader_epoch
+            && self.is_leader == other.is_leader
+            && self.leader_start_offset == other.leader_start_offset
+            && self.is_compacted == other.is_compacted
+    }
+
+    /// The offset that `bound` stands for.
+    pub fn bound(&self, bound: ReadBound) -> i64 {
+        match bound {
+            ReadBound::HighWatermark => self.log.high_watermark,
+            ReadBound::LastStableOffset => self.log.last_stable_offset,
+            ReadBound::LogEndOffset => self.log.log_end_offset,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Waiter<F> {
+    wait: F,
+    bound: ReadBound,
+}
+
+#[derive(Debug)]
+struct AwaitingAck<P> {
+    required_offset: i64,
+    token: P,
+    info: AppendInfo,
+}
+
+/// One replica. `P` names a producer that waits, `F` a reader.
+#[derive(Debug)]
+pub struct Partition<P, F> {
+    topic_id: Uuid,
+    local_id: i32,
+    log: Log,
+    role: Role,
+    min_insync_replicas: usize,
+    peers: Arc<Peers>,
+    /// What the controller is to be asked for, until somebody takes it there.
+    proposal: Option<IsrProposal>,
+    /// Appends with acks=all that wait for the high watermark, in the order of their arrival.
+    awaiting: VecDeque<AwaitingAck<P>>,
+    waiters: Vec<Waiter<F>>,
+    /// (end offset, bytes) of appends that the high watermark has not passed.
+    unreadable: VecDeque<(i64, u64)>,
+    /// Up to where this replica counts for the high watermark: an end of an append, or of a sync.
+    counted_end: i64,
+    /// While this replica leads: the highest high watermark of its leader epoch.
+    epoch_high_watermark: i64,
+    standing: Standing,
+    /// `unclean.leader.election.enable`.
+    allows_unclean_election: bool,
+    /// The leader has told this replica to cut off committed records.
+    refuses_truncation: bool,
+    /// Where this replica's epoch began, if it was the last to lead as far as it knows.
+    led_from: Option<i64>,
+    repair: RepairState,
+    /// The end of the last append of a producer that did not wait for followers, since this replica last followed.
+    acknowledged_end: i64,
+}
+
+impl<P, F: FetchWait> Partition<P, F> {
+    /// A replica on broker `local_id` that was not told its role yet.
+    pub fn new(
+        topic_id: Uuid,
+        local_id: i32,
+        log: Log,
+        min_insync_replicas: usize,
+        peers: Arc<Peers>,
+    ) -> Partition<P, F> {
+        // What was there at start is served, as in Kafka: recovery has read it.
+        let log_end_offset = log.log_end_offset();
+        Partition {
+            topic_id,
+            local_id,
+            log,
+            role: Role::Waiting,
+            min_insync_replicas,
+            peers,
+            proposal: None,
+            awaiting: VecDeque::new(),
+            waiters: Vec::new(),
+            unreadable: VecDeque::new(),
+            counted_end: log_end_offset,
+            epoch_high_watermark: -1,
+            standing: Standing::default(),
+            allows_unclean_election: false,
+            refuses_truncation: false,
+            led_from: None,
+            repair: RepairState::default(),
+            acknowledged_end: -1,
+        }
+    }
+
+    /// The log.
+    pub fn log(&self) -> &Log {
+        &self.log
+    }
+
+    /// The log, for maintenance (retention, flushes, configuration). Appends go through [`Partition::append`].
+    pub fn log_mut(&mut self) -> &mut Log {
+        &mut self.log
+    }
+
+    /// A sync has succeeded ([`Log::on_flushed`]).
+    pub fn on_flushed(&mut self, token: FlushToken, now: Now) -> Vec<(P, AppendResult)> {
+        self.log.on_flushed(token, now);
+        self.advance_high_watermark(now)
+    }
+
+    /// The log was exchanged for one that holds the same, all of it on the medium.
+    pub fn on_log_replaced(&mut self, now: Now) -> Vec<(P, AppendResult)> {
+        self.advance_high_watermark(now)
+    }
+
+    /// Takes over a changed `min.insync.replicas`; whatever else of the configuration has changed counts from now on, too.
+    pub fn set_min_insync_replicas(&mut self, n: usize, now: Now) -> Vec<(P, AppendResult)> {
+        self.min_insync_replicas = n;
+        self.advance_high_watermark(now)
+    }
+
+    /// Takes over `unclean.leader.election.enable`.
+    pub fn allow_unclean_election(&mut self, is_allowed: bool) {
+        self.allows_unclean_election = is_allowed;
+    }
+
+    /// Deletes what retention no longer keeps. Returns how many segments.
+    pub fn delete_old_segments(&mut self, now: Now) -> Result<usize, LogError> {
+        if self.is_leader() { self.log.delete_old_segments(now) } else { self.log.delete_old_segments_as_follower(now) }
+    }
+
+    /// A look for readers.
+    pub fn view(&mut self) -> PartitionView {
+        let (leader_epoch, is_leader, leader_start_offset) = match &self.role {
+            Role::Leader(leader) => (leader.epoch, true, leader.start_offset),
+            Role::Follower { epoch, .. } => (*epoch, false, -1),
+            Role::Waiting => (-1, false, -1),
+        };
+        PartitionView {
+            topic_id: self.topic_id,
+            log: self.log.snapshot(),
+            leader_epoch,
+            is_leader,
+            leader_start_offset,
+            is_compacted: self.log.config().compact,
+        }
+    }
+
+    /// Whether this replica leads.
+    pub fn is_leader(&self) -> bool {
+        matches!(self.role, Role::Leader(_))
+    }
+
+    /// The broker that leads as far as this replica knows.
+    pub fn leader(&self) -> Option<i32> {
+        match &self.role {
+            Role::Leader(_) => Some(self.local_id),
+            Role::Follower { leader, .. } => Some(*leader),
+            Role::Waiting => None,
+        }
+    }
+
+    /// Leads from now on, or goes on leading with a changed ISR. A new epoch begins at the log's end. What is older than what
+    /// the controller has answered meanwhile changes nothing.
+    pub fn lead(&mut self, leadership: &Leadership, now: Now) -> Result<Vec<(P, AppendResult)>, LogError> {
+        let known = match &self.role {
+            Role::Leader(leader) if leader.knows_later_than(leadership) => return Ok(Vec::new()),
+            Role::Leader(leader) if leader.epoch == leadership.epoch => Some(leader.clone()),
+            _ => None,
+        };
+        let start_offset = match &known {
+            Some(leader) => leader.start_offset,
+            None => {
+                let end = self.log.log_end_offset();
+                self.log.assign_epoch_start_offset(leadership.epoch, end)?;
+                self.epoch_high_watermark = self.log.high_watermark();
+                end
+            }
+        };
+        if known.as_ref().is_none_or(|leader| !leader.knows(leadership)) {
+            self.proposal = None;
+        }
+        (self.led_from, self.refuses_truncation) = (Some(start_offset), false);
+        self.repair = RepairState::default();
+        self.role = Role::Leader(LeaderState::new(leadership, self.local_id, known, start_offset, now));
+        Ok(self.advance_high_watermark(now))
+    }
+
+    /// Follows from now on: everybody who waits at this replica is told to look elsewhere.
+    pub fn follow(&mut self, leader: i32, epoch: i32) -> Vec<(P, AppendResult)> {
+        if matches!(self.role, Role::Follower { epoch: known, leader: same } if known == epoch && same == leader) {
+            // Its ISR or its replicas have changed, which is no matter of a follower's.
+            return Vec::new();
+        }
+        self.led_from = self.led_from.filter(|_| leader < 0);
+        self.refuses_truncation = false;
+        self.repair = RepairState::default();
+        self.role = Role::Follower { epoch, leader };
+        self.acknowledged_end = -1;
+        self.dismiss()
+    }
+
+    /// Takes no more part: it is removed, the node stops, or its disk cannot be trusted.
+    pub fn go_offline(&mut self) -> Vec<(P, AppendResult)> {
+        self.role = Role::Waiting;
+        self.repair = RepairState::default();
+        self.dismiss()
+    }
+
+    /// Takes no more part, and its log takes nothing any more: a sync failed, so nobody knows what the medium holds.
+    pub fn fail(&mut self) -> Vec<(P, AppendResult)> {
+        self.log.take_offline();
+        self.go_offline()
+    }
+
+    /// Answers everybody who waits here: leadership is lost or the replica goes away.
+    pub fn dismiss(&mut self) -> Vec<(P, AppendResult)> {
+        self.unreadable.clear();
+        self.proposal = None;
+        for waiter in self.waiters.drain(..) {
+            waiter.wait.on_readable(u64::MAX);
+        }
+        self.awaiting.drain(..).map(|a| (a.token, Err(AppendFailure::NotLeader))).collect()
+    }
+
+    /// Whether enough replicas are in sync for an append that is answered when all of them have it.
+    pub fn check_min_isr(&self) -> Result<(), AppendFailure> {
+        let Role::Leader(leader) = &self.role else { return Err(AppendFailure::NotLeader) };
+        let min_isr = leader.effective_min_isr(self.min_insync_replicas);
+        if leader.isr().len() < min_isr {
+            return Err(AppendFailure::NotEnoughReplicas { isr: leader.isr().to_vec(), min_isr });
+        }
+        Ok(())
+    }
+
+    /// [`Log::start_verification`] at a leader.
+    pub fn start_verification(
+        &mut self,
+        producer: Producer,
+        sequence: i32,
+        bumps_epoch: bool,
+        now: Now,
+    ) -> Result<TxnCheck, AppendFailure> {
+        if !self.is_leader() {
+            return Err(AppendFailure::NotLeader);
+        }
+        Ok(self.log.start_verification(producer, sequence, bumps_epoch, now)?)
+    }
+
+    /// Appends what producers and coordinators want, in order, with as few writes as possible. Returns what can be
+    /// answered now: refusals, acknowledgements of the leader, and whatever the high watermark passed.
+    pub fn append(&mut self, works: impl IntoIterator<Item = PartitionAppend<P>>, now: Now) -> Vec<(P, AppendResult)> {
+        let mut done = Vec::new();
+        let Role::Leader(leader) = &self.role else {
+            return works.into_iter().map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
+        };
+        let (epoch, is_handing_over) = (leader.epoch, leader.is_handing_over(self.local_id));
+        let mut accepted: SmallVec<[PartitionAppend<P>; 1]> = SmallVec::new();
+        for work in works {
+            match if work.acks == Acks::All { self.check_min_isr() } else { Ok(()) } {
+                Ok(()) if is_handing_over && work.is_acknowledged_at_once() => {
+                    done.push((work.token, Err(AppendFailure::NotLeader)));
+                }
+                Ok(()) => accepted.push(work),
+                Err(failure) => done.push((work.token, Err(failure))),
+            }
+        }
+        let before = self.log.log_end_offset();
+        let requests: SmallVec<[AppendRequest<'_>; 1]> =
+            accepted.iter().map(|w| AppendRequest { batches: &w.batches, origin: w.origin, txn: w.txn }).collect();
+        let results = self.log.append_group(&requests, epoch, now);
+        drop(requests);
+        let mut bytes = 0;
+        let mut acknowledged: SmallVec<[(P, AppendResult); 1]> = SmallVec::new();
+        for (work, result) in accepted.into_iter().zip(results) {
+            match result {
+                Err(error) => done.push((work.token, Err(error.into()))),
+                Ok(info) => {
+                    if !info.duplicate {
+                        bytes += work.batches.iter().map(|b| b.header.size_in_bytes() as u64).sum::<u64>();
+                    }
+                    if work.is_acknowledged_at_once() {
+                        self.acknowledged_end = self.acknowledged_end.max(info.last_offset + 1);
+                    }
+                    match work.acks {
+                        Acks::Leader => acknowledged.push((work.token, Ok(info))),
+                        Acks::All => {
+                            // A duplicate of a batch that is not replicated yet waits like the original.
+                            let required_offset = info.last_offset + 1;
+                            self.awaiting.push_back(AwaitingAck { required_offset, token: work.token, info });
+                        }
+                    }
+                }
+            }
+        }
+        let after = self.log.log_end_offset();
+        if after > before {
+            self.unreadable.push_back((after, bytes));
+            self.wake(ReadBound::LogEndOffset, bytes);
+        }
+        let mut replicated = self.advance_high_watermark(now);
+        if self.log.is_violated() {
+            acknowledged.iter_mut().for_each(|(_, result)| *result = Err(AppendFailure::NotLeader));
+        }
+        done.extend(acknowledged);
+        if done.is_empty() {
+            return replicated;
+        }
+        done.append(&mut replicated);
+        done
+    }
+
+    /// A follower has fetched. It may move the high watermark, and lead to a proposal that takes it into the ISR.
+    pub fn on_follower_fetch(&mut self, fetch: FollowerFetch, now: Now) -> Vec<(P, AppendResult)> {
+        let (end, high_watermark) = (self.log.log_end_offset(), self.log.high_watermark());
+        let Role::Leader(leader) = &mut self.role else { return Vec::new() };
+        if !leader.fetched(fetch, end, now) {
+            return Vec::new();
+        }
+        if let Some(proposal) = leader.expand(fetch.broker, high_watermark, &self.peers, self.local_id) {
+            self.proposal = Some(proposal);
+        }
+        self.advance_high_watermark(now)
+    }
+
+    /// Looks for followers that have not caught up for `replica.lag.time.max.ms`, and proposes an ISR without them,
+    /// or without this leader if none of them reaches it.
+    pub fn maybe_shrink_isr(&mut self, now: Now) {
+        let own = Own {
+            id: self.local_id,
+            end: self.log.log_end_offset(),
+            is_all_acknowledged_committed: self.acknowledged_end <= self.log.high_watermark(),
+            min_insync_replicas: self.min_insync_replicas,
+        };
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(proposal) = leader.shrink(own, &self.peers, now)
+        {
+            self.proposal = Some(proposal);
+        }
+    }
+
+    /// The ISR that the controller is to be asked for now. What it says goes to [`Partition::on_isr_answered`].
+    pub fn take_isr_proposal(&mut self) -> Option<IsrProposal> {
+        self.proposal.take()
+    }
+
+    /// The controller has answered a proposal, or nobody has.
+    pub fn on_isr_answered(
+        &mut self,
+        proposal: &IsrProposal,
+        answer: Result<AlteredPartition, KafkaError>,
+        now: Now,
+    ) -> (ProposalFate, Vec<(P, AppendResult)>) {
+        let Role::Leader(leader) = &mut self.role else { return (ProposalFate::Settled, Vec::new()) };
+        if matches!(answer, Err(KafkaError::InvalidRequest | KafkaError::IneligibleReplica))
+            && leader.is_proposing(proposal)
+            && leader.is_handing_over(self.local_id)
+        {
+            leader.handover_refused();
+            self.maybe_shrink_isr(now);
+            return (ProposalFate::Settled, self.advance_high_watermark(now));
+        }
+        let fate = leader.answered(proposal, answer);
+        (fate, self.advance_high_watermark(now))
+    }
+
+    /// Where the logs of all replicas that are alive have started, as far as the leader knows: what DeleteRecords waits for.
+    pub fn low_watermark(&self) -> i64 {
+        let start = self.log.log_start_offset();
+        match &self.role {
+            Role::Leader(leader) => leader.low_watermark(start, &self.peers),
+            _ => start,
+        }
+    }
+
+    /// In-sync followers that have the record at `offset`: a consumer may read it there. Empty unless this replica leads.
+    pub fn readable_at(&self, offset: i64) -> Vec<i32> {
+        if let Role::Leader(leader) = &self.role { leader.readable_at(offset) } else { Vec::new() }
+    }
+
+    /// If this replica leads others: when one of them last fetched, or it began to lead.
+    pub fn followed_ms(&self) -> Option<u64> {
+        match &self.role {
+            Role::Leader(leader) if !leader.followers.is_empty() => Some(leader.followed_ms),
+            _ => None,
+        }
+    }
+
+    /// In-sync replicas as the controller has agreed to them last; empty unless this replica leads.
+    pub fn isr(&self) -> &[i32] {
+        if let Role::Leader(leader) = &self.role { leader.isr() } else { &[] }
+    }
+
+    /// Registers a reader that found too little up to `seen`, the bound that it read to. If more became readable since,
+    /// it is told at once. True when it is parked.
+    pub fn park(&mut self, wait: F, bound: ReadBound, seen: i64) -> bool {
+        self.waiters.retain(|w| !w.wait.is_done());
+        let current = match bound {
+            ReadBound::HighWatermark => self.log.high_watermark(),
+            ReadBound::LastStableOffset => self.log.last_stable_offset(),
+            ReadBound::LogEndOffset => self.log.log_end_offset(),
+        };
+        if (current != seen || matches!(self.role, Role::Waiting)) && wait.on_readable(u64::MAX) {
+            return false;
+        }
+        self.waiters.push(Waiter { wait, bound });
+        true
+    }
+
+    /// Readers that are parked here, the finished ones included.
+    pub fn waiters(&self) -> usize {
+        self.waiters.len()
+    }
+
+    /// Up to where this replica has what its configuration demands of a replica that is in sync.
+    fn local_end(&mut self) -> i64 {
+        let (end, flushed) = (self.log.log_end_offset(), self.log.flushed_end_offset());
+        self.counted_end = if end.saturating_sub(flushed) < self.log.config().flush_messages {
+            end
+        } else {
+            self.counted_end.max(flushed).min(end)
+        };
+        self.counted_end
+    }
+
+    /// Moves the high watermark to what every in-sync replica has, and answers who waited for it.
+    fn advance_high_watermark(&mut self, now: Now) -> Vec<(P, AppendResult)> {
+        if !self.check_after_change() {
+            return self.go_offline();
+        }
+        let local_end = self.local_end();
+        let Role::Leader(leader) = &self.role else { return Vec::new() };
+        if leader.isr().len() < leader.effective_min_isr(self.min_insync_replicas) {
+            return Vec::new();
+        }
+        let high_watermark = leader.replicated_end(local_end, self.log.log_end_offset(), &self.peers, now);
+        let before = self.log.high_watermark();
+        let stable_before = self.log.last_stable_offset();
+        if high_watermark > before {
+            self.epoch_high_watermark = self.log.set_high_watermark(high_watermark);
+            let (mut bytes, mut counted_to) = (0, before);
+            while let Some((end, n)) = self.unreadable.pop_front_if(|(end, _)| *end <= high_watermark) {
+                bytes += n;
+                counted_to = end;
+            }
+            // Not counted: what was appended before this replica led, and a part of a group of appends. The reader
+            // looks again and parks again if it wants more.
+            let bytes = if counted_to == high_watermark { bytes } else { u64::MAX };
+            self.wake(ReadBound::HighWatermark, bytes);
+        }
+        if self.log.last_stable_offset() > stable_before {
+            // Whose bytes became stable is not counted; the reader looks again and parks again if it wants more.
+            self.wake(ReadBound::LastStableOffset, u64::MAX);
+        }
+        let mut done = Vec::new();
+        let high_watermark = self.log.high_watermark();
+        while let Some(ack) = self.awaiting.pop_front_if(|a| a.required_offset <= high_watermark) {
+            done.push((ack.token, Ok(ack.info)));
+        }
+        done
+    }
+
+    fn wake(&mut self, bound: ReadBound, bytes: u64) {
+        self.waiters.retain(|w| if w.bound == bound { !w.wait.on_readable(bytes) } else { !w.wait.is_done() });
+    }
+}

@@ -1,0 +1,209 @@
+//! A follower gets the offsets that its log has lost from its leader, by ordinary fetches: any leader can answer them, the
+//! replication throttle counts them, and they show the leader that this replica is not in sync.
+//!
+//! Invariants
+//! - A repair begins when the leader has confirmed the log's end, and lasts for one leader epoch: what it fetches is of the
+//!   same history as what it keeps.
+//! - What a leader lacks too is not asked for again in its epoch. The follower goes on behind it, and may lead in its turn.
+
+use super::misfit::Misfit;
+use super::{FetchPosition, FetchWait, Fetched, Follow, FollowError, Partition, Role};
+use ottla_base::clock::Now;
+use ottla_storage::log::repair::{Patch, Replacement};
+use ottla_storage::log::{AppendError, LogError, LostOffsets, OffsetAndEpoch};
+use std::ops::Range;
+
+/// How often the same offsets are repaired in quick succession.
+const REPEATS_MAX: u32 = 3;
+
+/// What a follower knows in one leader epoch.
+#[derive(Debug, Default)]
+pub(super) struct RepairState {
+    /// The leader has everything that this log has.
+    pub is_end_confirmed: bool,
+    /// Lost offsets that are not to be asked for.
+    passed: LostOffsets,
+    pub patch: Option<Patch>,
+    /// The patch is being put in place, and nothing is fetched meanwhile.
+    pub is_replacing: bool,
+    /// The offset at which the leader has no records to give, and since when.
+    blocked: Option<(i64, u64)>,
+    /// The last batch that was not taken at once.
+    pub misfit: Option<Misfit>,
+    /// The leader has stood by a gap in its log.
+    pub has_confirmed_gap: bool,
+    /// What was repaired last, when, and for which time in a row.
+    last: Option<(LostOffsets, u64, u32)>,
+}
+
+impl<P, F: FetchWait> Partition<P, F> {
+    pub(super) fn is_repairing(&self) -> bool {
+        matches!(self.role, Role::Follower { leader, .. } if leader >= 0) && self.next_lost(0).is_some()
+    }
+
+    /// Whether a repair begins with the leader's next answer, even if that has no news.
+    pub fn awaits_confirmation(&self) -> bool {
+        self.is_repairing() && !self.repair.is_end_confirmed
+    }
+
+    /// The offset that a repair fetches next.
+    pub(super) fn repair_offset(&self) -> Option<i64> {
+        if self.log.lost().is_empty() || !self.repair.is_end_confirmed {
+            return None;
+        }
+        let begun = self.repair.patch.as_ref().filter(|patch| self.log.takes(patch));
+        begun.map(Patch::next_offset).or_else(|| Some(self.next_lost(0)?.start))
+    }
+
+    /// The first offsets from `from` on that are to be fetched.
+    fn next_lost(&self, from: i64) -> Option<Range<i64>> {
+        if self.log.lost().is_empty() {
+            return None;
+        }
+        let mut wanted = self.log.lost().clone();
+        self.repair.passed.ranges().iter().for_each(|passed| wanted.remove(passed.clone()));
+        let from = from.max(self.log.local_start_offset());
+        if self.log.config().compact {
+            // A part of another compacted log could bring back deleted keys, or records whose marker is gone here.
+            return Some(from..self.log.log_end_offset()).filter(|whole| !wanted.is_empty() && !whole.is_empty());
+        }
+        wanted.first_from(from).map(|lost| lost.start.max(from)..lost.end)
+    }
+
+    /// Takes what the leader has sent for a repair.
+    pub(super) fn on_repair_fetched(
+        &mut self,
+        asked: &FetchPosition,
+        fetched: &Fetched,
+        now: Now,
+    ) -> Result<Follow, FollowError> {
+        let misfit = self.repair.misfit;
+        let records = self.fitting(asked, fetched, self.log.epochs().epoch_for_offset(asked.fetch_offset - 1));
+        if records.is_empty() {
+            return Ok(Follow::On);
+        }
+        let mut patch = match self.repair.patch.take().filter(|patch| self.log.takes(patch)) {
+            Some(patch) => patch,
+            None => self.log.begin_patch(asked.fetch_offset)?,
+        };
+        let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.go_on_with(patch)) };
+        let added = self.log.add_to_patch(&mut patch, &records, asked.leader_epoch, wanted.end);
+        if patch.next_offset() != asked.fetch_offset {
+            added?;
+            return Ok(self.go_on_with(patch));
+        }
+        // The first batch stays confirmed. Otherwise it would be refused and confirmed in turns, without a pause.
+        self.repair.misfit = misfit;
+        if let Err(error @ AppendError::Storage(_)) = added {
+            // A patch must not keep the room that the disk lacks.
+            return Err(error.into());
+        }
+        // Kafka and earlier releases send damaged bytes as they are. A wrong epoch or length is no error above.
+        self.repair.patch = Some(patch);
+        self.on_leader_damaged(asked, None, now)
+    }
+
+    /// Keeps `patch`, and says whether it is to be applied before more is fetched.
+    fn go_on_with(&mut self, mut patch: Patch) -> Follow {
+        let next = self.next_lost(patch.next_offset()).filter(|next| self.log.has_room_in(&patch, next.start));
+        let follow = match next {
+            Some(next) => {
+                patch.skip_to(next.start);
+                Follow::On
+            }
+            None => Follow::Repair,
+        };
+        self.repair.patch = Some(patch);
+        self.repair.is_replacing = follow == Follow::Repair;
+        follow
+    }
+
+    /// The leader has answered a fetch with CORRUPT_MESSAGE. If it has told so, it lacks the offsets up to `lost`, which
+    /// are all of that epoch ([`LogSnapshot::lost_from`](ottla_storage::log::LogSnapshot::lost_from)).
+    pub fn on_leader_damaged(
+        &mut self,
+        asked: &FetchPosition,
+        lost: Option<OffsetAndEpoch>,
+        now: Now,
+    ) -> Result<Follow, FollowError> {
+        if self.fetch_position() != Some(*asked) {
+            return Ok(Follow::On);
+        }
+        let offset = asked.fetch_offset;
+        let lost = lost.filter(|lost| lost.offset > offset && lost.epoch <= asked.leader_epoch);
+        let lost_end = lost.map(|lost| lost.offset);
+        // A damaged leader hands over if it can, and it knows the end of new damage a moment after it has met it.
+        let (_, since_ms) = *self.repair.blocked.insert(match self.repair.blocked {
+            Some((at, since_ms)) if at == offset => (at, since_ms),
+            _ => (offset, now.mono_ms),
+        });
+        let has_lasted = now.mono_ms.saturating_sub(since_ms) >= self.peers.lag_ms_max() / 10;
+        if self.repair_offset().is_some() && (has_lasted || lost_end.is_some()) {
+            let end = lost_end.or_else(|| Some(self.next_lost(offset)?.end)).filter(|_| !self.log.config().compact);
+            return Ok(self.pass(end.map_or(0..i64::MAX, |end| offset..end)));
+        }
+        let Some(OffsetAndEpoch { offset: end, epoch }) = lost.filter(|_| has_lasted) else { return Ok(Follow::Wait) };
+        // Without followers the leader would commit nothing ever again. A replica that has these offsets leads when it is back.
+        if self.log.latest_epoch().is_none_or(|latest| latest < epoch) {
+            // A leader that did not know the epoch would have a replica with these records cut them off.
+            self.log.assign_epoch_start_offset(epoch, offset).map_err(LogError::from)?;
+        }
+        self.log.skip_lost(end, now)?;
+        self.repair.passed.add(offset..end);
+        self.repair.is_end_confirmed = true;
+        self.check_follower();
+        Ok(Follow::On)
+    }
+
+    /// Leaves `offsets` out of the repairs of this leader epoch.
+    pub(super) fn pass(&mut self, offsets: Range<i64>) -> Follow {
+        self.repair.passed.add(offsets);
+        match self.repair.patch.take().filter(|patch| self.log.takes(patch) && !self.log.config().compact) {
+            Some(patch) => self.go_on_with(patch),
+            None => Follow::On,
+        }
+    }
+
+    /// The first step after [`Follow::Repair`]. [`Replacement::write`] is the second, and needs no owner of the partition.
+    pub fn begin_replacement(&mut self, now: Now) -> Result<Option<Replacement>, LogError> {
+        let Some(patch) = self.repair.patch.take().filter(|patch| self.log.takes(patch)) else { return Ok(None) };
+        self.log.begin_replacement(patch, now).map(Some)
+    }
+
+    /// The third step, which waits for the disk. False if the log or its leader has changed since the fetch from `asked`.
+    pub fn finish_replacement(
+        &mut self,
+        asked: &FetchPosition,
+        replacement: Replacement,
+        now: Now,
+    ) -> Result<bool, LogError> {
+        if !matches!(self.role, Role::Follower { epoch, .. } if epoch == asked.leader_epoch) {
+            return Ok(false);
+        }
+        let fetched = replacement.fetched().clone();
+        let is_replaced = self.log.apply_replacement(replacement, now)?;
+        if is_replaced {
+            self.count_repair(fetched, now);
+            self.check_follower();
+        }
+        Ok(is_replaced)
+    }
+
+    /// Ends what [`Follow::Repair`] has begun, whatever has come of it.
+    pub fn resume_fetching(&mut self) {
+        self.repair.is_replacing = false;
+    }
+
+    /// Offsets that count as lost again and again would come from this leader in the same way once more.
+    fn count_repair(&mut self, fetched: LostOffsets, now: Now) {
+        let is_again = |(before, at_ms, _): &(LostOffsets, u64, u32)| {
+            now.mono_ms.saturating_sub(*at_ms) < self.peers.lag_ms_max()
+                && fetched.ranges().iter().any(|range| before.overlaps(range.clone()))
+        };
+        let times = self.repair.last.take().filter(is_again).map_or(1, |(.., times)| times + 1);
+        if times >= REPEATS_MAX {
+            fetched.ranges().iter().for_each(|range| self.repair.passed.add(range.clone()));
+        }
+        self.repair.last = Some((fetched, now.mono_ms, times));
+    }
+}

@@ -1,0 +1,514 @@
+//! Several replicas of one partition, each on a log of its own, that are made to fetch from each other by hand.
+
+use super::*;
+use bytes::Bytes;
+use ottla_base::rng::Rng;
+use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_record::batch::BatchBuilder;
+use ottla_storage::log::{LogConfig, OffsetAndEpoch, OpenParams, TailCache};
+use std::collections::BTreeMap;
+
+const WALL_MS: i64 = 1_700_000_000_000;
+
+fn at(ms: u64) -> Now {
+    Now { mono_ms: ms, wall_ms: WALL_MS + ms as i64, ahead_ms: 0 }
+}
+
+#[derive(Debug)]
+struct Nobody;
+
+impl FetchWait for Nobody {
+    fn on_readable(&self, _: u64) -> bool {
+        true
+    }
+
+    fn is_done(&self) -> bool {
+        true
+    }
+}
+
+struct Cluster {
+    replicas: BTreeMap<i32, Partition<u32, Nobody>>,
+    peers: Arc<Peers>,
+    epoch: i32,
+    partition_epoch: i32,
+    now: Now,
+    _dir: tempfile::TempDir,
+}
+
+impl Cluster {
+    fn new(ids: &[i32], min_isr: usize) -> Cluster {
+        let dir = tempfile::tempdir().unwrap();
+        let peers = Arc::new(Peers::new(1_000));
+        peers.set_active(ids.iter().map(|id| (*id, 100 + i64::from(*id))).collect());
+        let open = |id: &i32| {
+            let params = OpenParams {
+                clean_shutdown: true,
+                cache: Arc::new(TailCache::new(1 << 20)),
+                rng: Rng::from_seed(1),
+                ..OpenParams::default()
+            };
+            let storage = Arc::new(DiskStorage::new(SyncMode::Ephemeral));
+            let path = dir.path().join(id.to_string()).join("t-0");
+            let log = Log::open(storage, &path, LogConfig::default(), params, at(0)).unwrap();
+            (*id, Partition::new(Uuid::from_u128(9), *id, log, min_isr, Arc::clone(&peers)))
+        };
+        let replicas = ids.iter().map(open).collect();
+        Cluster { replicas, peers, epoch: -1, partition_epoch: -1, now: at(0), _dir: dir }
+    }
+
+    fn replica(&mut self, id: i32) -> &mut Partition<u32, Nobody> {
+        self.replicas.get_mut(&id).unwrap()
+    }
+
+    /// The controller has elected `leader`, and everybody in `told` knows it.
+    fn elect(&mut self, leader: i32, isr: &[i32], told: &[i32]) {
+        self.epoch += 1;
+        self.partition_epoch += 1;
+        let leadership = Leadership {
+            epoch: self.epoch,
+            partition_epoch: self.partition_epoch,
+            isr: isr.to_vec(),
+            replicas: self.replicas.keys().copied().collect(),
+        };
+        let (epoch, now) = (self.epoch, self.now);
+        for id in told {
+            if *id == leader {
+                self.replica(*id).lead(&leadership, now).unwrap();
+            } else {
+                self.replica(*id).follow(leader, epoch);
+            }
+        }
+    }
+
+    fn produce(&mut self, leader: i32, values: &[&str]) {
+        let now = self.now;
+        for value in values {
+            let bytes = BatchBuilder::new(0).append_kv(WALL_MS, None, Some(value.as_bytes())).build().unwrap();
+            let work = PartitionAppend {
+                batches: [AppendBatch::new(&bytes).unwrap()].into(),
+                origin: AppendOrigin::Client,
+                txn: TxnCheck::None,
+                acks: Acks::Leader,
+                token: 0,
+            };
+            assert!(self.replica(leader).append(vec![work], now)[0].1.is_ok());
+        }
+    }
+
+    /// One fetch of a follower, and what it makes of the answer.
+    fn fetch(&mut self, follower: i32) -> Follow {
+        let now = self.now;
+        let asked = self.replica(follower).fetch_position().expect("it follows");
+        let leader = self.replica(asked.leader);
+        let view = leader.view();
+        let ends =
+            asked.last_fetched_epoch.and_then(|epoch| view.log.end_offset_for_epoch(epoch).map(|end| (epoch, end)));
+        let diverging =
+            ends.filter(|(epoch, end)| end.epoch < *epoch || end.offset < asked.fetch_offset).map(|(_, end)| end);
+        let mut records = Bytes::new();
+        if diverging.is_none() {
+            if asked.fetch_offset < view.log.log_start_offset || asked.fetch_offset > view.log.log_end_offset {
+                let (start, end) = (view.log.log_start_offset, view.log.log_end_offset);
+                return self.replica(follower).on_out_of_range(&asked, start, end, now).unwrap();
+            }
+            let plan = view.log.read(asked.fetch_offset, 1 << 20, view.log.log_end_offset, true).unwrap();
+            records = plan.read_all().unwrap();
+            leader.on_follower_fetch(
+                FollowerFetch {
+                    broker: follower,
+                    broker_epoch: 100 + i64::from(follower),
+                    leader_epoch: asked.leader_epoch,
+                    log_end_offset: asked.fetch_offset,
+                    log_start_offset: asked.log_start_offset,
+                    leader_end: view.log.log_end_offset,
+                },
+                now,
+            );
+        }
+        let view = leader.view();
+        let fetched = Fetched {
+            records,
+            high_watermark: view.log.high_watermark,
+            log_start_offset: view.log.log_start_offset,
+            diverging,
+        };
+        let follow = self.replica(follower).on_fetched(&asked, &fetched, now).unwrap();
+        if let Follow::Truncate(offset) = follow {
+            self.replica(follower).truncate(&asked, offset, now).unwrap();
+        }
+        follow
+    }
+
+    fn content(&mut self, id: i32) -> Bytes {
+        let view = self.replica(id).view();
+        view.log.read(view.log.log_start_offset, 1 << 20, view.log.log_end_offset, true).unwrap().read_all().unwrap()
+    }
+
+    /// What the leader proposes now, agreed to by the controller.
+    fn agree(&mut self, leader: i32) -> Option<Vec<i32>> {
+        let now = self.now;
+        let proposal = self.replica(leader).take_isr_proposal()?;
+        self.partition_epoch += 1;
+        let isr: Vec<i32> = proposal.isr.iter().map(|(id, _)| *id).collect();
+        let agreed = AlteredPartition {
+            leader_id: leader,
+            leader_epoch: self.epoch,
+            isr: isr.clone(),
+            leader_recovery_state: 0,
+            partition_epoch: self.partition_epoch,
+        };
+        assert_eq!(self.replica(leader).on_isr_answered(&proposal, Ok(agreed), now).0, ProposalFate::Settled);
+        Some(isr)
+    }
+}
+
+fn marks(cluster: &mut Cluster, id: i32) -> (i64, i64) {
+    let log = cluster.replica(id).log();
+    (log.high_watermark(), log.log_end_offset())
+}
+
+#[test]
+fn followers_hold_the_leaders_bytes_and_its_high_watermark_a_fetch_later() {
+    let mut c = Cluster::new(&[1, 2, 3], 2);
+    c.elect(1, &[1, 2, 3], &[1, 2, 3]);
+    c.produce(1, &["a", "b"]);
+    assert_eq!((c.fetch(2), c.fetch(3)), (Follow::On, Follow::On));
+    assert_eq!(marks(&mut c, 1), (0, 2), "they have it, but the leader does not know that yet");
+    c.fetch(2);
+    c.fetch(3);
+    assert_eq!((marks(&mut c, 1), marks(&mut c, 2), marks(&mut c, 3)), ((2, 2), (0, 2), (2, 2)));
+    assert_eq!(c.content(1), c.content(2));
+}
+
+#[test]
+fn followers_without_space_delete_what_a_leader_has_expired_although_it_cannot_commit_its_last_records() {
+    let mut c = Cluster::new(&[1, 2, 3], 2);
+    c.elect(1, &[1, 2, 3], &[1, 2, 3]);
+    for (value, followers) in [("a", &[2, 3, 2, 3][..]), ("b", &[2]), ("c", &[])] {
+        c.produce(1, &[value]);
+        followers.iter().for_each(|id| assert_eq!(c.fetch(*id), Follow::On));
+    }
+    let late = at(8 * 24 * 3_600_000);
+    assert!(!c.replica(1).expire_committed(late).unwrap(), "its followers are in sync, and will fetch the rest");
+    c.elect(1, &[1], &[1, 2, 3]);
+    assert!(!c.replica(1).expire_committed(at(0)).unwrap(), "nothing has expired");
+    assert!(c.replica(1).expire_committed(late).unwrap());
+    assert_eq!((c.replica(1).log().log_start_offset(), marks(&mut c, 1)), (1, (1, 3)));
+    let mut follow = |id, start| {
+        let follower = c.replica(id);
+        follower.follow_log_start(&follower.fetch_position().unwrap(), start).unwrap();
+        (follower.log().log_start_offset(), follower.log_mut().delete_if_all_below_start(late).unwrap())
+    };
+    assert_eq!(follow(2, 2), (1, 0), "it does not know that its last record is the leader's");
+    assert_eq!(follow(3, 1), (1, 1));
+    assert_eq!(follow(2, 3), (2, 1));
+}
+
+#[test]
+fn a_silent_follower_leaves_the_isr_and_comes_back_when_it_has_everything() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1, 2], &[1, 2]);
+    c.produce(1, &["a"]);
+    c.replica(1).maybe_shrink_isr(at(1_000));
+    assert_eq!(c.agree(1), None, "it has its time");
+    c.now = at(1_001);
+    let now = c.now;
+    c.replica(1).maybe_shrink_isr(now);
+    assert_eq!(marks(&mut c, 1).0, 0, "until the controller has agreed, nothing moves");
+    assert_eq!(c.agree(1), Some(vec![1]));
+    assert_eq!(marks(&mut c, 1).0, 1);
+    c.fetch(2);
+    assert_eq!(c.agree(1), None, "what it has is below the high watermark");
+    c.fetch(2);
+    c.produce(1, &["b"]);
+    assert_eq!(marks(&mut c, 1).0, 1, "who may be in sync once the answer comes is waited for");
+    assert_eq!(c.agree(1), Some(vec![1, 2]));
+}
+
+#[test]
+fn who_is_fenced_or_was_restarted_is_not_proposed() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1], &[1, 2]);
+    c.peers.set_active([(1, 101)].into());
+    c.fetch(2);
+    assert_eq!(c.agree(1), None, "fenced");
+    c.peers.set_active([(1, 101), (2, 500)].into());
+    c.fetch(2);
+    assert_eq!(c.agree(1), None, "the fetch was of a life that is over");
+    c.peers.set_active([(1, 101), (2, 102)].into());
+    c.fetch(2);
+    assert_eq!(c.agree(1), Some(vec![1, 2]));
+}
+
+#[test]
+fn an_answer_that_is_lost_is_asked_for_again_and_a_refusal_ends_the_proposal() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1], &[1, 2]);
+    c.fetch(2);
+    let now = c.now;
+    let proposal = c.replica(1).take_isr_proposal().unwrap();
+    assert_eq!(proposal.isr, [(1, -1), (2, 102)]);
+    let again = c.replica(1).on_isr_answered(&proposal, Err(KafkaError::NotController), now).0;
+    assert_eq!(again, ProposalFate::Again);
+    c.fetch(2);
+    assert_eq!(c.replica(1).take_isr_proposal(), None, "one at a time");
+    let refused = c.replica(1).on_isr_answered(&proposal, Err(KafkaError::IneligibleReplica), now).0;
+    assert_eq!(refused, ProposalFate::Settled);
+    c.fetch(2);
+    assert!(c.replica(1).take_isr_proposal().is_some());
+}
+
+#[test]
+fn a_follower_cuts_what_its_new_leader_never_had() {
+    let mut c = Cluster::new(&[1, 2, 3], 1);
+    c.elect(1, &[1, 2, 3], &[1, 2, 3]);
+    c.produce(1, &["a"]);
+    for _ in 0..2 {
+        c.fetch(2);
+        c.fetch(3);
+    }
+    c.produce(1, &["only 1 has it", "and this"]);
+    c.elect(2, &[2, 3], &[2, 3]);
+    c.produce(2, &["b", "c", "d"]);
+    c.fetch(3);
+    // The old leader hears of the new one only now.
+    let epoch = c.epoch;
+    c.replica(1).follow(2, epoch);
+    assert_eq!(c.fetch(1), Follow::Truncate(1));
+    assert_eq!(marks(&mut c, 1), (1, 1), "no high watermark came with an answer that told of parted logs");
+    c.fetch(1);
+    assert_eq!(c.content(1), c.content(2));
+}
+
+/// 1 has offset 0, which is committed, and 1 of the same epoch, which is not. 3 leads with 0, and with 2 of the next epoch.
+fn parted_in_a_hole() -> Cluster {
+    let mut c = Cluster::new(&[1, 2, 3], 1);
+    for replica in c.replicas.values_mut() {
+        replica.log_mut().set_config(LogConfig { compact: true, ..LogConfig::default() });
+    }
+    c.elect(1, &[1, 2, 3], &[1, 2, 3]);
+    c.produce(1, &["a"]);
+    for follower in [2, 3, 2, 3] {
+        c.fetch(follower);
+    }
+    c.produce(1, &["never committed"]);
+    c.elect(2, &[2], &[2, 3]);
+    c.produce(2, &["compacted away", "b"]);
+    let records = c.replica(2).view().log.read(2, 1 << 20, 3, true).unwrap().read_all().unwrap();
+    let (asked, now) = (c.replica(3).fetch_position().unwrap(), c.now);
+    let compacted = Fetched { records, high_watermark: 3, log_start_offset: 0, diverging: None };
+    assert_eq!(c.replica(3).on_fetched(&asked, &compacted, now).unwrap(), Follow::On);
+    c.elect(3, &[3], &[1, 3]);
+    assert_eq!(marks(&mut c, 1), (1, 2));
+    c
+}
+
+#[test]
+fn logs_that_part_where_the_leader_has_a_hole_are_brought_together() {
+    let mut c = parted_in_a_hole();
+    assert_eq!((c.fetch(1), c.fetch(1)), (Follow::Truncate(1), Follow::On));
+    assert_eq!(c.content(1), c.content(3));
+}
+
+#[test]
+fn an_empty_answer_commits_nothing_that_may_lie_in_a_hole_of_the_leader() {
+    let mut c = parted_in_a_hole();
+    let (asked, now) = (c.replica(1).fetch_position().unwrap(), c.now);
+    let throttled = Fetched { records: Bytes::new(), high_watermark: 3, log_start_offset: 0, diverging: None };
+    assert_eq!(c.replica(1).on_fetched(&asked, &throttled, now).unwrap(), Follow::On);
+    assert_eq!(marks(&mut c, 1), (1, 2));
+}
+
+#[test]
+fn logs_that_parted_twice_are_brought_together_step_by_step() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1, 2], &[1, 2]);
+    c.produce(1, &["a"]);
+    c.fetch(2);
+    // Each leads without the other for a while; both have epochs that the other does not know.
+    for _ in 0..2 {
+        c.elect(1, &[1], &[1]);
+        c.produce(1, &["x", "y"]);
+        c.elect(2, &[2], &[2]);
+        c.produce(2, &["z"]);
+    }
+    let epoch = c.epoch;
+    c.replica(1).allow_unclean_election(true);
+    c.replica(1).follow(2, epoch);
+    let mut steps = 0;
+    while c.fetch(1) != Follow::On {
+        steps += 1;
+        assert!(steps < 5);
+    }
+    c.fetch(1);
+    assert_eq!(c.content(1), c.content(2));
+}
+
+#[test]
+fn a_follower_outside_the_leaders_log_starts_where_that_begins_or_ends() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1], &[1, 2]);
+    c.produce(1, &["a", "b", "c"]);
+    c.replica(1).log_mut().increment_log_start_offset(2).unwrap();
+    assert_eq!(c.fetch(2), Follow::On);
+    assert_eq!(c.replica(2).log().log_start_offset(), 2);
+    c.fetch(2);
+    assert_eq!(c.content(1), c.content(2));
+}
+
+#[test]
+fn a_follower_that_has_nothing_of_its_leaders_log_gets_all_of_it() {
+    for produced_since in [0, 4] {
+        let mut c = Cluster::new(&[1, 2], 1);
+        c.elect(1, &[1], &[1, 2]);
+        c.produce(1, &["a", "b", "c", "d"]);
+        (0..3).for_each(|_| _ = c.fetch(2));
+        // Records are deleted. Then 1 has lost that, and some of its log, and is elected nevertheless.
+        c.replica(2).allow_unclean_election(true);
+        c.replica(2).log_mut().increment_log_start_offset(3).unwrap();
+        let now = c.now;
+        c.replica(1).log_mut().truncate_to(2, now).unwrap();
+        c.elect(1, &[1], &[1, 2]);
+        (0..produced_since).for_each(|_| c.produce(1, &["e"]));
+        (0..4).for_each(|_| _ = c.fetch(2));
+        assert_eq!(c.replica(2).log().log_start_offset(), 0);
+        assert_eq!(c.content(1), c.content(2));
+    }
+}
+
+#[test]
+fn a_follower_whose_committed_records_were_deleted_does_not_go_back_before_them() {
+    let mut c = Cluster::new(&[1, 2, 3], 1);
+    c.elect(1, &[1, 2, 3], &[1, 2, 3]);
+    c.produce(1, &["a", "b", "c"]);
+    for _ in 0..3 {
+        c.fetch(2);
+        c.fetch(3);
+    }
+    // 2 hears that records were deleted, and of one that 3 never gets.
+    c.replica(1).log_mut().increment_log_start_offset(3).unwrap();
+    c.produce(1, &["only 1 and 2 have it"]);
+    c.fetch(2);
+    assert_eq!((c.replica(2).log().log_start_offset(), marks(&mut c, 2)), (3, (3, 4)));
+    c.elect(3, &[2, 3], &[2, 3]);
+    c.produce(3, &["d"]);
+    assert_eq!(c.fetch(2), Follow::Truncate(3));
+    assert_eq!(marks(&mut c, 2), (3, 3));
+    c.fetch(2);
+    assert_eq!((c.replica(2).log().log_start_offset(), marks(&mut c, 2)), (3, (3, 4)));
+}
+
+#[test]
+fn a_log_that_starts_inside_a_batch_can_be_followed() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1], &[1, 2]);
+    let now = c.now;
+    let mut builder = BatchBuilder::new(0);
+    for value in ["a", "b", "c"] {
+        builder.append_kv(WALL_MS, None, Some(value.as_bytes()));
+    }
+    let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
+    let work = PartitionAppend {
+        batches: batches.into(),
+        origin: AppendOrigin::Client,
+        txn: TxnCheck::None,
+        acks: Acks::Leader,
+        token: 0,
+    };
+    assert!(c.replica(1).append(vec![work], now)[0].1.is_ok());
+    c.replica(1).log_mut().increment_log_start_offset(1).unwrap();
+    c.fetch(2);
+    c.fetch(2);
+    let log = c.replica(2).log();
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (1, 3));
+}
+
+#[test]
+fn so_can_one_from_which_the_follower_has_parted_before() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(2, &[2], &[2]);
+    c.produce(2, &["lost", "lost", "lost"]);
+    c.elect(1, &[1], &[1]);
+    let now = c.now;
+    let mut builder = BatchBuilder::new(0);
+    for value in ["a", "b", "c"] {
+        builder.append_kv(WALL_MS, None, Some(value.as_bytes()));
+    }
+    let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
+    let work = PartitionAppend {
+        batches: batches.into(),
+        origin: AppendOrigin::Client,
+        txn: TxnCheck::None,
+        acks: Acks::Leader,
+        token: 0,
+    };
+    assert!(c.replica(1).append(vec![work], now)[0].1.is_ok());
+    c.replica(1).log_mut().increment_log_start_offset(1).unwrap();
+    let epoch = c.epoch;
+    c.replica(2).follow(1, epoch);
+    assert_eq!(c.fetch(2), Follow::Truncate(1));
+    c.fetch(2);
+    let log = c.replica(2).log();
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (1, 3));
+    assert_eq!(c.content(1), c.content(2));
+}
+
+#[test]
+fn metadata_that_is_older_than_the_controllers_answer_changes_nothing() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1], &[1, 2]);
+    let old = Leadership { epoch: 0, partition_epoch: 0, isr: vec![1], replicas: vec![1, 2] };
+    c.fetch(2);
+    assert_eq!(c.agree(1), Some(vec![1, 2]));
+    let now = c.now;
+    c.replica(1).lead(&old, now).unwrap();
+    assert_eq!(c.replica(1).isr(), [1, 2]);
+}
+
+#[test]
+fn metadata_that_repeats_the_controllers_answer_leaves_a_proposal_in_force() {
+    let mut c = Cluster::new(&[1, 2, 3], 1);
+    c.elect(1, &[1], &[1, 2, 3]);
+    c.fetch(2);
+    assert_eq!(c.agree(1), Some(vec![1, 2]));
+    c.produce(1, &["a", "b"]);
+    // 3 has everything below the high watermark, and may be in sync from now on.
+    c.fetch(3);
+    let proposal = c.replica(1).take_isr_proposal().expect("3 is proposed");
+    c.now = at(5_000);
+    let now = c.now;
+    let same = Leadership { epoch: 0, partition_epoch: c.partition_epoch, isr: vec![1, 2], replicas: vec![1, 2, 3] };
+    c.replica(1).lead(&same, now).unwrap();
+    c.fetch(2);
+    c.fetch(2);
+    assert_eq!(marks(&mut c, 1), (0, 2), "3 is waited for");
+    let agreed = AlteredPartition {
+        leader_id: 1,
+        leader_epoch: 0,
+        isr: vec![1, 2, 3],
+        leader_recovery_state: 0,
+        partition_epoch: c.partition_epoch + 1,
+    };
+    c.replica(1).on_isr_answered(&proposal, Ok(agreed), now);
+    assert_eq!(c.replica(1).isr(), [1, 2, 3]);
+    c.fetch(3);
+    assert_eq!(marks(&mut c, 1), (2, 2));
+}
+
+#[test]
+fn an_answer_to_an_earlier_fetch_is_void() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1], &[1, 2]);
+    c.produce(1, &["a"]);
+    let asked = c.replica(2).fetch_position().unwrap();
+    let records = c.content(1);
+    c.elect(1, &[1], &[1, 2]);
+    let now = c.now;
+    let diverging = Some(OffsetAndEpoch { epoch: 0, offset: 0 });
+    for diverging in [None, diverging] {
+        let late = Fetched { records: records.clone(), high_watermark: 1, log_start_offset: 0, diverging };
+        assert_eq!(c.replica(2).on_fetched(&asked, &late, now).unwrap(), Follow::On);
+    }
+    assert_eq!(marks(&mut c, 2), (0, 0));
+}

@@ -1,0 +1,66 @@
+//! What a replica tells the controller of its log, with each heartbeat of its broker: while the partition has no leader,
+//! so that the best log can lead, and while something is wrong with this one or with the leader's.
+
+use super::{FetchWait, Partition, Role};
+use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
+
+pub use ottla_metadata::log_report::{EPOCHS_MAX, LogEnd, LogReport, LogReports, REPORTS_MAX};
+
+/// What the metadata says of a partition beside its leader.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Standing {
+    pub is_replicated: bool,
+    pub is_in_sync: bool,
+    /// It is in the ELR, and so leads without a comparison.
+    pub is_eligible: bool,
+    /// The leader was not known to have everything when it was elected, and no follower has caught up with it since.
+    pub is_leader_unclean: bool,
+}
+
+impl<P, F: FetchWait> Partition<P, F> {
+    /// Takes note of changed metadata of the partition, before the replica is told its role.
+    pub fn on_registration(&mut self, registration: &PartitionRegistration) {
+        self.standing = Standing {
+            is_replicated: registration.replicas.len() > 1,
+            is_in_sync: registration.isr.contains(&self.local_id),
+            is_eligible: registration.elr.contains(&self.local_id),
+            is_leader_unclean: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
+        };
+    }
+
+    /// What the controller has to know now; mostly nothing.
+    pub fn report(&self) -> Option<LogReport> {
+        let (leader_epoch, is_compared) = match &self.role {
+            Role::Leader(leader) => (leader.epoch, false),
+            Role::Follower { epoch, leader } => (*epoch, *leader == NO_LEADER && !self.standing.is_eligible),
+            Role::Waiting => return None,
+        };
+        let has_news = is_compared || self.refuses_truncation || !self.log.lost().is_empty();
+        if !has_news || !self.standing.is_replicated || self.log.is_offline() {
+            return None;
+        }
+        let is_repairing = self.is_repairing();
+        Some(LogReport {
+            leader_epoch,
+            lost: self.log.lost().count(),
+            is_repairing,
+            is_in_sync: is_repairing && self.standing.is_in_sync,
+            refuses_truncation: self.refuses_truncation,
+            end: is_compared.then(|| self.log_end()),
+        })
+    }
+
+    fn log_end(&self) -> LogEnd {
+        let (offset, committed) = (self.log.log_end_offset(), self.log.high_watermark());
+        let entries = self.log.epochs().entries();
+        let with_records = &entries[..entries.partition_point(|entry| entry.start_offset < offset)];
+        let last = &with_records[with_records.len().saturating_sub(EPOCHS_MAX)..];
+        LogEnd {
+            offset,
+            epochs: last.iter().map(|entry| (entry.epoch, entry.start_offset)).collect(),
+            committed,
+            // A leader knows what is committed of its own records, but not of those that it has found.
+            uncommitted: self.led_from.map_or(offset, |start| start.max(committed).min(offset)),
+        }
+    }
+}

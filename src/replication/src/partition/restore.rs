@@ -1,0 +1,39 @@
+//! A leader whose log is still empty takes over the batches of another log, with their offsets.
+
+use super::{AppendFailure, FetchWait, Partition, ReadBound, Role};
+use bytes::BytesMut;
+use ottla_base::clock::Now;
+use ottla_record::batch::{PARTITION_LEADER_EPOCH_OFFSET, stored_batches};
+use ottla_storage::log::{AppendError, LogError};
+
+impl<P, F: FetchWait> Partition<P, F> {
+    /// Lets the log begin at `offset`. False if it is no leader's, or has records.
+    pub fn begin_restore(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
+        let Role::Leader(leader) = &self.role else { return Ok(false) };
+        let (epoch, is_empty) = (leader.epoch, self.log.log_end_offset() == 0);
+        if is_empty && offset > 0 {
+            self.log.truncate_fully_and_start_at(offset, None, now)?;
+            self.log.assign_epoch_start_offset(epoch, offset)?;
+            self.wake(ReadBound::LogEndOffset, u64::MAX);
+        }
+        Ok(is_empty)
+    }
+
+    /// Appends whole batches as this leader's.
+    pub fn restore(&mut self, batches: &[u8], now: Now) -> Result<(), AppendFailure> {
+        let Role::Leader(leader) = &self.role else { return Err(AppendFailure::NotLeader) };
+        let (epoch, mut stamped) = (leader.epoch, BytesMut::from(batches));
+        for batch in stored_batches(batches) {
+            let (header, range) = batch.map_err(|error| AppendError::Corrupt(error.to_string()))?;
+            if !header.is_legacy() {
+                let at = range.start + PARTITION_LEADER_EPOCH_OFFSET;
+                stamped[at..at + size_of::<i32>()].copy_from_slice(&epoch.to_be_bytes());
+            }
+        }
+        self.log.append_as_follower(&stamped.freeze(), epoch, now)?;
+        self.wake(ReadBound::LogEndOffset, u64::MAX);
+        // No append waits at a log that has had none.
+        self.advance_high_watermark(now);
+        Ok(())
+    }
+}

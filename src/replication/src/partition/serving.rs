@@ -1,0 +1,52 @@
+//! What a replica checks before it reads for a follower or a consumer. Run by any reader, on a published view.
+
+use super::PartitionView;
+use ottla_base::errors::KafkaError;
+use ottla_storage::log::OffsetAndEpoch;
+
+/// A request's leader epoch when its sender knows none.
+const NO_EPOCH: i32 = -1;
+
+impl PartitionView {
+    /// Whether the replica may answer, and whether the client knows its leader epoch (`Partition.localLogWithEpochOrThrow`).
+    pub fn check_leader(&self, current_leader_epoch: i32, only_from_leader: bool) -> Result<(), KafkaError> {
+        if current_leader_epoch != NO_EPOCH {
+            if current_leader_epoch < self.leader_epoch {
+                return Err(KafkaError::FencedLeaderEpoch);
+            }
+            if current_leader_epoch > self.leader_epoch {
+                return Err(KafkaError::UnknownLeaderEpoch);
+            }
+        }
+        if only_from_leader && !self.is_leader {
+            return Err(KafkaError::NotLeaderOrFollower);
+        }
+        Ok(())
+    }
+
+    /// The high watermark for a follower that has everything below `fetch_offset`. One that hears of a higher one may cut
+    /// its compacted log back and copy it again, which must not be asked of it while it has what is lost here.
+    pub fn high_watermark_for(&self, fetch_offset: i64) -> i64 {
+        let high_watermark = self.log.high_watermark;
+        if self.is_compacted && self.log.lost.overlaps(0..fetch_offset) {
+            high_watermark.min(fetch_offset)
+        } else {
+            high_watermark
+        }
+    }
+
+    /// Where the reader's log parts from this one, if it does (KIP-595): our end of the epoch that its last record is of.
+    pub fn diverging(
+        &self,
+        last_fetched_epoch: Option<i32>,
+        fetch_offset: i64,
+    ) -> Result<Option<OffsetAndEpoch>, KafkaError> {
+        let Some(epoch) = last_fetched_epoch else { return Ok(None) };
+        match self.log.end_offset_for_epoch(epoch) {
+            // The reader is ahead of every epoch that is known here.
+            None => Err(KafkaError::OffsetOutOfRange),
+            Some(_) if fetch_offset < self.log.log_start_offset => Err(KafkaError::OffsetOutOfRange),
+            Some(end) => Ok((end.epoch < epoch || end.offset < fetch_offset).then_some(end)),
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! The coordinator's state of a share partition, as its leader judges it: is it still the one that the leader has
+//! loaded, and does it fit the log?
+//!
+//! Nobody tells a leader that a group was reset or deleted, and state epochs repeat: two resets may have the same one,
+//! and a group that is made again counts from the beginning. So the epoch alone does not show a new beginning.
+
+use ottla_coordinator::share_state::{ShareState, StateUpdate};
+
+/// What the coordinator has at least and at most, if nobody but this leader has changed the state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recorded {
+    state_epoch: i32,
+    /// The start offset, and whether there are batches above it. Writes only raise this pair.
+    confirmed: (i64, bool),
+    /// The same of the last write, which may have taken effect although it has failed.
+    sent: (i64, bool),
+}
+
+impl Recorded {
+    pub(super) fn of(state: &ShareState) -> Recorded {
+        let loaded = (state.start_offset, !state.batches.is_empty());
+        Recorded { state_epoch: state.state_epoch, confirmed: loaded, sent: loaded }
+    }
+
+    /// The start offset that was loaded or last sent.
+    pub(super) fn start_offset(&self) -> i64 {
+        self.sent.0
+    }
+
+    pub(super) fn on_sent(&mut self, update: &StateUpdate) {
+        self.sent = (update.start_offset, !update.batches.is_empty());
+    }
+
+    pub(super) fn on_confirmed(&mut self) {
+        self.confirmed = self.confirmed.max(self.sent);
+    }
+
+    /// Whether `state` is what the leader has loaded and written. A new beginning has no batches.
+    pub fn matches(&self, state: &ShareState) -> bool {
+        state.state_epoch == self.state_epoch
+            && (state.start_offset, !state.batches.is_empty()) >= self.confirmed
+            && state.start_offset <= self.sent.0
+    }
+}

@@ -1,0 +1,148 @@
+//! Share sessions: which partitions a member reads at this broker, so that it need not name them every time (`ShareSessionCache`).
+//!
+//! A session ends with its connection, and its member's locks with it. None is ever pushed out by another.
+
+use indexmap::IndexMap;
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::Uuid;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The epoch of a request that opens a session.
+pub const OPEN_EPOCH: i32 = 0;
+/// The epoch of one that closes it.
+pub const CLOSE_EPOCH: i32 = -1;
+
+/// A topic's id, and a partition's number.
+pub type PartitionId = (Uuid, i32);
+
+/// Whose a session is.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MemberKey {
+    pub group_id: Arc<str>,
+    pub member_id: Arc<str>,
+}
+
+#[derive(Debug)]
+struct Session {
+    /// That of the next request.
+    epoch: i32,
+    connection: u64,
+    /// Counts its fetches. Each begins with another partition, so that none is starved.
+    turn: usize,
+    /// With whether the next answer has to name it, even without news.
+    partitions: IndexMap<PartitionId, bool>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct ShareSessions {
+    sessions: BTreeMap<MemberKey, Session>,
+    sessions_max: usize,
+    /// Of all sessions.
+    partitions: usize,
+    partitions_max: usize,
+}
+
+fn epoch_after(epoch: i32) -> i32 {
+    epoch.checked_add(1).unwrap_or(1)
+}
+
+impl ShareSessions {
+    pub fn new(sessions_max: usize, partitions_max: usize) -> ShareSessions {
+        ShareSessions { sessions: BTreeMap::new(), sessions_max, partitions: 0, partitions_max }
+    }
+
+    /// How many sessions there are, and how many partitions they have together.
+    pub fn counts(&self) -> (usize, usize) {
+        (self.sessions.len(), self.partitions)
+    }
+
+    /// A ShareFetch. Says what it reads, in which order.
+    pub fn fetch(
+        &mut self,
+        key: &MemberKey,
+        (epoch, connection): (i32, u64),
+        named: &[PartitionId],
+        forgotten: &[PartitionId],
+    ) -> Result<Vec<PartitionId>, KafkaError> {
+        if epoch == OPEN_EPOCH {
+            self.close(key);
+            if self.sessions.len() >= self.sessions_max || self.partitions + named.len() > self.partitions_max {
+                return Err(KafkaError::ShareSessionLimitReached);
+            }
+            let partitions: IndexMap<_, _> = named.iter().map(|id| (*id, false)).collect();
+            self.partitions += partitions.len();
+            let all = partitions.keys().copied().collect();
+            self.sessions.insert(key.clone(), Session { epoch: 1, connection, turn: 0, partitions });
+            return Ok(all);
+        }
+        self.acknowledge(key, epoch)?;
+        let Some(session) = self.sessions.get_mut(key).filter(|_| epoch != CLOSE_EPOCH) else { return Ok(Vec::new()) };
+        let new = named.iter().filter(|id| !session.partitions.contains_key(*id)).count();
+        if self.partitions + new > self.partitions_max {
+            return Err(KafkaError::ShareSessionLimitReached);
+        }
+        self.partitions -= session.partitions.len();
+        for id in named {
+            session.partitions.entry(*id).or_insert(true);
+        }
+        if !forgotten.is_empty() {
+            let mut forgotten = forgotten.to_vec();
+            forgotten.sort_unstable();
+            session.partitions.retain(|id, _| forgotten.binary_search(id).is_err());
+        }
+        self.partitions += session.partitions.len();
+        let mut all: Vec<PartitionId> = session.partitions.keys().copied().collect();
+        session.turn = (session.turn + 1).checked_rem(all.len()).unwrap_or(0);
+        all.rotate_left(session.turn);
+        Ok(all)
+    }
+
+    /// Those of `named` that a ShareFetch with `epoch` brings into its session.
+    pub fn entering(&self, key: &MemberKey, epoch: i32, named: &[PartitionId]) -> Vec<PartitionId> {
+        let session = self.sessions.get(key).filter(|_| epoch != OPEN_EPOCH);
+        named.iter().copied().filter(|id| session.is_none_or(|it| !it.partitions.contains_key(id))).collect()
+    }
+
+    /// A ShareAcknowledge.
+    pub fn acknowledge(&mut self, key: &MemberKey, epoch: i32) -> Result<(), KafkaError> {
+        match self.sessions.get_mut(key) {
+            _ if epoch == OPEN_EPOCH => return Err(KafkaError::InvalidShareSessionEpoch),
+            None => return Err(KafkaError::ShareSessionNotFound),
+            Some(_) if epoch == CLOSE_EPOCH => {}
+            Some(session) if session.epoch == epoch => session.epoch = epoch_after(epoch),
+            Some(_) => return Err(KafkaError::InvalidShareSessionEpoch),
+        }
+        Ok(())
+    }
+
+    /// Whether the request with `epoch` is still the last of its session.
+    pub fn is_current(&self, key: &MemberKey, (epoch, connection): (i32, u64)) -> bool {
+        let is_same = |session: &Session| epoch != OPEN_EPOCH || session.connection == connection;
+        self.sessions.get(key).is_some_and(|session| session.epoch == epoch_after(epoch) && is_same(session))
+    }
+
+    /// Whether the answer to a ShareFetch that is not the first names a partition that was looked at.
+    pub fn tells(&mut self, key: &MemberKey, id: PartitionId, has_records: bool, has_error: bool) -> bool {
+        let must = self.sessions.get_mut(key).and_then(|session| session.partitions.get_mut(&id));
+        must.is_some_and(|must| std::mem::replace(must, has_error)) || has_records || has_error
+    }
+
+    /// Says which partitions the session had.
+    pub fn close(&mut self, key: &MemberKey) -> Vec<PartitionId> {
+        let partitions = self.sessions.remove(key).map(|session| session.partitions).unwrap_or_default();
+        self.partitions -= partitions.len();
+        partitions.into_keys().collect()
+    }
+
+    /// Whose sessions were opened on a connection.
+    pub fn of_connection(&self, connection: u64) -> Vec<MemberKey> {
+        self.sessions.iter().filter(|(_, it)| it.connection == connection).map(|(key, _)| key.clone()).collect()
+    }
+
+    pub fn has_group(&self, group_id: &Arc<str>) -> bool {
+        let first = MemberKey { group_id: Arc::clone(group_id), member_id: Arc::default() };
+        self.sessions.range(first..).next().is_some_and(|(key, _)| key.group_id == *group_id)
+    }
+}

@@ -1,0 +1,74 @@
+//! Bugs that the simulation has to find. They are planted around the core, in what it is given, so that it behaves as if it had them.
+
+use super::simulation::{SEEDS, World, outcome};
+use crate::share_partition::Settings;
+use ottla_coordinator::share_state::{ShareState, StateBatch};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    /// A member is told of success although the coordinator has failed.
+    FailedWriteConfirmed,
+    /// A new leader takes only the start offset.
+    BatchesNotLoaded,
+    CountsNotLoaded,
+    /// Offsets between the recorded batches count as done with.
+    GapsSkipped,
+    /// Where a group has begun is recorded only with its first acknowledgement, as in Kafka.
+    StartNotRecorded,
+    OldLeaderNotFenced,
+    DeadLettersNotResumed,
+    LocksNeverEnd,
+    LocksEndEarly,
+    AnybodyAcknowledges,
+    LeavingFreesAll,
+    LimitOffByOne,
+    AbortedDelivered,
+    LogStartIgnored,
+}
+
+const AGAIN: &str = "comes again";
+const STUCK: &str = "does not reach the end";
+
+/// Each with the check that has to find it.
+const ALL: [(Bug, &str); 14] = [
+    (Bug::FailedWriteConfirmed, AGAIN),
+    (Bug::BatchesNotLoaded, AGAIN),
+    (Bug::CountsNotLoaded, "is not counted"),
+    (Bug::GapsSkipped, "is lost"),
+    (Bug::StartNotRecorded, "is lost"),
+    (Bug::OldLeaderNotFenced, AGAIN),
+    (Bug::DeadLettersNotResumed, STUCK),
+    (Bug::LocksNeverEnd, STUCK),
+    (Bug::LocksEndEarly, "held twice"),
+    (Bug::AnybodyAcknowledges, "another member"),
+    (Bug::LeavingFreesAll, "held twice"),
+    (Bug::LimitOffByOne, "too often"),
+    (Bug::AbortedDelivered, "aborted"),
+    (Bug::LogStartIgnored, STUCK),
+];
+
+impl World {
+    pub fn planted_settings(&self) -> Settings {
+        let delivery_limit = self.settings.delivery_limit + i16::from(self.has(Bug::LimitOffByOne));
+        Settings { delivery_limit, ..self.settings }
+    }
+
+    pub fn plant_in_state(&self, state: &mut ShareState) {
+        match (self.bug, state.batches.first().copied()) {
+            (Some(Bug::BatchesNotLoaded), _) => state.batches.clear(),
+            (Some(Bug::CountsNotLoaded), _) => state.batches.iter_mut().for_each(|batch| batch.delivery_count = 0),
+            (Some(Bug::GapsSkipped), Some(first)) => {
+                let (first_offset, last_offset) = (state.start_offset, first.first_offset - 1);
+                state.batches.insert(0, StateBatch { first_offset, last_offset, delivery_state: 2, ..first });
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn planted_bugs_of_share_partitions_are_found() {
+    let finds = |bug, check: &str, seed| outcome(seed, Some(bug)).is_err_and(|why| why.contains(check));
+    let missed = ALL.into_iter().filter(|(bug, check)| !(0..SEEDS).any(|seed| finds(*bug, check, seed)));
+    assert_eq!(missed.collect::<Vec<_>>(), []);
+}

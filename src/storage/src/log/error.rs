@@ -1,0 +1,345 @@
+//! Why an operation on a log failed: one small enum per operation. Mapping to wire codes is the broker's business.
+
+use super::MAX_OFFSET;
+use ottla_base::invariant::Violation;
+use ottla_base::storage::Failure;
+use std::io;
+use std::ops::Range;
+use std::path::PathBuf;
+use thiserror::Error;
+
+/// A disk said no. Decides between "this directory is full" (it goes on serving reads) and "this directory is broken".
+#[derive(Debug, Error)]
+pub enum StorageError {
+    /// No room is left. Nothing was changed; the same append may be tried again later.
+    #[error("no space left on the device of {path}")]
+    DiskFull {
+        /// The file that could not grow.
+        path: PathBuf,
+    },
+    /// Anything else: the log directory must leave service.
+    #[error("{path}: {source}")]
+    Io {
+        /// The file that was touched.
+        path: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+    /// An earlier error left the files of this log in a state that only a restart can judge.
+    #[error("the log in {path} is offline after an earlier error")]
+    Offline {
+        /// The partition's directory.
+        path: PathBuf,
+    },
+    /// The log's state in memory cannot be trusted. The disk is not at fault, so only this replica leaves service.
+    #[error("{path}: {violation}")]
+    Violated {
+        /// The partition's directory.
+        path: PathBuf,
+        violation: Violation,
+    },
+}
+
+/// What an error says about the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Damage {
+    /// Nothing: the process lacks descriptors or memory, or the error has been told before.
+    None,
+    /// The directory has no room.
+    Full,
+    /// The files of one log are not as they should be.
+    Log,
+    /// The directory cannot be relied on.
+    Directory,
+}
+
+impl StorageError {
+    /// What is to be taken out of service.
+    pub fn damage(&self) -> Damage {
+        match self {
+            StorageError::DiskFull { .. } => Damage::Full,
+            StorageError::Offline { .. } => Damage::None,
+            StorageError::Violated { .. } => Damage::Log,
+            StorageError::Io { source, .. } => match Failure::of(source) {
+                Failure::Process => Damage::None,
+                Failure::File => Damage::Log,
+                // No room, and yet not `DiskFull`: a sync has failed.
+                Failure::Room | Failure::Device => Damage::Directory,
+            },
+        }
+    }
+
+    /// Whether the same may succeed later, in this process.
+    pub fn passes(&self) -> bool {
+        match self {
+            StorageError::DiskFull { .. } => true,
+            StorageError::Offline { .. } | StorageError::Violated { .. } => false,
+            StorageError::Io { .. } => self.damage() == Damage::None,
+        }
+    }
+
+    /// Wraps what the system said about `path`.
+    pub fn new(path: impl Into<PathBuf>, source: io::Error) -> StorageError {
+        let path = path.into();
+        match Failure::of(&source) {
+            Failure::Room => StorageError::DiskFull { path },
+            _ => StorageError::Io { path, source },
+        }
+    }
+
+    /// Whether the directory is merely full.
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, StorageError::DiskFull { .. })
+    }
+
+    /// The same condition for another request that it also hit.
+    pub fn duplicate(&self) -> StorageError {
+        match self {
+            StorageError::DiskFull { path } => StorageError::DiskFull { path: path.clone() },
+            StorageError::Io { path, source } => {
+                let plain = || io::Error::new(source.kind(), source.to_string());
+                // The code tells what is damaged.
+                let source = source.raw_os_error().map_or_else(plain, io::Error::from_raw_os_error);
+                StorageError::Io { path: path.clone(), source }
+            }
+            StorageError::Offline { path } => StorageError::Offline { path: path.clone() },
+            StorageError::Violated { path, violation } => {
+                StorageError::Violated { path: path.clone(), violation: violation.clone() }
+            }
+        }
+    }
+}
+
+/// Why a log could not be opened or changed as a whole.
+#[derive(Debug, Error)]
+pub enum LogError {
+    /// The disk.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// Bytes inside the log are not batches. The replica must not serve.
+    #[error(transparent)]
+    Unreadable(ReadError),
+    /// `partition.metadata` names another topic id, or none where there are records.
+    #[error(
+        "Tried to assign topic ID {wanted} to log for topic partition {dir}, but log already contained topic ID {found}"
+    )]
+    InconsistentTopicId {
+        /// The partition's directory.
+        dir: String,
+        /// From the metadata.
+        wanted: String,
+        /// From the file.
+        found: String,
+    },
+    /// The log is not opened, for this reason: serving it would destroy records.
+    #[error("{0}")]
+    Refused(String),
+    /// The log start may not pass the high watermark.
+    #[error(
+        "Cannot increment the log start offset to {offset} of partition {dir} since it is larger than the high \
+         watermark {high_watermark}"
+    )]
+    AboveHighWatermark {
+        /// The partition's directory.
+        dir: String,
+        /// What was asked for.
+        offset: i64,
+        /// The bound.
+        high_watermark: i64,
+    },
+    /// A negative offset was handed in.
+    #[error("Cannot truncate partition {dir} to a negative offset ({offset}).")]
+    NegativeOffset {
+        /// The partition's directory.
+        dir: String,
+        /// What was asked for.
+        offset: i64,
+    },
+    /// A leader or a file names an offset above [`MAX_OFFSET`].
+    #[error("Offset {offset} of partition {dir} is above the highest offset of a log, {MAX_OFFSET}.")]
+    OffsetOverflow {
+        /// The partition's directory.
+        dir: String,
+        offset: i64,
+    },
+}
+
+/// Refuses an offset at which the log in `dir` can neither start nor end.
+pub(super) fn check_offset(dir: &str, offset: i64) -> Result<(), LogError> {
+    match offset {
+        ..0 => Err(LogError::NegativeOffset { dir: dir.to_owned(), offset }),
+        0..=MAX_OFFSET => Ok(()),
+        _ => Err(LogError::OffsetOverflow { dir: dir.to_owned(), offset }),
+    }
+}
+
+impl LogError {
+    /// The disk, if it is the cause.
+    pub fn storage(&self) -> Option<&StorageError> {
+        match self {
+            LogError::Storage(error) => Some(error),
+            LogError::Unreadable(error) => error.storage(),
+            LogError::InconsistentTopicId { .. }
+            | LogError::Refused(_)
+            | LogError::AboveHighWatermark { .. }
+            | LogError::NegativeOffset { .. }
+            | LogError::OffsetOverflow { .. } => None,
+        }
+    }
+
+    /// Whether the same may succeed later, in this process.
+    pub fn passes(&self) -> bool {
+        self.storage().is_some_and(StorageError::passes)
+    }
+}
+
+/// The error of an operation that could not read the log: the disk failed, or the bytes are not batches.
+pub(super) fn log_error_of_read(error: ReadError) -> LogError {
+    match error {
+        ReadError::Storage(error) => LogError::Storage(error),
+        other => LogError::Unreadable(other),
+    }
+}
+
+impl ReadError {
+    /// The disk, if it is the cause.
+    pub fn storage(&self) -> Option<&StorageError> {
+        match self {
+            ReadError::Storage(error) => Some(error),
+            ReadError::OutOfRange { .. }
+            | ReadError::Remote(_)
+            | ReadError::Corrupt { .. }
+            | ReadError::Lost { .. } => None,
+        }
+    }
+}
+
+/// Why an append was refused. Texts are Kafka's where a client sees them.
+#[derive(Debug, Error)]
+pub enum AppendError {
+    /// KAFKA_STORAGE_ERROR.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// RECORD_LIST_TOO_LARGE: does not fit a segment.
+    #[error(
+        "Message batch size is {size} bytes in append to partition {dir}, which exceeds the maximum configured segment \
+         size of {limit}."
+    )]
+    RecordBatchTooLarge {
+        /// The partition's directory.
+        dir: String,
+        /// Bytes of the append.
+        size: u64,
+        /// segment.bytes.
+        limit: u64,
+    },
+    /// INVALID_PRODUCER_EPOCH.
+    #[error("{0}")]
+    InvalidProducerEpoch(String),
+    /// OUT_OF_ORDER_SEQUENCE_NUMBER.
+    #[error("{0}")]
+    OutOfOrderSequence(String),
+    /// REQUEST_TIMED_OUT: the batch may be in the log, further back than one request may look. The next try goes on looking.
+    #[error("Still looking in partition {dir} for the batch that producer {producer_id} has sent again")]
+    StillLooking {
+        /// The partition's directory.
+        dir: String,
+        /// Of the batch.
+        producer_id: i64,
+    },
+    /// INVALID_TXN_STATE.
+    #[error("{0}")]
+    InvalidTxnState(String),
+    /// TRANSACTION_COORDINATOR_FENCED.
+    #[error("{0}")]
+    TransactionCoordinatorFenced(String),
+    /// CORRUPT_MESSAGE: what a leader sent is damaged.
+    #[error("{0}")]
+    Corrupt(String),
+    /// UNKNOWN_SERVER_ERROR: the log would end above [`MAX_OFFSET`].
+    #[error("An append at offset {offset} would take partition {dir} above the highest offset of a log, {MAX_OFFSET}.")]
+    OffsetOverflow {
+        /// The partition's directory.
+        dir: String,
+        /// The base offset of the batch.
+        offset: i64,
+    },
+    /// Offsets of an append that keeps its offsets do not increase.
+    #[error("Out of order offsets found in append to {dir}: {previous} then {next}")]
+    OffsetsOutOfOrder {
+        /// The partition's directory.
+        dir: String,
+        /// Last offset of the batch before.
+        previous: i64,
+        /// Last offset of the batch that breaks the order.
+        next: i64,
+    },
+    /// An append that keeps its offsets starts below the log's end.
+    #[error(
+        "Unexpected offset in append to {dir}. First offset {first_offset} is less than the next offset {log_end_offset}."
+    )]
+    UnexpectedAppendOffset {
+        /// The partition's directory.
+        dir: String,
+        /// Of the append.
+        first_offset: i64,
+        /// Of the append.
+        last_offset: i64,
+        log_end_offset: i64,
+    },
+}
+
+/// Why a read was refused.
+#[derive(Debug, Error)]
+pub enum ReadError {
+    /// OFFSET_OUT_OF_RANGE.
+    #[error(
+        "Received request for offset {offset}, but we only have log segments from {log_start_offset} up to {log_end_offset}."
+    )]
+    OutOfRange {
+        /// What was asked for.
+        offset: i64,
+        /// First offset that can be read.
+        log_start_offset: i64,
+        /// One past the last.
+        log_end_offset: i64,
+    },
+    /// OFFSET_MOVED_TO_TIERED_STORAGE.
+    #[error("offset {0} is in remote storage only")]
+    Remote(i64),
+    /// KAFKA_STORAGE_ERROR.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The bytes are not batches. The replica must not serve them.
+    #[error("{path} is corrupt at position {position}: {reason}")]
+    Corrupt {
+        /// The segment's file.
+        path: PathBuf,
+        position: u64,
+        /// What is wrong.
+        reason: String,
+    },
+    /// This replica should have these offsets, and cannot serve them until it is repaired.
+    #[error("offsets {} to {} of {dir} are missing or damaged", offsets.start, offsets.end - 1)]
+    Lost {
+        /// The partition's directory.
+        dir: String,
+        offsets: Range<i64>,
+    },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duplicate_tells_of_the_same_damage() {
+        for (code, damage) in [(24, Damage::None), (5, Damage::Directory), (2, Damage::Log), (28, Damage::Full)] {
+            let error = StorageError::new("/logs", io::Error::from_raw_os_error(code));
+            assert_eq!((error.damage(), error.duplicate().damage()), (damage, damage), "{code}");
+            assert_eq!(error.passes(), [24, 28].contains(&code));
+        }
+        let of_a_sync = StorageError::Io { path: "/logs".into(), source: io::Error::from_raw_os_error(28) };
+        assert!(!of_a_sync.passes(), "what the kernel could not write is gone");
+    }
+}

@@ -1,0 +1,429 @@
+//! A partition's log in Kafka's own files, byte for byte.
+//!
+//! Reading order
+//! - Parts: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `verification`, `index`, `txn_index`,
+//!   `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
+//! - The log as its owner sees it: this file, `topic_id`, [`append`], `roll`, `flush`, `truncation`,
+//!   `retention`, `close`.
+//! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
+//! - Damage: `reader` and `walk` (stepping over it), `damage` (where a log goes on behind it), `damaged_markers` and
+//!   `abort_check` (transactions whose marker or index entry is damaged), [`repair`] (with another replica's batches).
+//! - Finding loss: `lost` (the offsets), `manifest` and `missing` (at a start), `checked` and `check` (before a first
+//!   read), `scrub` (in the background), `findings` (from there to the owner).
+//! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote storage).
+//!
+//! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the
+//! owner publishes. Writes go to the page cache inline. What may block for long leaves as a [`LogEffect`]: syncs (whose
+//! success comes back through [`Log::on_flushed`]) and removal of files.
+//!
+//! Invariants (`invariants` checks those that need no file)
+//! - The log file of the active segment holds exactly the batches below the log's end, except while a write fails.
+//! - Producer state, epochs and indexes change only after the bytes that they describe have been written.
+//! - Offsets of batches increase; leader epochs do not decrease.
+//! - What is derived (indexes, producer snapshots, epoch checkpoint) may be missing or damaged at open. Damage in the log itself
+//!   costs the batch that it is in.
+//! - Messages of formats 0 and 1 stay as they are until they are compacted; nothing writes any.
+//!
+//! Deliberately absent: splitting of segments whose offsets overflow (KAFKA-6264; such a log is reported as corrupt).
+
+mod abort_check;
+pub mod append;
+mod check;
+mod checked;
+pub mod cleaner;
+mod close;
+pub mod config;
+mod damage;
+mod damaged_markers;
+mod deleted_markers;
+pub mod epochs;
+pub mod error;
+mod files;
+mod findings;
+mod flush;
+mod index;
+mod index_check;
+mod invariants;
+mod last_batches;
+pub mod load;
+mod lost;
+mod manifest;
+mod missing;
+pub mod moving;
+pub mod producers;
+mod reader;
+mod recovery;
+pub mod repair;
+mod replay;
+mod resent;
+mod retention;
+mod roll;
+mod scrub;
+mod segment;
+pub mod snapshot;
+mod tail;
+mod tiering;
+pub mod topic_id;
+mod truncation;
+mod txn_index;
+mod verification;
+mod walk;
+
+#[cfg(test)]
+mod crash_tests;
+#[cfg(test)]
+mod damage_tests;
+#[cfg(test)]
+mod interop_tests;
+#[cfg(test)]
+mod loss_tests;
+#[cfg(test)]
+mod moving_tests;
+#[cfg(test)]
+mod overflow_tests;
+#[cfg(test)]
+mod restart_tests;
+#[cfg(test)]
+mod tests;
+
+pub use append::{AppendBatch, AppendInfo, AppendRequest};
+pub use config::LogConfig;
+pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
+pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
+pub use files::{file_name, offset_of_name};
+pub use findings::CheckCounts;
+pub use flush::{FlushRequest, FlushToken};
+pub use load::OpenParams;
+pub use lost::LostOffsets;
+pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
+pub use scrub::{Scrub, ScrubScope};
+pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
+pub use tail::TailCache;
+pub use tiering::{ClosedSegment, SegmentData};
+pub use txn_index::AbortedTxn;
+pub use verification::{Producer, TxnCheck, VerificationGuard};
+pub(crate) use {
+    index::{OffsetEntry, TimeEntry},
+    snapshot::first_record,
+};
+
+use cleaner::Guard;
+use files::LogFiles;
+use ottla_base::clock::Now;
+use ottla_base::ids::Uuid;
+use ottla_base::invariant::Violation;
+use ottla_base::rng::Rng;
+use ottla_base::storage::File;
+use producers::ProducerStateManager;
+use segment::Segment;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
+use tail::Tail;
+
+/// The highest log end offset. No log gets there by appending. The room above it lets a batch's length, an index entry
+/// or a share partition's limits be added to any offset of a log without overflow.
+pub const MAX_OFFSET: i64 = i64::MAX - (1 << 40);
+
+/// Work that may block, which a log leaves to its owner's other threads.
+#[derive(Debug)]
+pub enum LogEffect {
+    /// Run the request, then tell the log ([`Log::on_flushed`]).
+    Flush(FlushRequest),
+    /// Remove these files once the monotonic clock has reached `due_mono_ms`. Files that are gone are fine.
+    DeleteFiles {
+        /// Files in the partition's directory.
+        paths: Vec<PathBuf>,
+        due_mono_ms: u64,
+    },
+}
+
+/// What the owner alone knows about the segment that is being written.
+#[derive(Debug, Default)]
+struct Active {
+    file: Option<Arc<dyn File>>,
+    size: u64,
+    bytes_since_last_index_entry: u64,
+    /// Largest timestamp of the first batch; `None` until it is known, negative when it has none.
+    rolling_based_timestamp: Option<i64>,
+    created_mono_ms: u64,
+    /// When this process first appended to it.
+    first_written_ms: Option<i64>,
+    roll_jitter_ms: i64,
+}
+
+/// The log of one partition, as its owner sees it.
+#[derive(Debug)]
+pub struct Log {
+    files: Arc<LogFiles>,
+    label: String,
+    config: LogConfig,
+    topic_id: Option<Uuid>,
+    segments: Arc<Vec<Arc<Segment>>>,
+    active: Active,
+    log_start_offset: i64,
+    /// Remote storage has everything from the local start up to here.
+    copied_end: i64,
+    log_end_offset: i64,
+    high_watermark: i64,
+    /// All records below this offset are synced.
+    flushed_end_offset: i64,
+    /// Batches above this offset are checked after a crash. It lags behind `flushed_end_offset` while the disk has no
+    /// room for the leader epoch checkpoint.
+    recovery_point: i64,
+    last_flush_mono_ms: u64,
+    /// The log end offset at the last retention pass: a log that has not grown since is idle.
+    end_at_last_retention: i64,
+    epochs: Arc<EpochCache>,
+    lost: Arc<LostOffsets>,
+    /// `None` in the metadata log, whose quorum keeps its own account.
+    manifest: Option<manifest::Manifest>,
+    producers: ProducerStateManager,
+    tail: Arc<Tail>,
+    cache: Arc<TailCache>,
+    snapshot: Option<Arc<LogSnapshot>>,
+    effects: Vec<LogEffect>,
+    /// Side files that may not be on the medium yet, each with the number of its change.
+    unsynced: Vec<(String, u64)>,
+    /// Changes of the directory's entries so far, and how many of them are on the medium.
+    dir_changes: u64,
+    dir_changes_synced: u64,
+    /// Counts truncations: a flush that began before one proves nothing about what came after.
+    generation: u64,
+    rng: Rng,
+    /// The epoch checkpoint is behind. The recovery point does not pass what it lacks.
+    epochs_unwritten: bool,
+    /// The log file was cut, and the medium may still have what was behind.
+    cut_unsynced: bool,
+    offline: bool,
+    /// The log went offline only for lack of disk space, descriptors or memory.
+    lacked: bool,
+    /// The log went offline because of this.
+    violation: Option<Violation>,
+    /// The compaction that is under way, if any.
+    cleaning: Weak<Guard>,
+    /// No compaction may begin.
+    cleaning_paused: bool,
+}
+
+impl Log {
+    /// The partition's directory.
+    pub fn dir(&self) -> PathBuf {
+        self.files.dir()
+    }
+
+    /// The id of the topic, if `partition.metadata` or the owner has told it.
+    pub fn topic_id(&self) -> Option<Uuid> {
+        self.topic_id
+    }
+
+    /// The configuration in force.
+    pub fn config(&self) -> &LogConfig {
+        &self.config
+    }
+
+    /// Replaces the configuration; the next append and the next retention pass obey it.
+    pub fn set_config(&mut self, config: LogConfig) {
+        if !config.compact {
+            // Nothing more goes because of its key.
+            self.abort_cleaning();
+        }
+        if config.tiering.is_some() != self.config.tiering.is_some() {
+            self.give_up_remote();
+        }
+        self.config = config;
+    }
+
+    /// First offset that may be read.
+    pub fn log_start_offset(&self) -> i64 {
+        self.log_start_offset
+    }
+
+    /// One past the last offset.
+    pub fn log_end_offset(&self) -> i64 {
+        self.log_end_offset
+    }
+
+    /// All records below this offset are synced.
+    pub fn flushed_end_offset(&self) -> i64 {
+        self.flushed_end_offset
+    }
+
+    /// The records below this offset are synced, and so are their leader epochs.
+    pub fn recovery_point(&self) -> i64 {
+        self.recovery_point
+    }
+
+    /// The high watermark that the partition last set; at first, the log start offset.
+    pub fn high_watermark(&self) -> i64 {
+        self.high_watermark
+    }
+
+    /// Leader epochs.
+    pub fn epochs(&self) -> &EpochCache {
+        &self.epochs
+    }
+
+    /// The epoch of the newest batch or leader.
+    pub fn latest_epoch(&self) -> Option<i32> {
+        self.epochs.latest_epoch()
+    }
+
+    /// Where `epoch` ends; see [`EpochCache::end_offset_for`].
+    pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<OffsetAndEpoch> {
+        self.epochs.end_offset_for(epoch, self.log_end_offset)
+    }
+
+    /// Producers with state, by id.
+    pub fn producers(&self) -> impl Iterator<Item = &ProducerStateEntry> {
+        self.producers.producers()
+    }
+
+    /// One producer's state.
+    pub fn producer(&self, producer_id: i64) -> Option<&ProducerStateEntry> {
+        self.producers.get(producer_id)
+    }
+
+    /// Base offset of the segment that is being written.
+    pub fn active_segment_base_offset(&self) -> i64 {
+        self.segments.last().map_or(0, |s| s.base_offset)
+    }
+
+    /// What read_committed readers may read up to: the first offset of an undecided transaction, or of a decided one
+    /// whose marker is not replicated, else the high watermark.
+    pub fn last_stable_offset(&self) -> i64 {
+        match self.producers.first_unstable_offset() {
+            Some(first) => first.max(self.log_start_offset).min(self.high_watermark),
+            None => self.high_watermark,
+        }
+    }
+
+    /// Takes note of the high watermark, clamped to the log. Returns what it became.
+    pub fn set_high_watermark(&mut self, high_watermark: i64) -> i64 {
+        let clamped = high_watermark.max(self.local_start_offset()).min(self.log_end_offset);
+        if clamped != self.high_watermark {
+            self.high_watermark = clamped;
+            self.producers.on_high_watermark(clamped);
+            self.snapshot = None;
+            self.check_after_change();
+        }
+        clamped
+    }
+
+    /// For simulations that plant a bug: no rule holds.
+    #[doc(hidden)]
+    pub fn misplace_high_watermark(&mut self, high_watermark: i64) {
+        self.high_watermark = high_watermark;
+        self.snapshot = None;
+    }
+
+    /// The log as it is now, to be published to readers. Cheap; the same view until something changes.
+    pub fn snapshot(&mut self) -> Arc<LogSnapshot> {
+        if let Some(snapshot) = &self.snapshot {
+            return snapshot.clone();
+        }
+        let snapshot = Arc::new(LogSnapshot {
+            segments: self.segments.clone(),
+            active_size: self.active.size,
+            tail: self.tail.clone(),
+            log_start_offset: self.log_start_offset,
+            local_start_offset: self.local_start_offset(),
+            log_end_offset: self.log_end_offset,
+            high_watermark: self.high_watermark,
+            last_stable_offset: self.last_stable_offset(),
+            epochs: self.epochs.clone(),
+            lost: self.lost.clone(),
+            generation: self.generation,
+        });
+        self.snapshot = Some(snapshot.clone());
+        snapshot
+    }
+
+    /// Takes the syncs and removals that the log has asked for.
+    pub fn take_effects(&mut self) -> Vec<LogEffect> {
+        std::mem::take(&mut self.effects)
+    }
+
+    /// The check to append a transactional batch with, if it begins with `sequence`. With [`TxnCheck::Guarded`] the
+    /// coordinator has to agree first.
+    pub fn start_verification(
+        &mut self,
+        producer: Producer,
+        sequence: i32,
+        bumps_epoch: bool,
+        now: Now,
+    ) -> Result<TxnCheck, AppendError> {
+        self.producers.start_verification(producer, sequence, bumps_epoch, now.wall_ms)
+    }
+
+    /// Forgets producers that have been silent for too long.
+    pub fn remove_expired_producers(&mut self, now: Now) {
+        self.producers.remove_expired(now.wall_ms);
+    }
+
+    pub fn producer_count(&self) -> usize {
+        self.producers.producers().len()
+    }
+
+    /// Forgets the producers that were silent longest until `kept` are left, but none with an open transaction.
+    pub fn forget_producers_beyond(&mut self, kept: usize) {
+        self.producers.forget_beyond(kept);
+    }
+
+    /// Takes over a changed `producer.id.expiration.ms`.
+    pub fn set_producer_id_expiration_ms(&mut self, ms: i64) {
+        self.producers.set_expiration_ms(ms);
+    }
+
+    /// Closes files and frees memory of a log that is not in use. The next use opens what it needs.
+    pub fn release_idle(&mut self) {
+        self.active.file = None;
+        self.tail.clear();
+        for segment in self.segments.iter() {
+            segment.close_files();
+        }
+    }
+
+    fn active_segment(&self) -> Result<Arc<Segment>, StorageError> {
+        self.segments.last().cloned().ok_or_else(|| StorageError::Offline { path: self.files.dir() })
+    }
+
+    fn active_file(&mut self) -> Result<Arc<dyn File>, StorageError> {
+        if let Some(file) = &self.active.file {
+            return Ok(file.clone());
+        }
+        let segment = self.active_segment()?;
+        let file = segment.log_file().map_err(|e| segment.error(e))?;
+        self.active.file = Some(file.clone());
+        Ok(file)
+    }
+
+    /// Refuses all further changes until another process opens the log: what is in memory may be ahead of the disk.
+    pub fn take_offline(&mut self) {
+        self.abort_cleaning();
+        self.offline = true;
+        self.lacked = false;
+    }
+
+    /// Whether an earlier error has put an end to all changes.
+    pub fn is_offline(&self) -> bool {
+        self.offline
+    }
+
+    /// Whether the log is offline only because a truncation ran out of disk space or descriptors. What was written is
+    /// not in doubt then, and this process may open the log again.
+    pub fn may_reopen(&self) -> bool {
+        self.offline && self.lacked
+    }
+
+    /// Where the log ends after a batch at `base_offset`, unless that is above [`MAX_OFFSET`].
+    fn end_after(&self, base_offset: i64, last_offset_delta: i32) -> Result<i64, AppendError> {
+        match base_offset.checked_add(i64::from(last_offset_delta) + 1) {
+            Some(end @ ..=MAX_OFFSET) => Ok(end),
+            _ => Err(AppendError::OffsetOverflow { dir: self.label.clone(), offset: base_offset }),
+        }
+    }
+
+    fn check_online(&self) -> Result<(), StorageError> {
+        if self.offline { Err(StorageError::Offline { path: self.files.dir() }) } else { Ok(()) }
+    }
+}

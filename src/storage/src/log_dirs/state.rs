@@ -1,0 +1,276 @@
+//! Which log directories are in service. A full disk is not a broken one: it refuses appends, serves reads and deletes,
+//! and returns to service when there is room. Any other error takes a directory out until the next start.
+
+use super::meta_properties::RESERVED_IDS;
+use crate::log::{Damage, StorageError};
+use ottla_base::ids::Uuid;
+use ottla_base::storage::{OpenMode, Storage};
+use std::path::{Path, PathBuf};
+
+/// What there must be room for before a full directory takes appends again: one large request.
+const PROBE_BYTES: usize = 1 << 20;
+/// The file that is written and removed to see that. Kafka ignores files that it does not know.
+const PROBE_FILE: &str = ".ottla-room";
+
+/// Of one directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DirState {
+    /// In service.
+    Online,
+    /// Reads and deletes only, until there is room.
+    Full,
+    /// Out of service; why.
+    Offline(String),
+}
+
+/// What follows from an error of a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// Nothing that was not known.
+    AsBefore,
+    /// It concerns one log only: its replica must leave service.
+    ReplicaFailed,
+    /// The directory takes no appends from now on, until there is room.
+    BecameFull,
+    /// The directory has just gone offline: its replicas must leave service.
+    WentOffline,
+}
+
+/// One directory of `log.dirs`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogDir {
+    /// As configured.
+    pub path: PathBuf,
+    /// From its `meta.properties`; none if that could not be read.
+    pub id: Option<Uuid>,
+    /// Where it stands.
+    pub state: DirState,
+}
+
+/// All of them, in the order of the configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogDirs {
+    dirs: Vec<LogDir>,
+    /// The metadata log waits for room, wherever it lies.
+    metadata_waits: bool,
+    /// The directories that do not answer, by index.
+    hung: Vec<usize>,
+    /// A disk that does not answer keeps the node from learning of new metadata.
+    is_metadata_blocked: bool,
+}
+
+impl LogDirs {
+    /// Paths with their ids, in service.
+    pub fn new(dirs: impl IntoIterator<Item = (PathBuf, Option<Uuid>)>) -> LogDirs {
+        let dirs = dirs.into_iter().map(|(path, id)| LogDir { path, id, state: DirState::Online }).collect();
+        LogDirs { dirs, ..LogDirs::default() }
+    }
+
+    /// All directories.
+    pub fn iter(&self) -> impl Iterator<Item = &LogDir> {
+        self.dirs.iter()
+    }
+
+    /// The directory with this index.
+    pub fn at(&self, index: usize) -> Option<&LogDir> {
+        self.dirs.get(index)
+    }
+
+    /// The directory at `path`.
+    pub fn get(&self, path: &Path) -> Option<&LogDir> {
+        self.dirs.iter().find(|d| d.path == path)
+    }
+
+    /// The directory with this id.
+    pub fn by_id(&self, id: Uuid) -> Option<&LogDir> {
+        self.dirs.iter().find(|d| d.id == Some(id))
+    }
+
+    /// Ids of directories that are not offline, sorted: what a broker registers.
+    pub fn online_ids(&self) -> Vec<Uuid> {
+        let mut ids: Vec<Uuid> = self.dirs.iter().filter(|d| !d.is_offline()).filter_map(|d| d.id).collect();
+        ids.sort();
+        ids
+    }
+
+    /// Whether nothing is left: the node stops.
+    pub fn all_offline(&self) -> bool {
+        self.dirs.iter().all(LogDir::is_offline)
+    }
+
+    /// Ids of directories that have failed.
+    pub fn offline_ids(&self) -> Vec<Uuid> {
+        self.dirs.iter().filter(|d| d.is_offline()).filter_map(|d| d.id).collect()
+    }
+
+    /// Ids of directories that take no appends until there is room.
+    pub fn full_ids(&self) -> Vec<Uuid> {
+        self.dirs.iter().filter(|d| d.is_full()).filter_map(|d| d.id).collect()
+    }
+
+    /// The metadata log begins or ends to wait for room. True when that is news.
+    pub fn set_metadata_waits(&mut self, waits: bool) -> bool {
+        std::mem::replace(&mut self.metadata_waits, waits) != waits
+    }
+
+    /// Takes over what the watchdog has found (`ottla_replication::progress::Verdict`). True when that is news.
+    pub fn set_hung(&mut self, hung: &[usize], is_metadata_blocked: bool) -> bool {
+        let is_news = self.hung != hung || self.is_metadata_blocked != is_metadata_blocked;
+        (self.hung, self.is_metadata_blocked) = (hung.to_vec(), is_metadata_blocked);
+        is_news
+    }
+
+    /// Ids of directories whose replicas must not count as in sync: the full and the hung ones, and all while metadata
+    /// waits. A broker that learns nothing new would be elected, and never hear of it.
+    pub fn stalled_ids(&self) -> Vec<Uuid> {
+        if self.metadata_waits || self.is_metadata_blocked {
+            return self.online_ids();
+        }
+        let hung = self.hung.iter().filter_map(|at| self.dirs.get(*at)).filter(|dir| !dir.is_full());
+        self.full_ids().into_iter().chain(hung.filter_map(|dir| dir.id)).collect()
+    }
+
+    /// Takes note of a disk error under `path`.
+    pub fn on_error(&mut self, path: &Path, error: &StorageError) -> Outcome {
+        let (state, outcome) = match error.damage() {
+            Damage::None => return Outcome::AsBefore,
+            Damage::Log => return Outcome::ReplicaFailed,
+            Damage::Full => (DirState::Full, Outcome::BecameFull),
+            Damage::Directory => (DirState::Offline(error.to_string()), Outcome::WentOffline),
+        };
+        match self.dirs.iter_mut().find(|d| path.starts_with(&d.path)) {
+            // Offline is final.
+            Some(dir) if !dir.is_offline() && dir.state != state => {
+                dir.state = state;
+                outcome
+            }
+            _ => Outcome::AsBefore,
+        }
+    }
+
+    /// There is room again ([`has_room`]). True when the directory was full.
+    pub fn on_room(&mut self, path: &Path) -> bool {
+        match self.dirs.iter_mut().find(|d| d.path == path) {
+            Some(dir) if dir.state == DirState::Full => {
+                dir.state = DirState::Online;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Where a new partition goes: of the directories in service the one with the least load (`LogManager.nextLogDirs`). When there is none it
+    /// is one that is at least not offline.
+    pub fn choose<L: Ord>(&self, load: impl Fn(usize) -> L) -> Option<usize> {
+        let are = |is: fn(&LogDir) -> bool| (0..self.dirs.len()).filter(move |index| is(&self.dirs[*index]));
+        are(|dir| dir.state == DirState::Online)
+            .min_by_key(|index| (self.hung.contains(index), load(*index)))
+            .or_else(|| are(|dir| !dir.is_offline()).next())
+    }
+
+    /// The directory that holds the log of a partition, as far as can be told: one that could not be used at start. A log that is not new and in
+    /// no other directory must not be made anew (`LogManager.getOrCreateLog`). `assigned` is where metadata has it, if that says so at all;
+    /// `is_start`: the partition was there before this process.
+    pub fn out_of_reach(&self, assigned: Option<Uuid>, is_start: bool) -> Option<usize> {
+        let unusable = self.dirs.iter().position(|dir| dir.id.is_none())?;
+        match assigned.filter(|id| id.as_u128() >= RESERVED_IDS) {
+            Some(id) => self.by_id(id).is_none().then_some(unusable),
+            None => is_start.then_some(unusable),
+        }
+    }
+
+    /// Why the node must stop, if it must, in Kafka's words. It cannot do without the directory of its metadata.
+    pub fn fatal(&self, metadata_dir: &Path) -> Option<String> {
+        if self.all_offline() {
+            let dirs: Vec<String> = self.dirs.iter().map(|d| d.path.display().to_string()).collect();
+            return Some(format!("Shutdown broker because all log dirs in {} have failed", dirs.join(", ")));
+        }
+        let has_failed = self.get(metadata_dir).is_some_and(LogDir::is_offline);
+        has_failed
+            .then(|| format!("Shutdown broker because the metadata log dir {} has failed", metadata_dir.display()))
+    }
+}
+
+impl LogDir {
+    /// Whether it takes no appends until there is room.
+    pub fn is_full(&self) -> bool {
+        self.state == DirState::Full
+    }
+
+    /// Whether it is out of service.
+    pub fn is_offline(&self) -> bool {
+        matches!(self.state, DirState::Offline(_))
+    }
+}
+
+/// Whether a full directory may take appends again; an error tells why not.
+pub fn has_room(storage: &dyn Storage, dir: &Path) -> std::io::Result<()> {
+    let path = dir.join(PROBE_FILE);
+    let written = storage.open(&path, OpenMode::Create).and_then(|file| file.write_all_at(&vec![0; PROBE_BYTES], 0));
+    // Also what was written in part must not stay.
+    let removed = storage.remove_file(&path);
+    written.and(removed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_base::storage::SimStorage;
+    use std::io;
+
+    #[test]
+    fn a_full_directory_returns_and_a_broken_one_does_not() {
+        let (a, b) = (PathBuf::from("/a"), PathBuf::from("/b"));
+        let mut dirs = LogDirs::new([(a.clone(), Some(Uuid::from_u128(200))), (b.clone(), Some(Uuid::from_u128(100)))]);
+        let full = StorageError::DiskFull { path: "/a/t-0/x.log".into() };
+        let broken = StorageError::new("/b/t-0/x.log", io::Error::other("bad sector"));
+        assert_eq!(dirs.on_error(Path::new("/a/t-0"), &full), Outcome::BecameFull);
+        assert_eq!(dirs.on_error(Path::new("/a/t-0"), &full), Outcome::AsBefore);
+        assert_eq!(dirs.full_ids(), [Uuid::from_u128(200)]);
+        assert_eq!(dirs.choose(|_| 0), Some(1));
+        assert_eq!(dirs.online_ids().len(), 2, "a full directory is still registered");
+        assert!(dirs.on_room(&a));
+        assert_eq!(dirs.choose(|index| usize::from(index == 0)), Some(1));
+        assert_eq!(dirs.on_error(Path::new("/b/t-0/x.log"), &broken), Outcome::WentOffline);
+        assert_eq!(dirs.on_error(&b, &full), Outcome::AsBefore);
+        assert!(!dirs.on_room(&b));
+        assert_eq!(dirs.offline_ids(), [Uuid::from_u128(100)]);
+        assert_eq!(dirs.online_ids(), [Uuid::from_u128(200)]);
+        assert!(!dirs.all_offline());
+        assert_eq!(dirs.fatal(&a), None);
+        assert!(dirs.fatal(&b).is_some_and(|why| why.contains("the metadata log dir /b")));
+    }
+
+    #[test]
+    fn a_log_that_may_be_in_a_directory_that_cannot_be_used_is_not_made_elsewhere() {
+        let ids = [200, 300].map(Uuid::from_u128);
+        let dirs = LogDirs::new([("/a".into(), Some(ids[0])), ("/b".into(), None)]);
+        assert_eq!(dirs.out_of_reach(Some(ids[1]), false), Some(1));
+        assert_eq!(dirs.out_of_reach(Some(ids[0]), true), None, "it is lost, or new");
+        assert_eq!([true, false].map(|is_start| dirs.out_of_reach(None, is_start)), [Some(1), None]);
+        let whole = LogDirs::new([("/a".into(), Some(ids[0]))]);
+        assert_eq!(whole.out_of_reach(Some(ids[1]), true), None, "the directory was taken out of log.dirs");
+    }
+
+    #[test]
+    fn what_the_process_lacks_or_one_log_has_says_nothing_of_its_directory() {
+        let mut dirs = LogDirs::new([("/a".into(), Some(Uuid::from_u128(200)))]);
+        for (code, outcome) in [(24, Outcome::AsBefore), (2, Outcome::ReplicaFailed)] {
+            let error = StorageError::new("/a/t-0", io::Error::from_raw_os_error(code));
+            assert_eq!(dirs.on_error(Path::new("/a"), &error), outcome);
+            assert_eq!(dirs.get(Path::new("/a")).unwrap().state, DirState::Online);
+        }
+    }
+
+    #[test]
+    fn there_is_room_when_a_large_request_would_fit_and_looking_takes_none() {
+        let disk = SimStorage::new();
+        disk.create_dir_all(Path::new("/a")).unwrap();
+        disk.set_capacity(Some(PROBE_BYTES as u64 - 1));
+        assert!(has_room(&disk, Path::new("/a")).is_err());
+        assert!(!disk.exists(&Path::new("/a").join(PROBE_FILE)));
+        disk.set_capacity(None);
+        has_room(&disk, Path::new("/a")).unwrap();
+        assert!(!disk.exists(&Path::new("/a").join(PROBE_FILE)));
+    }
+}
