@@ -19,9 +19,6 @@ const EXPECTED: [i16; 4] = [0, 3, 6, 100];
 fn what_was_acknowledged_for_a_topic_id_is_in_that_topic_and_nowhere_else() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &[]);
-    if broker.is_oracle() {
-        return;
-    }
     let topic = unique("churn");
     let mut admin = broker.connect();
     let id = Mutex::new(create(&mut admin, &topic, 1, &[]));

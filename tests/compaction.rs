@@ -61,9 +61,6 @@ fn checkpoint(dir: &Path) -> String {
 fn the_newest_value_of_each_key_stays_and_the_checkpoint_says_how_far() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), BUSY);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     create(&mut client, "kept", 1, COMPACT);
     for i in 0..200 {
@@ -99,9 +96,6 @@ fn a_topic_is_cleaned_once_its_policy_says_so_and_never_without_the_cleaner() {
     for enabled in [true, false] {
         let enable = format!("log.cleaner.enable={enabled}");
         let broker = Broker::with(&["log.cleaner.backoff.ms=20", &enable]);
-        if broker.is_oracle() {
-            return;
-        }
         let mut client = broker.connect();
         create(&mut client, "later", 1, &[("internal.segment.bytes", "4000")]);
         create(&mut client, "probe", 1, COMPACT);
@@ -126,9 +120,6 @@ fn a_topic_is_cleaned_once_its_policy_says_so_and_never_without_the_cleaner() {
 #[test]
 fn a_throttled_cleaner_takes_its_time_until_it_is_let_go() {
     let broker = Broker::with(&["log.cleaner.backoff.ms=20", "log.cleaner.io.max.bytes.per.second=100"]);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     create(&mut client, "slow", 1, COMPACT);
     for i in 0..200 {
@@ -144,9 +135,6 @@ fn a_throttled_cleaner_takes_its_time_until_it_is_let_go() {
 #[test]
 fn compacted_topics_with_retention_lose_old_segments_too() {
     let broker = Broker::with(BUSY);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let configs =
         [("cleanup.policy", "compact,delete"), ("internal.segment.bytes", "4000"), ("retention.bytes", "9000")];
@@ -167,9 +155,6 @@ fn compacted_topics_with_retention_lose_old_segments_too() {
 fn a_log_that_is_compacted_no_more_loses_nothing_in_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), BUSY);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     create(&mut client, "once", 1, COMPACT);
     for i in 0..200 {
@@ -196,9 +181,6 @@ fn the_offsets_topic_is_compacted_and_every_commit_is_there_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let settings = ["log.cleaner.backoff.ms=20", "offsets.topic.num.partitions=1"];
     let broker = Broker::on(dir.path(), &settings);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[]);
     find_coordinator(&mut client, "g0");

@@ -358,15 +358,10 @@ fn changes_take_effect_before_they_are_answered() {
     assert_eq!(produce(&mut client, &topic, big.clone()).error_code, 0);
     assert_eq!(alter(&mut client, &topic, &[("max.message.bytes", SET, Some("300"))]), (0, String::new()));
     assert_eq!(value(&mut client, &topic, "max.message.bytes"), ("300".into(), 1));
-    if broker.is_oracle() {
-        wait_for("the change", || produce(&mut client, &topic, big.clone()).error_code == 10);
-    }
     assert_eq!(produce(&mut client, &topic, big.clone()).error_code, 10);
     assert_eq!(alter(&mut client, &topic, &[("max.message.bytes", DELETE, None)]).0, 0);
     assert_eq!(value(&mut client, &topic, "max.message.bytes"), ("1048588".into(), 5));
-    if !broker.is_oracle() {
-        assert_eq!(produce(&mut client, &topic, big).error_code, 0);
-    }
+    assert_eq!(produce(&mut client, &topic, big).error_code, 0);
 }
 
 #[test]

@@ -95,10 +95,6 @@ fn each_kind_of_listener_describes_its_own_endpoints() {
 
 #[test]
 fn a_controller_with_two_listeners_is_described_where_it_was_asked() {
-    // Apache Kafka does not tell which ports it was given.
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let broker = Broker::with(&[
         "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0,SECOND://localhost:0",
         "advertised.listeners=PLAINTEXT://127.0.0.1:0,SECOND://example.org:0",
@@ -214,9 +210,6 @@ fn a_resource_that_is_named_twice_is_answered_once() {
 #[test]
 fn an_envelope_hides_no_request_that_is_too_large() {
     let broker = Broker::with(&["queued.max.request.bytes=100000", "socket.request.max.bytes=100000"]);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect_to_controller();
     let mut ask = |count: usize| {
         let request = DeleteTopicsRequest::default().with_topic_names(vec![name(""); count]);

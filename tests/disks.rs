@@ -657,9 +657,6 @@ fn create_on(client: &mut Client, topic: &str, brokers: [i32; 2], configs: &[(&s
 #[test]
 fn a_broker_that_has_no_room_for_metadata_cannot_be_elected() {
     let first = Broker::with(&[]);
-    if first.is_oracle() {
-        return;
-    }
     let world = second(&first);
     let mut client = first.connect();
     create_on_both(&mut client, "t", &[]);
@@ -677,9 +674,6 @@ fn a_broker_that_has_no_room_for_metadata_cannot_be_elected() {
 #[test]
 fn a_leader_that_cannot_hear_of_its_successor_for_want_of_room_acknowledges_nothing_and_hangs_up() {
     let first = Broker::with(&[]);
-    if first.is_oracle() {
-        return;
-    }
     let world = second(&first);
     let mut client = first.connect();
     create_on(&mut client, "t", [2, 1], &[]);
@@ -703,9 +697,6 @@ fn a_leader_that_cannot_hear_of_its_successor_for_want_of_room_acknowledges_noth
 #[test]
 fn with_flush_messages_a_follower_has_what_is_on_its_medium() {
     let first = Broker::with(&[]);
-    if first.is_oracle() {
-        return;
-    }
     let world = second(&first);
     let mut client = first.connect();
     create_on_both(&mut client, "t", &[("flush.messages", "1")]);

@@ -37,16 +37,8 @@ fn alter(client: &mut Client, kind: i8, name: &str, changes: &[Change<'_>]) -> (
     (result.error_code, result.error_message.map(|m| m.to_string()).unwrap_or_default())
 }
 
-/// Kafka answers before a change is in effect.
-fn settle() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        std::thread::sleep(std::time::Duration::from_millis(300));
-    }
-}
-
 fn set(client: &mut Client, kind: i8, name: &str, key: &str, value: &str) {
     assert_eq!(alter(client, kind, name, &[(key, SET, Some(value))]), (0, String::new()), "{key}={value}");
-    settle();
 }
 
 pub fn set_for_all_brokers(client: &mut Client, key: &str, value: &str) {
@@ -55,7 +47,6 @@ pub fn set_for_all_brokers(client: &mut Client, key: &str, value: &str) {
 
 fn unset(client: &mut Client, kind: i8, name: &str, key: &str) {
     assert_eq!(alter(client, kind, name, &[(key, DELETE, None)]), (0, String::new()), "{key}");
-    settle();
 }
 
 /// AlterConfigs: all that a resource is to have.
@@ -557,11 +548,9 @@ fn listeners_come_and_go_while_the_node_runs() {
     let mut client = broker.connect();
     let mut extra = Client::connect(address);
     assert_eq!(extra.call(&ApiVersionsRequest::default(), 0).error_code, 0);
-    if !broker.is_oracle() {
-        let refused = alter(&mut client, BROKER, "1", &[("listeners", SET, Some(&with(",SECURE://127.0.0.1:0")))]);
-        assert_eq!(refused.0, 42);
-        assert!(refused.1.contains("TLS needs a key"), "{}", refused.1);
-    }
+    let refused = alter(&mut client, BROKER, "1", &[("listeners", SET, Some(&with(",SECURE://127.0.0.1:0")))]);
+    assert_eq!(refused.0, 42);
+    assert!(refused.1.contains("TLS needs a key"), "{}", refused.1);
     unset(&mut client, BROKER, "1", "listeners");
     assert!(extra.is_closed());
     wait_for("the listener's end", || std::net::TcpStream::connect(address).is_err());

@@ -273,10 +273,6 @@ fn a_small_test_segment_rolls() {
 
 #[test]
 fn the_metadata_log_rolls_and_is_cut_by_time_and_by_size() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        // Kafka looks once in a minute.
-        return;
-    }
     for (retention, cut) in [
         (["metadata.max.retention.ms=0", "metadata.max.retention.bytes=-1"], true),
         (["metadata.max.retention.ms=-1", "metadata.max.retention.bytes=1"], true),

@@ -12,7 +12,6 @@ use ottla_record::generated::metadata::{FeatureLevelRecord, MetadataRecord};
 use ottla_storage::log_dirs::meta_properties::MetaProperties;
 use std::collections::BTreeMap;
 
-const ONLY_OURS: &str = "OTTLA_ORACLE";
 const PREFIX: &str = "The update failed for all features since the following feature had an error: ";
 
 /// Finalized levels, and the epoch that they have.
@@ -107,9 +106,6 @@ fn levels_are_kept_by_a_stopped_node_and_by_a_crashed_one() {
     // A snapshot after every few records.
     let settings = ["metadata.log.max.record.bytes.between.snapshots=1"];
     let broker = Broker::on(dir.path(), &settings);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     assert_eq!(update(&mut client, &[("transaction.version", 1, 2), ("share.version", 0, 2)]), DONE);
     let levels = finalized(&mut client).0;
@@ -130,9 +126,6 @@ fn levels_are_kept_by_a_stopped_node_and_by_a_crashed_one() {
 
 #[test]
 fn a_static_quorum_becomes_a_dynamic_one() {
-    if std::env::var_os(ONLY_OURS).is_some() {
-        return;
-    }
     let mut dir = tempfile::tempdir().unwrap();
     let settings = ["controller.quorum.bootstrap.servers=", "controller.quorum.voters=1@127.0.0.1:9093"];
     let broker = Broker::on(dir.path(), &settings);
@@ -187,9 +180,6 @@ fn format_as_3_6(data: &std::path::Path) {
 
 #[test]
 fn a_node_of_an_older_level_registers_again_when_the_level_is_raised() {
-    if std::env::var_os(ONLY_OURS).is_some() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     format_as_3_6(&dir.path().join("data"));
     let settings = ["controller.quorum.bootstrap.servers=", "controller.quorum.voters=1@127.0.0.1:9093"];

@@ -28,9 +28,6 @@ fn committed(client: &mut crate::client::Client, topic: &str, group: &str) -> (i
 fn nothing_acknowledged_is_lost_while_leaderships_come_and_go() {
     // Each heartbeat comes after its session has ended.
     let broker = Broker::with(&["broker.session.timeout.ms=150", "broker.heartbeat.interval.ms=200"]);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let (topic, group) = (unique("fenced"), unique("fenced"));
     // It is fenced from the beginning, but for moments.

@@ -1,9 +1,9 @@
 //! A broker to test, and short ways to say what tests ask of it.
 //!
-//! The broker is a node in this process, in a temporary directory of its own. With `OTTLA_ORACLE` set to a command, it is
-//! what that command starts instead: `$OTTLA_ORACLE DIR key=value…` must print `bootstrap=HOST:PORT`, `controller=HOST:PORT` and `pid=N`. That is
-//! how the expectations here are held against Apache Kafka; [`Broker::is_oracle`] guards declared differences. With
-//! `OTTLA_ORACLE_BOOTSTRAP` set too, brokers with default settings are the one that serves there.
+//! The broker is a node in this process, in a temporary directory of its own. To record [`crate::replies`] from Apache
+//! Kafka, `OTTLA_ORACLE` names a command that starts it instead: `$OTTLA_ORACLE DIR key=value…` must print
+//! `bootstrap=HOST:PORT`, `controller=HOST:PORT` and `pid=N`. With `OTTLA_ORACLE_BOOTSTRAP` set too, a broker with
+//! default settings is the one that serves there.
 
 use crate::client::Client;
 use bytes::{BufMut, Bytes, BytesMut};

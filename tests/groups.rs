@@ -491,9 +491,6 @@ fn offsets_of_a_deleted_topic_go_with_it() {
 #[test]
 fn a_topic_that_is_made_anew_has_none_of_the_offsets_of_the_old_one() {
     let broker = Broker::start();
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let (topic, gone, kept) = (&unique("topic"), &unique("topic"), &unique("topic"));
     let g = &unique("group");
@@ -572,9 +569,6 @@ fn a_member_that_is_silent_for_its_session_is_removed() {
 #[test]
 fn the_coordinator_of_a_group_is_there_at_the_first_request() {
     let broker = Broker::start();
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let response = client.call(&FindCoordinatorRequest::default().with_key(s("g")), 0);
     assert_eq!((response.error_code, response.node_id.0), (0, 1));
@@ -598,9 +592,6 @@ fn coordinators_that_do_not_exist_are_refused_finally() {
         let response = client.call(&request, version);
         let code = if version >= 4 { response.coordinators[0].error_code } else { response.error_code };
         assert_eq!(code, 42, "v{version}");
-    }
-    if broker.is_oracle() {
-        return;
     }
     let retriable = |code| ottla_base::errors::KafkaError::from_code(code).is_none_or(|e| e.is_retriable());
     let request = FindCoordinatorRequest::default().with_key_type(2).with_coordinator_keys(vec![s("x")]);

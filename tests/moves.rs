@@ -233,9 +233,6 @@ fn a_move_goes_on_after_a_restart_whether_the_node_was_stopped_or_killed() {
     for killed in [false, true] {
         let mut dirs = Dirs::new();
         let broker = dirs.start(&[REMEMBER]);
-        if broker.is_oracle() {
-            return;
-        }
         let mut client = broker.connect();
         throttle(&mut client, Some("1"));
         create(&mut client, "resumed", 1, &[]);
@@ -333,9 +330,6 @@ fn a_relative_directory_is_described_by_the_name_that_moves_take() {
     let root = std::env::current_dir().unwrap().components().skip(1).map(|_| "../").collect::<String>();
     let relative = |name| format!("{root}{}", dirs.path(name).strip_prefix("/").unwrap().display());
     let broker = dirs.start(&[&format!("log.dirs={},{}", relative("a"), relative("b"))]);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let topic = unique("relative");
     create(&mut client, &topic, 1, &[]);

@@ -47,9 +47,6 @@ fn second(first: &Broker, dir: &Path, settings: &[&str]) -> Broker {
 
 #[test]
 fn a_broker_goes_on_from_a_snapshot() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let (first_dir, second_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let first = Broker::on(first_dir.path(), &["metadata.log.max.record.bytes.between.snapshots=500"]);
     let mut client = first.connect();
@@ -75,9 +72,6 @@ fn a_broker_goes_on_from_a_snapshot() {
 
 #[test]
 fn a_broker_that_has_lost_its_metadata_keeps_its_records() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let (first_dir, second_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let first = Broker::on(first_dir.path(), &[]);
     let broker = second(&first, second_dir.path(), &[]);
@@ -100,9 +94,6 @@ fn the_last_leader_does_not_lead_again_without_its_segments() {
 }
 
 fn does_not_lead_after(loss: fn(&std::path::Path)) {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let (first, dirs) = (Broker::with(&[]), [2, 3].map(|_| tempfile::tempdir().unwrap()));
     let start = |id: usize| second(&first, dirs[id - 2].path(), &[&format!("node.id={id}")]);
     let (leader, follower) = (start(2), start(3));
@@ -119,9 +110,6 @@ fn does_not_lead_after(loss: fn(&std::path::Path)) {
 
 #[test]
 fn what_nodes_ask_each_other_is_not_held_up_by_quotas() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let (first_dir, second_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let first = Broker::on(first_dir.path(), &["quota.window.num=2"]);
     let broker = second(&first, second_dir.path(), &[]);
@@ -134,9 +122,6 @@ fn what_nodes_ask_each_other_is_not_held_up_by_quotas() {
 
 #[test]
 fn another_leads_when_a_leader_finds_wrong_bytes_in_its_log() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let (first_dir, second_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let first = Broker::on(first_dir.path(), &[]);
     let broker = second(&first, second_dir.path(), &[]);
@@ -172,9 +157,6 @@ fn another_leads_when_a_leader_finds_wrong_bytes_in_its_log() {
 
 #[test]
 fn a_topic_that_comes_by_being_used_is_as_its_broker_wants_it() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let first = Broker::with(&["num.partitions=2"]);
     let dir = tempfile::tempdir().unwrap();
     for (settings, partitions) in [(&["num.partitions=3"][..], 3), (&[], 2)] {
@@ -195,9 +177,6 @@ fn a_topic_that_comes_by_being_used_is_as_its_broker_wants_it() {
 
 #[test]
 fn a_broker_that_is_away_can_still_be_configured() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let first = Broker::with(&[]);
     let mut client = first.connect();
@@ -212,9 +191,6 @@ fn a_broker_that_is_away_can_still_be_configured() {
 
 #[test]
 fn a_controller_that_accepts_and_says_nothing_is_left_for_the_next_one() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let (first, dir) = (Broker::with(&[]), tempfile::tempdir().unwrap());
     let servers = [silent.local_addr().unwrap(), first.controller_address()].map(|address| address.to_string());

@@ -339,9 +339,6 @@ fn timestamps_out_of_range_are_named_one_by_one() {
 #[test]
 fn one_response_names_ten_thousand_refused_records_at_most() {
     let broker = Broker::start();
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let topic = unique("named");
     create(&mut client, &topic, 3, &[]);

@@ -337,9 +337,6 @@ pub fn unpack(archive: &Path) -> tempfile::TempDir {
 
 #[test]
 fn a_node_of_every_release_opens_whole() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let archives = archives();
     assert!(!archives.is_empty());
     for archive in archives {
@@ -397,9 +394,6 @@ fn start_three_times(home: &Path, options: impl Fn() -> Options, check: impl Fn(
 
 #[test]
 fn a_cluster_of_every_release_opens_whole() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     for archive in archives() {
         let dir = unpack(&archive);
         let inherited = ["inherited-stopped", "inherited-killed"].into_iter().filter(|_| has_format_3(&archive));
@@ -426,9 +420,6 @@ fn remove_raft_files(homes: &[PathBuf]) {
 
 #[test]
 fn a_quorum_with_metadata_logs_alone_is_taken_over() {
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        return;
-    }
     let dir = unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(LAST_WITH_TIERED_TOPICS));
     let homes = NODES.map(|id| dir.path().join(format!("cluster-stopped/{id}")));
     remove_raft_files(&homes);

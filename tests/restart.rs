@@ -43,9 +43,6 @@ fn a_crashed_node_keeps_everything() {
 fn keeps_everything(how: End) {
     let mut dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &[]);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let cluster = client.call(&DescribeClusterRequest::default(), 0).cluster_id;
     let id = create(&mut client, "kept", 2, &[("retention.ms", "86400000")]);
@@ -101,9 +98,6 @@ fn keeps_everything(how: End) {
 fn records_from_before_kafka_0_11_are_served_and_followed_by_new_ones() {
     let mut dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &[]);
-    if broker.is_oracle() {
-        return;
-    }
     create(&mut broker.connect(), "old", 1, &[("retention.ms", "-1")]);
     broker.stop();
     let mut expected: Vec<(i64, String)> = (0..1000).map(|offset| (offset, format!("value {offset}"))).collect();
@@ -225,10 +219,6 @@ fn two_log_directories_share_the_partitions_and_are_found_again() {
     let dir = tempfile::tempdir().unwrap();
     let both = format!("log.dirs={},{}", dir.path().join("one").display(), dir.path().join("two").display());
     let settings = [both.as_str()];
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        // Its directories are where the command puts them.
-        return;
-    }
     let broker = Broker::on(dir.path(), &settings);
     let mut client = broker.connect();
     create(&mut client, "spread", 6, &[]);
@@ -267,10 +257,6 @@ fn properties(dir: &Path) -> std::collections::BTreeMap<String, String> {
 fn a_deleted_topic_leaves_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &["log.segment.delete.delay.ms=0"]);
-    if broker.is_oracle() {
-        // It looks after thirty seconds for the first time.
-        return;
-    }
     let mut client = broker.connect();
     create(&mut client, "gone", 2, &[]);
     produce(&mut client, "gone", batch(&["v"]));
@@ -285,9 +271,6 @@ fn a_deleted_topic_leaves_nothing_behind() {
 #[test]
 fn an_idle_stop_is_quick_with_clients_that_wait() {
     let broker = Broker::start();
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[]);
     client.send(&fetch_request(&[("t", 0, 0)]).with_min_bytes(1).with_max_wait_ms(30_000), 12);

@@ -141,9 +141,6 @@ fn what_is_wrong_with_one_user_does_not_touch_another() {
 fn credentials_are_kept_by_snapshots_and_by_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &["metadata.log.max.record.bytes.between.snapshots=1"]);
-    if broker.is_oracle() {
-        return;
-    }
     let mut client = broker.connect();
     let set = vec![upsertion("ann", SHA_256, 4096), upsertion("bob", SHA_512, 8192), upsertion("eve", SHA_256, 4096)];
     assert_eq!(alter(&mut client, vec![], set).len(), 3);

@@ -230,9 +230,6 @@ fn a_node_gets_out_of_a_disk_that_another_program_has_filled() {
 fn followers_without_space_keep_internal_topics_in_sync_and_delete_what_their_leader_does() {
     let often = ["log.initial.task.delay.ms=0", "log.retention.check.interval.ms=100"];
     let first = Broker::with(&often);
-    if first.is_oracle() {
-        return;
-    }
     let followers = [Small::joining(&first, 2, 3 * MIB), Small::joining(&first, 3, 4 * MIB)];
     let client = &mut first.connect();
     for (topic, min_isr) in [("t", "2"), ("__remote_log_metadata", "3")] {

@@ -102,9 +102,6 @@ fn the_command_line_wins_over_the_environment_and_that_over_the_file() {
 fn a_directory_that_is_in_use_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &[]);
-    if broker.is_oracle() {
-        return;
-    }
     let data = dir.path().join("data");
     let text = refused(dir.path(), &[]);
     assert_says(&text, &[&data.display().to_string()]);

@@ -46,9 +46,6 @@ fn minus_one_means_the_brokers_defaults() {
 #[test]
 fn a_created_topic_serves_at_once() {
     let broker = Broker::start();
-    if broker.is_oracle() {
-        return;
-    }
     let mut admin = broker.connect();
     let mut producer = broker.connect();
     for i in 0..200 {
@@ -180,11 +177,6 @@ fn metadata_creates_topics_if_client_and_broker_allow() {
     let topic = unique("auto");
     let found = &metadata(&mut client, &[&topic], false)[0];
     assert_eq!((found.error_code, found.partitions.len(), found.topic_id), (3, 0, Uuid::nil()));
-    if broker.is_oracle() {
-        // Kafka answers before the topic is there.
-        assert_eq!(metadata(&mut client, &[&topic], true)[0].error_code, 3);
-        wait_for("the topic", || metadata(&mut client, &[&topic], true)[0].error_code == 0);
-    }
     let found = &metadata(&mut client, &[&topic], true)[0];
     assert_eq!((found.error_code, found.partitions.len()), (0, 1));
     assert_eq!(produce(&mut client, &topic, batch(&["v"])).error_code, 0);
@@ -195,16 +187,11 @@ fn metadata_creates_topics_if_client_and_broker_allow() {
     let topic = unique("auto");
     let asked = vec![MetadataRequestTopic::default().with_name(Some(name(&topic)))];
     let request = MetadataRequest::default().with_topics(Some(asked)).with_allow_auto_topic_creation(true);
-    if broker.is_oracle() {
-        wait_for("the topic", || client.call(&request, 1).topics[0].error_code == 0);
-    }
     assert_eq!(client.call(&request, 1).topics[0].error_code, 0);
 
     // The offsets topic comes with its own settings.
     let found = &metadata(&mut client, &["__consumer_offsets"], true)[0];
-    if !broker.is_oracle() {
-        assert_eq!((found.error_code, found.is_internal, found.partitions.len()), (0, true, 2));
-    }
+    assert_eq!((found.error_code, found.is_internal, found.partitions.len()), (0, true, 2));
     // Produce itself creates nothing.
     let absent = unique("absent");
     assert_eq!(produce(&mut client, &absent, batch(&["v"])).error_code, 3);
@@ -349,9 +336,6 @@ fn partitions_are_added_and_serve_at_once() {
     ];
     assert_eq!(told, expected);
     assert_eq!(grow(&topic, 3, None, false), (0, String::new()));
-    if broker.is_oracle() {
-        return;
-    }
     for partition in 0..3 {
         let offset = i64::from(partition == 0);
         assert_eq!(produce_to(&mut client, &topic, partition, batch(&["v"])).base_offset, offset);
@@ -397,9 +381,6 @@ fn topics_are_deleted_by_name_and_by_id() {
         response.responses.iter().map(|r| (r.name.as_deref().map(|n| n.to_string()), r.error_code)).collect();
     got.sort();
     assert_eq!(got, [(None, 100), (Some("absent".into()), 3), (Some(first.clone()), 0), (Some(second.clone()), 0)]);
-    if broker.is_oracle() {
-        wait_for("the deletion", || metadata(&mut client, &[&first], false)[0].error_code == 3);
-    }
     for topic in [&first, &second] {
         assert_eq!(metadata(&mut client, &[topic], false)[0].error_code, 3);
         assert_eq!(produce(&mut client, topic, batch(&["v"])).error_code, 3);
@@ -455,9 +436,6 @@ fn a_re_created_topic_is_empty_and_another() {
         assert_eq!(end_offset(&mut client, &topic), 0);
         assert_eq!(produce(&mut client, &topic, sequenced(1, 0, 0, 1 + i)).base_offset, 0);
         delete(&mut client, &topic);
-        if broker.is_oracle() {
-            wait_for("the deletion", || metadata(&mut client, &[&topic], false)[0].error_code == 3);
-        }
     }
     ids.sort();
     ids.dedup();

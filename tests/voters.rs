@@ -11,7 +11,6 @@ use ottla_protocol::generated::add_raft_voter_request::Listener;
 use std::net::{SocketAddr, TcpListener};
 
 const STRANGER: Uuid = Uuid::from_u128(7);
-const ONLY_OURS: &str = "OTTLA_ORACLE";
 
 fn quorum(client: &mut Client) -> DescribeQuorumResponse {
     let topic = TopicData::default()
@@ -94,9 +93,6 @@ fn wrong_requests_to_join_or_leave_are_refused_as_by_kafka() {
 
 #[test]
 fn a_static_quorum_is_not_changed() {
-    if std::env::var_os(ONLY_OURS).is_some() {
-        return;
-    }
     let broker = Broker::with(&["controller.quorum.bootstrap.servers=", "controller.quorum.voters=1@127.0.0.1:9093"]);
     let mut client = broker.connect();
     let text = |doing: &str| format!("Cluster doesn't support {doing} voter because the kraft.version feature is 0");
@@ -195,10 +191,8 @@ fn a_voter_that_says_where_it_listens_must_be_in_the_quorum() {
         assert_eq!((leader.leader_id.0, leader.leader_epoch), (1, epoch));
         assert_eq!((leader.host.as_str(), leader.port), ("127.0.0.1", i32::from(own_port)));
     }
-    // Apache Kafka ends here: its leader must not be told of itself.
-    if !broker.is_oracle() {
-        assert_eq!(update(&mut controller, &update_request(1, directory, epoch, 5)).error_code, 42);
-    }
+    // A leader must not be told of itself. Apache Kafka ends at this request.
+    assert_eq!(update(&mut controller, &update_request(1, directory, epoch, 5)).error_code, 42);
     assert_eq!(voter_endpoint(&mut controller), ("127.0.0.1".to_owned(), own_port));
     // Brokers are not asked.
     let mut client = broker.connect();

@@ -37,9 +37,6 @@ fn an_unknown_key_or_version_closes_the_connection() {
     }
     for api in APIS.iter().filter(|api| api.key != 18) {
         for version in [api.min - 1, api.max + 1, i16::MAX, i16::MIN] {
-            if api.key == 22 && version == 6 && broker.is_oracle() {
-                continue;
-            }
             let mut client = broker.connect();
             client.send_body(api.key, version, &[0; 8]);
             assert!(client.is_closed(), "{} v{version}", api.name);
@@ -247,10 +244,6 @@ fn requests_in_flight_are_answered_after_the_client_has_shut_its_side() {
         client.send(&ApiVersionsRequest::default(), 0);
     }
     client.stream().shutdown(std::net::Shutdown::Write).unwrap();
-    if broker.is_oracle() {
-        // Kafka may notice the end before it has answered.
-        return;
-    }
     for _ in 0..10 {
         client.receive::<ApiVersionsRequest>(0);
     }

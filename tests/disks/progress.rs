@@ -63,9 +63,6 @@ fn catch_workers(world: &World, topics: &[String]) -> Vec<Client> {
 #[test]
 fn a_hung_directory_is_left_to_other_replicas_and_stops_no_other_directory() {
     let first = Broker::with(&[]);
-    if first.is_oracle() {
-        return;
-    }
     let admin = free_address("127.0.8.41");
     let (world, mut client) = (join(&first, admin, &[]), first.connect());
     // New logs take turns between the directories.
@@ -138,9 +135,6 @@ fn a_single_node_waits_for_a_hung_disk_and_refuses_nothing() {
 #[test]
 fn a_leader_that_hears_neither_controller_nor_follower_sends_its_clients_on() {
     let first = Broker::with(&[]);
-    if first.is_oracle() {
-        return;
-    }
     let admin = free_address("127.0.8.42");
     let world = join(&first, admin, &["broker.session.timeout.ms=3000", "controlled.shutdown.enable=false"]);
     let mut client = first.connect();
