@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 /// From the top.
-const FLOORS: [&str; 14] = [
+const FLOORS: [&str; 15] = [
     "boot",
+    "http",
     "server",
     "share",
     "node",
@@ -36,8 +37,12 @@ fn check(path: &Path, floor: usize, seen: &mut usize, wrong: &mut Vec<String>) {
         return;
     }
     let text = std::fs::read_to_string(path).unwrap();
+    let mut previous = "";
     for (number, line) in text.lines().enumerate() {
-        for module in used(line) {
+        // The one exception: a hidden re-export keeps a path that was exported before its module moved up.
+        let is_former_path = previous == "#[doc(hidden)]" && line.starts_with("pub use crate::http::");
+        previous = line;
+        for module in used(line).into_iter().filter(|_| !is_former_path) {
             let at = FLOORS.iter().position(|name| *name == module);
             *seen += 1;
             if at.is_none_or(|at| at < floor) {
@@ -59,6 +64,12 @@ fn no_module_of_the_broker_uses_one_above_it() {
             let floor = FLOORS.iter().position(|floor| *floor == name);
             check(&path, floor.unwrap_or_else(|| panic!("{name} has no floor")), &mut seen, &mut wrong);
         }
+    }
+    for path in sources(&root) {
+        let text = std::fs::read_to_string(&path).unwrap();
+        let former = ["crate::server::http", "crate::server::admin::", "super::http", "super::admin::"];
+        let found = former.into_iter().filter(|former| text.contains(former));
+        wrong.extend(found.map(|former| format!("{} uses the former path {former}", path.display())));
     }
     assert!(seen > 100, "only {seen} uses were found");
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -158,9 +169,9 @@ fn http_is_served_only_behind_the_guard_and_nodes_are_reached_only_by_the_dialer
         names.sort();
         names
     };
-    assert_eq!(files_with("service_fn"), ["server/http/guard.rs"]);
+    assert_eq!(files_with("service_fn"), ["http/guard.rs"]);
     assert_eq!(files_with("serve_connection"), files_with("hosts.service("));
     // The diagnosis calls only controllers, and `ottla schema-registry` is a client like any other.
-    let openers = ["client/diagnosis.rs", "client/dialer.rs", "server/schema_registry/front.rs"];
+    let openers = ["client/diagnosis.rs", "client/dialer.rs", "http/schema_registry/front.rs"];
     assert_eq!(files_with("Connection::open("), openers);
 }

@@ -1,7 +1,7 @@
 //! The broker: shells around the pure cores, and what ties them into a node.
 //!
 //! Floors, from the top; each uses those below it, never one above (a test reads the `use` lines): [`boot`] (puts a node together and
-//! ends it), [`server`] (sockets to handlers), [`share`] (share groups at leaders),
+//! ends it), [`http`] (the HTTP ports), [`server`] (sockets to handlers), [`share`] (share groups at leaders),
 //! [`node`] (what handlers share), [`remote`] (tiered storage), [`coordinator`] (coordinators), [`replica`]
 //! (partitions), [`controller`] (metadata and controller), [`limits`] (memory, connections, quotas), [`client`] (connections to other
 //! nodes), [`telemetry`], [`errors`], [`time`] (the clock).
@@ -16,6 +16,7 @@ pub mod client;
 pub mod controller;
 pub mod coordinator;
 pub mod errors;
+pub mod http;
 pub mod limits;
 pub mod node;
 pub mod remote;

@@ -3,8 +3,8 @@
 use clap::Args;
 use ottla_base::config::properties;
 use ottla_broker::boot::{Signals, write_ready_file};
-use ottla_broker::server::http;
-use ottla_broker::server::schema_registry::{VARIABLE, front};
+use ottla_broker::http;
+use ottla_broker::http::schema_registry::{VARIABLE, front};
 use ottla_broker::telemetry::lines::LINES;
 use std::io;
 use std::path::PathBuf;

@@ -1,5 +1,5 @@
 //! What a node with `--test-controls` keeps on the way of requests: the faults that are set, and whether clients wait.
-//! `server/admin/control/` changes it, and `server/tap.rs` acts on it.
+//! `http/controls/` changes it, and `server/tap.rs` acts on it.
 //!
 //! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
 

@@ -30,7 +30,7 @@ use super::output::FrameBuilder;
 use super::own_fields::Exchange;
 use super::registry::{self, ENVELOPE_KEY, Reply};
 use super::request_time::Spent;
-use super::tap::{Met, Tap};
+use super::tap::{FaultTarget, Tap};
 
 /// What all requests of one connection share.
 #[derive(Debug)]
@@ -274,13 +274,13 @@ impl RequestContext {
     /// that of a fault ([`RequestContext::injected`]).
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
         self.ask(operation, resource, Audit::Refusal)?;
-        self.injected(Met::Resource(resource))
+        self.injected(FaultTarget::Resource(resource))
     }
 
     /// The error that a test wants for what the handler is about to work on. For where no right is asked.
     #[inline]
-    pub fn injected(&self, met: Met<'_>) -> Result<(), KafkaError> {
-        self.tap.as_ref().map_or(Ok(()), |tap| tap.meet(self, met))
+    pub fn injected(&self, target: FaultTarget<'_>) -> Result<(), KafkaError> {
+        self.tap.as_ref().map_or(Ok(()), |tap| tap.check(self, target))
     }
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.

@@ -2,19 +2,17 @@
 //!
 //! In reading order: [`listeners`] come and go, [`listener`] accepts, `admission` and `login` find out who it is,
 //! [`input`] is what has come, [`connection`] orders it, [`output`] is what it writes, [`registry`] finds the API, [`context`] is
-//! what a request knows, [`handlers`] answer, [`request_time`] is what it took. [`admin`] is the listener for probes, metrics, the test
-//! controls and the page, and [`tap`] is where the last two meet requests. [`schema_registry`] has a port of its own, and [`http`]
-//! is what both share.
+//! what a request knows, [`handlers`] answer, [`request_time`] is what it took. [`tap`] is where the test controls and
+//! the web UI see requests, `admin_client` sends the node's own, and [`schema_registry`] reaches the registry's leader.
 //!
-//! Runs on the data runtime (tokio, multi-thread), except `listener` and `admin`, which run on the control runtime.
+//! Runs on the data runtime (tokio, multi-thread), except `listener`, which runs on the control runtime.
 
-pub mod admin;
+pub(crate) mod admin_client;
 mod admission;
 pub mod connection;
 pub mod context;
 mod forwarding;
 pub mod handlers;
-pub mod http;
 mod input;
 pub mod listener;
 pub mod listeners;
@@ -25,3 +23,6 @@ pub mod registry;
 pub mod request_time;
 pub mod schema_registry;
 pub mod tap;
+
+#[doc(hidden)]
+pub use crate::http::{self, admin};

@@ -39,7 +39,7 @@ struct Seen {
 
 /// What a handler is about to work on.
 #[derive(Clone, Copy, Debug)]
-pub enum Met<'a> {
+pub enum FaultTarget<'a> {
     /// The request as a whole, where it names nothing.
     Request,
     Resource(Resource<'a>),
@@ -47,6 +47,9 @@ pub enum Met<'a> {
     /// The records for a partition. A Produce is hit here only.
     Batch(&'a str, i32, &'a [u8]),
 }
+
+#[doc(hidden)]
+pub use FaultTarget as Met;
 
 /// In place of [`Api::start`].
 pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> HandlerFuture {
@@ -84,23 +87,25 @@ pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> Han
 
 impl Tap {
     /// The error with which the handler is to refuse what it has `met`.
-    pub(super) fn meet(&self, context: &RequestContext, met: Met<'_>) -> Result<(), KafkaError> {
+    pub(super) fn check(&self, context: &RequestContext, target: FaultTarget<'_>) -> Result<(), KafkaError> {
         let Some(controls) = &context.node().controls else { return Ok(()) };
         let mut seen = self.0.lock();
         let subject = &mut seen.subject;
         (subject.topic, subject.partition) = (None, None);
-        match met {
-            Met::Request => {}
-            Met::Resource(Resource::TransactionalId(id)) => subject.transactional_id = Some(id.to_owned()),
-            Met::Resource(Resource::Group(group)) => subject.group = Some(group.to_owned()),
-            Met::Resource(Resource::Topic(topic)) => subject.topic = Some(topic.to_owned()),
-            Met::Resource(Resource::Cluster | Resource::DelegationToken(_) | Resource::User(_)) => return Ok(()),
-            Met::Partition(topic, index) | Met::Batch(topic, index, _) => {
+        match target {
+            FaultTarget::Request => {}
+            FaultTarget::Resource(Resource::TransactionalId(id)) => subject.transactional_id = Some(id.to_owned()),
+            FaultTarget::Resource(Resource::Group(group)) => subject.group = Some(group.to_owned()),
+            FaultTarget::Resource(Resource::Topic(topic)) => subject.topic = Some(topic.to_owned()),
+            FaultTarget::Resource(Resource::Cluster | Resource::DelegationToken(_) | Resource::User(_)) => {
+                return Ok(());
+            }
+            FaultTarget::Partition(topic, index) | FaultTarget::Batch(topic, index, _) => {
                 (subject.topic, subject.partition) = (Some(topic.to_owned()), Some(index))
             }
         }
         drop(seen);
-        if context.header.api_key == PRODUCE_KEY && !matches!(met, Met::Batch(..)) {
+        if context.header.api_key == PRODUCE_KEY && !matches!(target, FaultTarget::Batch(..)) {
             return Ok(());
         }
         let injected = match self.find(context, |_| true) {
@@ -109,7 +114,7 @@ impl Tap {
             Some(Effect::Disconnect) => Err(KafkaError::NetworkException),
             Some(Effect::Delay(_) | Effect::LoseReply) | None => Ok(()),
         };
-        let Met::Batch(topic, index, records) = met else { return injected };
+        let FaultTarget::Batch(topic, index, records) = target else { return injected };
         let overtakes =
             BatchHeader::parse(records).is_ok_and(|batch| controls.overtakes(topic, index, &batch, injected.is_err()));
         injected.and(if overtakes { Err(KafkaError::OutOfOrderSequenceNumber) } else { Ok(()) })

@@ -119,6 +119,7 @@ const LOGGERS: &[(&str, &str)] = &[
 /// Modules that have moved, each with its former path; the first match holds. Operators set levels by these names, so
 /// [`LOGGERS`] and the log keep the former paths.
 const FORMER_PATHS: &[(&str, &str)] = &[
+    ("ottla_broker::http", "ottla_broker::server::http"),
     ("ottla_controller::raft", "ottla_core::raft"),
     ("ottla_controller::storage_tool", "ottla_core::storage_tool"),
     ("ottla_controller", "ottla_core::controller"),

@@ -1,4 +1,4 @@
-//! The registry that a node counts into. What can be read from its state is not kept here: `server/admin/series.rs` looks it up.
+//! The registry that a node counts into. What can be read from its state is not kept here: `http/metrics/` looks it up.
 //!
 //! Owner: the node; any thread counts.
 //!

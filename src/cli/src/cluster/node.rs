@@ -2,7 +2,7 @@
 
 use ottla_base::config::layers::environment_key;
 use ottla_base::storage::lock::{DirLock, LockError};
-use ottla_broker::server::schema_registry::VARIABLE;
+use ottla_broker::http::schema_registry::VARIABLE;
 use ottla_os::signal::Signal;
 use std::io;
 use std::path::{Path, PathBuf};

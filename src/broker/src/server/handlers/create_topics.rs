@@ -10,7 +10,7 @@ use super::mutations::Mutations;
 use super::{refusals, take_denied, text, topic_name, typed_api};
 use crate::node::configs::topic_entries;
 use crate::server::context::RequestContext;
-use crate::server::tap::Met;
+use crate::server::tap::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_controller::duplicates;
@@ -64,7 +64,7 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     let repeated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
     let denied = take_denied(&mut asked.topics, |topic| match topic.name.as_str() {
         name if may_create_all || repeated.contains(name) || name == CLUSTER_METADATA_TOPIC => {
-            context.injected(Met::Resource(Resource::Topic(name)))
+            context.injected(FaultTarget::Resource(Resource::Topic(name)))
         }
         name => context.authorize(Operation::Create, Resource::Topic(name)),
     });

@@ -13,7 +13,7 @@ use super::with_own_text;
 use super::{text, topic_name, typed_api};
 use crate::remote::metadata_refusal;
 use crate::server::context::RequestContext;
-use crate::server::tap::Met;
+use crate::server::tap::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID};
 use ottla_metadata::acl::{Operation, Resource};
@@ -46,7 +46,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
     topics.retain(|(name, id)| {
         let image = node.metadata.image();
         let known = name.as_deref().or(image.topic_name(*id).map(|name| &**name)).unwrap_or_default();
-        let injected = context.injected(Met::Resource(Resource::Topic(known)));
+        let injected = context.injected(FaultTarget::Resource(Resource::Topic(known)));
         injected.map_err(|error| refused.push((name.clone(), *id, with_own_text(error)))).is_ok()
     });
     let is_metadata = |(name, id): &(Option<String>, Uuid)| {

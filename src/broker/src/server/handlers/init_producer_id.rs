@@ -9,7 +9,7 @@
 
 use super::{producer_code, typed_api};
 use crate::server::context::RequestContext;
-use crate::server::tap::Met;
+use crate::server::tap::FaultTarget;
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::transaction::api::{Answer, Operation};
@@ -32,7 +32,7 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
     match &request.transactional_id {
         Some(id) => context.authorize(acl::Operation::Write, Resource::TransactionalId(id))?,
         None if context.may(acl::Operation::IdempotentWrite, Resource::Cluster) || context.may_write_some_topic() => {
-            context.injected(Met::Request)?;
+            context.injected(FaultTarget::Request)?;
         }
         None => return Err(KafkaError::ClusterAuthorizationFailed),
     }

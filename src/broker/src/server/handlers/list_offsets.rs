@@ -13,7 +13,7 @@
 use super::typed_api;
 use crate::remote::Search;
 use crate::server::context::RequestContext;
-use crate::server::tap::Met;
+use crate::server::tap::FaultTarget;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
@@ -54,18 +54,19 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for p in &topic.partitions {
             let partition = (&*topic.name, p.partition_index);
-            let found = match allowed.and_then(|()| context.injected(Met::Partition(&topic.name, p.partition_index))) {
-                Err(error) => Err(error),
-                Ok(()) if !is_isolation_known => Err(KafkaError::UnknownServerError),
-                Ok(()) if times_asked.get(&partition).copied().unwrap_or(0) <= 1 => {
-                    let mut search = None;
-                    let found = look_up(&context, &request, &topic.name, p, &mut search);
-                    searches.extend(search.map(|search| (response.topics.len(), partitions.len(), search)));
-                    found
-                }
-                Ok(()) if refused.insert(partition) => Err(KafkaError::InvalidRequest),
-                Ok(()) => continue,
-            };
+            let found =
+                match allowed.and_then(|()| context.injected(FaultTarget::Partition(&topic.name, p.partition_index))) {
+                    Err(error) => Err(error),
+                    Ok(()) if !is_isolation_known => Err(KafkaError::UnknownServerError),
+                    Ok(()) if times_asked.get(&partition).copied().unwrap_or(0) <= 1 => {
+                        let mut search = None;
+                        let found = look_up(&context, &request, &topic.name, p, &mut search);
+                        searches.extend(search.map(|search| (response.topics.len(), partitions.len(), search)));
+                        found
+                    }
+                    Ok(()) if refused.insert(partition) => Err(KafkaError::InvalidRequest),
+                    Ok(()) => continue,
+                };
             partitions.push(answer(p.partition_index, found));
         }
         response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });

@@ -7,7 +7,7 @@
 
 use super::typed_api;
 use crate::server::context::RequestContext;
-use crate::server::tap::Met;
+use crate::server::tap::FaultTarget;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
@@ -48,8 +48,8 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
             .and_then(|()| name.map_or(Ok(()), |name| context.authorize(Operation::Read, Resource::Topic(name))));
         let mut partitions = Vec::new();
         for p in &topic.partitions {
-            let met = Met::Partition(name.unwrap_or_default(), p.partition_index);
-            let allowed = allowed.and_then(|()| context.injected(met));
+            let target = FaultTarget::Partition(name.unwrap_or_default(), p.partition_index);
+            let allowed = allowed.and_then(|()| context.injected(target));
             let error = match found {
                 _ if let Err(denied) = allowed => denied,
                 Some(found) if found.partition(p.partition_index).is_some() => KafkaError::None,

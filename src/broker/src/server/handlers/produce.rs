@@ -25,7 +25,7 @@ use crate::replica::replica::{ProduceToken, Replica};
 use crate::replica::validation::validate;
 use crate::server::context::RequestContext;
 use crate::server::registry::{Api, HandlerFuture, Reply};
-use crate::server::tap::Met;
+use crate::server::tap::FaultTarget;
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
 use bytes::Bytes;
@@ -396,7 +396,7 @@ async fn append(
     if !usize::try_from(index).is_ok_and(|index| index < topic.partition_count()) {
         return refuse(KafkaError::UnknownTopicOrPartition);
     }
-    if let Err(error) = context.injected(Met::Batch(&topic.name, index, &records)) {
+    if let Err(error) = context.injected(FaultTarget::Batch(&topic.name, index, &records)) {
         return refuse(error);
     }
     if let Err(error) = check_request(&records, version) {

@@ -9,7 +9,7 @@
 //!   answer for the context's ids with the default context's schemas.
 
 use crate::node::Node;
-use crate::server::admin::offsets;
+use crate::server::admin_client::offsets;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
 use ottla_protocol::api::PEER;

@@ -9,7 +9,7 @@ use crate::errors;
 use crate::remote::Source;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
-use crate::server::tap::Met;
+use crate::server::tap::FaultTarget;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
@@ -169,7 +169,10 @@ impl<'a> Rights<'a> {
 
     fn check(&mut self, partition: &FetchPartition) -> Result<(), KafkaError> {
         self.check_topic(partition)?;
-        partition.topic.as_ref().map_or(Ok(()), |name| self.context.injected(Met::Partition(name, partition.partition)))
+        partition
+            .topic
+            .as_ref()
+            .map_or(Ok(()), |name| self.context.injected(FaultTarget::Partition(name, partition.partition)))
     }
 
     fn check_topic(&mut self, partition: &FetchPartition) -> Result<(), KafkaError> {

@@ -1,0 +1,216 @@
+//! `/control/faults`: what may be asked for, and the list. `server/tap.rs` lets them hit.
+
+use super::nodes::{Nodes, Step};
+use crate::http::fields::{Fields, unknown};
+use crate::http::{Answer, Refusal};
+use crate::node::controls::{Controls, Effect, Fault, Subject};
+use crate::security::authorization::OneLine;
+use crate::server::registry::APIS;
+use crate::time::Instant;
+use ottla_base::errors::KafkaError;
+use ottla_protocol::api::Listener;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// Each request looks at all of them. Those that are used up make room.
+const FAULTS_MAX: usize = 1000;
+const DELAY_MS_MAX: i64 = 3_600_000;
+const PERIOD_MS_MAX: i64 = 365 * 24 * 3_600_000;
+const EVERY_API: &str = "*";
+
+const TOPIC: &str = "topic";
+const PARTITION: &str = "partition";
+const GROUP: &str = "group";
+const TRANSACTION: &str = "transactional_id";
+const EFFECTS: [&str; 4] = ["error", "delay_ms", "disconnect", "lose_reply"];
+
+/// The APIs whose handlers pass an injected error on, and by what they can be selected.
+const SELECTORS: &[(&str, &[&str])] = &[
+    ("Produce", &[TOPIC, PARTITION, TRANSACTION]),
+    ("Fetch", &[TOPIC, PARTITION]),
+    ("ListOffsets", &[TOPIC, PARTITION]),
+    ("Metadata", &[TOPIC]),
+    ("OffsetCommit", &[GROUP, TOPIC, PARTITION]),
+    ("OffsetFetch", &[GROUP]),
+    ("FindCoordinator", &[GROUP, TRANSACTION]),
+    ("JoinGroup", &[GROUP]),
+    ("Heartbeat", &[GROUP]),
+    ("LeaveGroup", &[GROUP]),
+    ("SyncGroup", &[GROUP]),
+    ("DescribeGroups", &[GROUP]),
+    ("CreateTopics", &[TOPIC]),
+    ("DeleteTopics", &[TOPIC]),
+    ("DeleteRecords", &[TOPIC]),
+    ("InitProducerId", &[TRANSACTION]),
+    ("AddPartitionsToTxn", &[TRANSACTION]),
+    ("AddOffsetsToTxn", &[TRANSACTION, GROUP]),
+    ("EndTxn", &[TRANSACTION]),
+    ("TxnOffsetCommit", &[TRANSACTION, GROUP, TOPIC, PARTITION]),
+    ("DescribeConfigs", &[TOPIC]),
+    ("CreatePartitions", &[TOPIC]),
+    ("DeleteGroups", &[GROUP]),
+    ("IncrementalAlterConfigs", &[TOPIC]),
+    ("OffsetDelete", &[GROUP]),
+    ("DescribeProducers", &[TOPIC]),
+    ("DescribeTransactions", &[TRANSACTION]),
+    ("ConsumerGroupHeartbeat", &[GROUP]),
+    ("ConsumerGroupDescribe", &[GROUP]),
+    ("DescribeTopicPartitions", &[TOPIC]),
+    ("ShareGroupHeartbeat", &[GROUP]),
+    ("ShareFetch", &[GROUP]),
+    ("ShareAcknowledge", &[GROUP]),
+    ("StreamsGroupHeartbeat", &[GROUP]),
+];
+
+/// Without SASL's, which a listener answers before it knows its client.
+pub fn api_names() -> Vec<&'static str> {
+    let served = APIS.iter().filter(|api| api.is_served_on(Listener::Broker) && !api.name.starts_with("Sasl"));
+    served.map(|api| api.name).chain([EVERY_API]).collect()
+}
+
+pub fn error_names() -> Vec<&'static str> {
+    KafkaError::ALL.iter().filter(|error| !error.is_none()).map(|error| error.name()).collect()
+}
+
+fn parse(id: u64, body: Value) -> Answer<Fault> {
+    let allowed = [&["api", TOPIC, PARTITION, GROUP, TRANSACTION, "client_id"][..], &EFFECTS, &["times", "for_ms"]];
+    let fields = Fields::of(body, &allowed.concat())?;
+    let api = fields.needed_name("api")?;
+    if !api_names().contains(&api) {
+        return Err(unknown("api", api, &api_names()));
+    }
+    let effect = effect_of(&fields)?;
+    let selectors = SELECTORS.iter().find(|(name, _)| *name == api).map(|(_, selectors)| *selectors);
+    if selectors.is_none() && matches!(effect, Effect::Error(_)) {
+        let with_errors: Vec<_> = SELECTORS.iter().map(|(name, _)| *name).collect();
+        return Err(Refusal::bad(format!("the api {api:?} takes no error; allowed are {}", with_errors.join(", "))));
+    }
+    let selectors = [selectors.unwrap_or_default(), &["client_id"]].concat();
+    let is_foreign = |name: &&str| fields.get(name).is_some() && !selectors.contains(name);
+    if let Some(name) = [TOPIC, PARTITION, GROUP, TRANSACTION].into_iter().find(is_foreign) {
+        return Err(Refusal::bad(format!(
+            "the api {api:?} cannot be selected by {name}; allowed are {}",
+            selectors.join(", ")
+        )));
+    }
+    let owned = |name| Answer::Ok(fields.name(name)?.map(str::to_owned));
+    let (topic, partition) = (owned(TOPIC)?, fields.index(PARTITION)?);
+    let subject = Subject { transactional_id: owned(TRANSACTION)?, group: owned(GROUP)?, topic, partition };
+    if subject.partition.is_some() && subject.topic.is_none() {
+        return Err(Refusal::bad("a partition needs its topic"));
+    } else if api == "FindCoordinator" && subject.group.is_some() && subject.transactional_id.is_some() {
+        return Err(Refusal::bad("FindCoordinator is for a group or for a transactional_id, never for both"));
+    }
+    Ok(Fault {
+        id,
+        api_key: APIS.iter().find(|known| known.name == api).map(|known| known.key),
+        client_id: owned("client_id")?,
+        subject,
+        effect,
+        times: fields.number("times", 1..=i32::MAX.into())?.map(i64::unsigned_abs),
+        until: fields.number("for_ms", 1..=PERIOD_MS_MAX)?.map(|ms| Instant::now() + millis(ms)),
+        hits: AtomicU64::new(0),
+        asked: fields.to_json(),
+    })
+}
+
+fn millis(ms: i64) -> Duration {
+    Duration::from_millis(ms.unsigned_abs())
+}
+
+fn effect_of(fields: &Fields) -> Answer<Effect> {
+    let error = |name: &str| {
+        let known = KafkaError::ALL.iter().find(|error| error.name() == name && !error.is_none());
+        known.map(|error| Effect::Error(*error)).ok_or_else(|| unknown("error", name, &error_names()))
+    };
+    let effects = [
+        fields.name("error")?.map(error).transpose()?,
+        fields.number("delay_ms", 0..=DELAY_MS_MAX)?.map(|ms| Effect::Delay(millis(ms))),
+        fields.flag("disconnect")?.then_some(Effect::Disconnect),
+        fields.flag("lose_reply")?.then_some(Effect::LoseReply),
+    ];
+    match Vec::from_iter(effects.into_iter().flatten())[..] {
+        [effect] => Ok(effect),
+        _ => Err(Refusal::bad(format!("a fault needs exactly one of {}", EFFECTS.join(", ")))),
+    }
+}
+
+fn shown(fault: &Fault) -> Value {
+    let mut shown = json!({ "id": fault.id });
+    if let (Some(shown), Some(asked)) = (shown.as_object_mut(), fault.asked.as_object()) {
+        shown.extend(asked.clone());
+    }
+    (shown["hits"], shown["active"]) = (fault.hits.load(Ordering::Relaxed).into(), fault.is_active().into());
+    shown
+}
+
+pub async fn add(nodes: &mut Nodes, body: Value) -> Answer {
+    let mut fault = parse(0, body)?;
+    // An id is not given again: the handle of an old fault would remove a new one.
+    let last_ids = nodes.all(Step::Faults).await?;
+    let last_id = last_ids.iter().filter_map(|(_, answer)| answer["last_id"].as_u64()).max();
+    fault.id = last_id.unwrap_or(0).saturating_add(1);
+    nodes.all(Step::AddFault { id: fault.id, asked: fault.asked.clone() }).await?;
+    Ok(shown(&fault))
+}
+
+pub fn add_here(controls: &Controls, id: u64, asked: Value) -> Answer<()> {
+    let fault = Arc::new(parse(id, asked)?);
+    let before = controls.faults.rcu(|faults| {
+        let mut faults = Vec::clone(faults);
+        if let Some(used_up) = faults.iter().position(|it| !it.is_active()).filter(|_| faults.len() >= FAULTS_MAX) {
+            faults.remove(used_up);
+        }
+        faults.extend((faults.len() < FAULTS_MAX).then(|| Arc::clone(&fault)));
+        faults
+    });
+    if before.len() >= FAULTS_MAX && !controls.faults.load().iter().any(|it| Arc::ptr_eq(it, &fault)) {
+        return Err(Refusal::conflict(format!("{FAULTS_MAX} faults are active, and no more are allowed")));
+    }
+    controls.last_fault_id.fetch_max(id, Ordering::Relaxed);
+    tracing::info!("Fault {id} is set: {}", OneLine(&fault.asked.to_string()));
+    Ok(())
+}
+
+pub fn of_node(controls: &Controls) -> Value {
+    let faults: Vec<_> = controls.faults.load().iter().map(|fault| shown(fault)).collect();
+    json!({ "faults": faults, "last_id": controls.last_fault_id.load(Ordering::Relaxed) })
+}
+
+/// With the hits of all nodes. A fault is active while some node may still be hit.
+fn summed(of_nodes: Vec<(i32, Value)>) -> Vec<Value> {
+    let mut all = BTreeMap::<Option<u64>, Value>::new();
+    for fault in of_nodes.iter().filter_map(|(_, answer)| answer["faults"].as_array()).flatten() {
+        let add = |sum: &mut Value| {
+            sum["hits"] = [&sum["hits"], &fault["hits"]].into_iter().filter_map(Value::as_u64).sum::<u64>().into();
+            sum["active"] = (sum["active"] == true || fault["active"] == true).into();
+        };
+        all.entry(fault["id"].as_u64()).and_modify(add).or_insert_with(|| fault.clone());
+    }
+    all.into_values().collect()
+}
+
+pub async fn list(nodes: &mut Nodes) -> Answer {
+    Ok(json!({ "faults": summed(nodes.all(Step::Faults).await?) }))
+}
+
+/// Answers with what is removed, and its last count of hits.
+pub async fn remove(nodes: &mut Nodes, named: Option<&str>) -> Answer {
+    let missing = || Refusal::missing(format!("there is no fault {:?}", named.unwrap_or_default()));
+    let id = named.map(|id| id.parse().map_err(|_| missing())).transpose()?;
+    let mut removed = summed(nodes.all(Step::RemoveFaults { id }).await?);
+    removed.iter_mut().for_each(|fault| fault["active"] = false.into());
+    if id.is_some() { removed.pop().ok_or_else(missing) } else { Ok(json!({ "faults": removed })) }
+}
+
+/// All without an `id`.
+pub fn remove_here(controls: &Controls, id: Option<u64>) -> Value {
+    let stays = |fault: &&Arc<Fault>| id.is_some_and(|id| fault.id != id);
+    let before = controls.faults.rcu(|faults| faults.iter().filter(stays).cloned().collect::<Vec<_>>());
+    let removed =
+        before.iter().filter(|fault| !stays(fault)).inspect(|it| tracing::info!("Fault {} is removed", it.id));
+    json!({ "faults": Vec::from_iter(removed.map(|fault| shown(fault))) })
+}

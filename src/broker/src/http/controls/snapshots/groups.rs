@@ -1,0 +1,131 @@
+//! What a snapshot has of a group: how far it has read. Members are not kept, and join again.
+
+use crate::coordinator::persister;
+use crate::http::Answer;
+use crate::http::controls::{patiently, refused};
+use crate::node::Node;
+use crate::server::admin_client::offsets::{self, Group, Partition, Position};
+use crate::server::admin_client::{ask, checked};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, is_internal_topic};
+use ottla_client::text;
+use ottla_coordinator::share_state::{SharePartitionKey, ShareState};
+use ottla_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use ottla_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use ottla_protocol::messages::{AlterShareGroupOffsetsRequest, OffsetCommitRequest};
+use std::sync::Arc;
+
+/// What a partition counts for the limit of snapshots, beside its metadata or its batches.
+const PARTITION_BYTES: usize = 100;
+/// In one request. They have to fit into one batch of the coordinator, each with up to 4 KiB of metadata.
+const POSITIONS_AT_ONCE: usize = 100;
+
+#[derive(Debug)]
+pub struct GroupCopy {
+    name: String,
+    committed: Vec<Position>,
+    /// A start offset would not do: the coordinator's lies before records that the group is done with.
+    shared: Vec<(Partition, ShareState)>,
+}
+
+impl GroupCopy {
+    /// Those that this node coordinates, and that have read something.
+    pub async fn of_node(node: &Arc<Node>) -> Answer<Vec<GroupCopy>> {
+        let read = || async {
+            let (groups, is_complete) = offsets::groups(node, vec![node.id]).await;
+            is_complete?;
+            let (shared, plain): (Vec<_>, Vec<_>) = groups.into_iter().partition(Group::is_share);
+            let (mut positions, mut copies) = (offsets::of_groups(node, &plain).await, Vec::new());
+            let image = node.metadata.image_full();
+            for Group { name, .. } in plain {
+                let mut committed = positions.remove(&name).ok_or(KafkaError::CoordinatorNotAvailable)?;
+                committed.retain(|it| image.topic(&it.partition.0).is_some() && !is_internal_topic(&it.partition.0));
+                copies.push(GroupCopy { name, committed, shared: Vec::new() });
+            }
+            for Group { name, .. } in shared {
+                copies.push(GroupCopy { shared: share_states(node, &name).await?, name, committed: Vec::new() });
+            }
+            copies.retain(|it| !it.committed.is_empty() || !it.shared.is_empty());
+            Ok(copies)
+        };
+        patiently(read).await.map_err(|error| refused("the groups cannot be read", &ApiError::bare(error)))
+    }
+
+    pub fn bytes(&self) -> u64 {
+        let beside = self.committed.iter().map(|it| it.metadata.len());
+        let beside = beside.chain(self.shared.iter().map(|(_, state)| size_of_val(&state.batches[..])));
+        beside.map(|bytes| (PARTITION_BYTES + bytes) as u64).sum()
+    }
+
+    /// As the tools do it for a group without members.
+    pub async fn put_back(&self, node: &Arc<Node>) -> Answer<()> {
+        let what = format!("the offsets of the group {:?} cannot be put back", self.name);
+        let failed = |error| refused(&what, &ApiError::bare(error));
+        for some in self.committed.chunks(POSITIONS_AT_ONCE) {
+            patiently(|| self.commit(node, some)).await.map_err(failed)?;
+        }
+        for (partition, state) in &self.shared {
+            patiently(|| self.share(node, partition, state)).await.map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    async fn coordinator(&self, node: &Node) -> Result<i32, KafkaError> {
+        node.ensure_internal_topic(CONSUMER_OFFSETS_TOPIC).await?;
+        node.groups.leader_for(&self.name, &node.metadata.image_full()).ok_or(KafkaError::CoordinatorNotAvailable)
+    }
+
+    async fn commit(&self, node: &Arc<Node>, positions: &[Position]) -> Result<(), KafkaError> {
+        let partition = |it: &Position| OffsetCommitRequestPartition {
+            partition_index: it.partition.1,
+            committed_offset: it.offset,
+            // The new topic's epochs begin again.
+            committed_leader_epoch: -1,
+            committed_metadata: Some(text(&it.metadata)),
+        };
+        let topics = positions.chunk_by(|a, b| a.partition.0 == b.partition.0).map(|of| OffsetCommitRequestTopic {
+            name: text(&of[0].partition.0),
+            partitions: of.iter().map(partition).collect(),
+            ..Default::default()
+        });
+        let request =
+            OffsetCommitRequest { group_id: text(&self.name), topics: topics.collect(), ..Default::default() };
+        let response = ask(node, self.coordinator(node).await?, &request, 8).await?;
+        response.topics.iter().flat_map(|topic| &topic.partitions).try_for_each(|it| checked(it.error_code))
+    }
+
+    async fn share(&self, node: &Arc<Node>, (name, index): &Partition, state: &ShareState) -> Result<(), KafkaError> {
+        let partition = AlterShareGroupOffsetsRequestPartition::default().with_partition_index(*index);
+        let topic = AlterShareGroupOffsetsRequestTopic::default().with_topic_name(text(name).into());
+        let topic = topic.with_partitions(vec![partition.with_start_offset(state.start_offset)]);
+        let request = AlterShareGroupOffsetsRequest::default().with_group_id(text(&self.name).into());
+        let response = ask(node, self.coordinator(node).await?, &request.with_topics(vec![topic]), 0).await?;
+        checked(response.error_code)?;
+        response.responses.iter().flat_map(|topic| &topic.partitions).try_for_each(|it| checked(it.error_code))?;
+        let topic_id = node.metadata.image().topic_id(name).ok_or(KafkaError::UnknownTopicOrPartition)?;
+        let key = SharePartitionKey { group_id: self.name.as_str().into(), topic_id, partition: *index };
+        let state_epoch = persister::summary(node, &key).await.map_err(|it| it.error)?.state_epoch;
+        persister::write(node, &key, ShareState { state_epoch, ..state.clone() }.as_update(0))
+            .await
+            .map_err(|it| it.error)
+    }
+}
+
+async fn share_states(node: &Arc<Node>, group: &str) -> Result<Vec<(Partition, ShareState)>, KafkaError> {
+    let (image, mut states) = (node.metadata.image_full(), Vec::new());
+    let partitions = node.groups.initialized_partitions(group).await?;
+    for one in partitions.all() {
+        let (topic_id, partition) = (one.topic_id, one.partition);
+        let Some(name) = image.topic_name(topic_id).filter(|name| !is_internal_topic(name)) else { continue };
+        let key = SharePartitionKey { group_id: group.into(), topic_id, partition };
+        let summary = persister::summary(node, &key).await.map_err(|it| it.error)?;
+        if summary.start_offset >= 0 {
+            // With the epoch that the coordinator has, a read fences no leader.
+            let state = persister::read(node, &key, summary.leader_epoch.max(0)).await.map_err(|it| it.error)?;
+            states.push(((Arc::clone(name), partition), state));
+        }
+    }
+    Ok(states)
+}

@@ -1,0 +1,99 @@
+//! The fields of a call's body. What is wrong is refused with its name, its value and what is allowed.
+
+use crate::http::{Answer, Refusal};
+use serde_json::{Map, Value};
+use std::ops::RangeInclusive;
+
+/// Of a value that a refusal repeats.
+const SHOWN_CHARS_MAX: usize = 100;
+/// As the protocol's strings.
+const NAME_BYTES_MAX: usize = i16::MAX as usize;
+
+/// A field that is `null` counts as left out.
+#[derive(Debug)]
+pub struct Fields(Map<String, Value>);
+
+impl Fields {
+    pub fn of(body: Value, allowed: &[&str]) -> Answer<Fields> {
+        let Value::Object(mut fields) = body else { return Err(wrong("the body", &body, "a JSON object")) };
+        if let Some(name) = fields.keys().find(|name| !allowed.contains(&name.as_str())) {
+            return Err(unknown("field", name, allowed));
+        }
+        fields.retain(|_, value| !value.is_null());
+        Ok(Fields(fields))
+    }
+
+    pub fn get(&self, name: &str) -> Option<&Value> {
+        self.0.get(name)
+    }
+
+    pub fn to_json(&self) -> Value {
+        Value::Object(self.0.clone())
+    }
+
+    fn read<'a, T>(&'a self, name: &str, read: impl Fn(&'a Value) -> Option<T>, allowed: &str) -> Answer<Option<T>> {
+        self.get(name).map(|value| read(value).ok_or_else(|| wrong(name, value, allowed))).transpose()
+    }
+
+    /// Of any length.
+    pub fn text(&self, name: &str) -> Answer<Option<&str>> {
+        self.read(name, Value::as_str, "a string")
+    }
+
+    pub fn name(&self, name: &str) -> Answer<Option<&str>> {
+        let allowed = format!("a string of at most {NAME_BYTES_MAX} bytes");
+        self.read(name, |value| value.as_str().filter(|text| text.len() <= NAME_BYTES_MAX), &allowed)
+    }
+
+    pub fn needed_name(&self, name: &str) -> Answer<&str> {
+        self.name(name)?.ok_or_else(|| left_out(name))
+    }
+
+    pub fn number(&self, name: &str, range: RangeInclusive<i64>) -> Answer<Option<i64>> {
+        // JavaScript and Python write some whole numbers as 1e3 or 1000.0.
+        let whole =
+            |value: &Value| value.as_i64().or(value.as_f64().filter(|it| it.fract() == 0.0).map(|it| it as i64));
+        let allowed = format!("a whole number from {} to {}", range.start(), range.end());
+        self.read(name, |value| whole(value).filter(|number| range.contains(number)), &allowed)
+    }
+
+    pub fn needed_number(&self, name: &str, range: RangeInclusive<i64>) -> Answer<i64> {
+        self.number(name, range)?.ok_or_else(|| left_out(name))
+    }
+
+    /// Of a partition or a node.
+    pub fn index(&self, name: &str) -> Answer<Option<i32>> {
+        Ok(self.number(name, 0..=i32::MAX.into())?.map(|number| number as i32))
+    }
+
+    pub fn flag(&self, name: &str) -> Answer<bool> {
+        Ok(self.read(name, Value::as_bool, "true or false")?.unwrap_or(false))
+    }
+}
+
+pub fn left_out(name: &str) -> Refusal {
+    Refusal::bad(format!("the field {name} is needed"))
+}
+
+pub fn wrong(name: &str, value: &Value, allowed: &str) -> Refusal {
+    Refusal::bad(format!("{name} is {}: allowed is {allowed}", shown(value)))
+}
+
+/// For a name that is none of `allowed`.
+pub fn unknown(kind: &str, name: &str, allowed: &[&str]) -> Refusal {
+    let typed: String = name.to_lowercase().chars().take(SHOWN_CHARS_MAX).collect();
+    let by_distance = allowed.iter().map(|known| (strsim::levenshtein(&typed, &known.to_lowercase()), known));
+    let nearest = by_distance.min().filter(|(distance, known)| *distance <= 1 + known.len() / 4);
+    let hint = nearest.map(|(_, known)| format!(" (did you mean {known}?)")).unwrap_or_default();
+    let allowed = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
+    Refusal::bad(format!("the {kind} {} is not known{hint}; allowed are {allowed}", shown(&name.into())))
+}
+
+/// As JSON, and not too long.
+pub fn shown(value: &Value) -> String {
+    let text = value.to_string();
+    match text.char_indices().nth(SHOWN_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}

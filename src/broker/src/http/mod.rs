@@ -1,0 +1,31 @@
+//! The HTTP ports of a node, one floor above the Kafka server. Nothing in `server` or below uses this module.
+//!
+//! | module | what it is |
+//! |---|---|
+//! | [`admin`] | the admin listener, which routes to the next four |
+//! | `probes` | `/health`, `/ready` and `/in-sync` |
+//! | `metrics` | `/metrics` |
+//! | `controls` | `/control/`, with `--test-controls` |
+//! | `ui` | the web UI and its `/api/`, with `--ui` |
+//! | [`schema_registry`] | the registry's REST API, on a port of its own |
+//! | [`guard`], [`login`] | protection against other web sites; authentication and authorization |
+//! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
+//! | `damage` | replicas that have lost offsets, for probes, metrics and the UI |
+//!
+//! Invariant: every request passes the guard before it reaches a route.
+
+pub mod admin;
+mod binding;
+mod controls;
+mod damage;
+mod fields;
+pub mod guard;
+pub mod login;
+mod message;
+mod metrics;
+mod probes;
+pub mod schema_registry;
+mod ui;
+
+pub use binding::{Bound, bind};
+pub use message::{Answer, Refusal, Response, for_browser, json, read_body, read_json, text, with_slot};

@@ -1,0 +1,125 @@
+//! The schema registry's side of the network. What decides is in the crate `ottla_registry`, and `coordinator/schemas.rs`
+//! runs it.
+//!
+//! In reading order: this file (who may call a node), [`port`] (HTTP), [`calls`] (the way to the leader), [`front`] (a
+//! port without a node), [`lookup`] (the calls of schema validation). Runs on the data runtime.
+
+pub mod front;
+mod port;
+
+use self::port::{Peer, Service, refused};
+use super::login::{Logins, User};
+use crate::http::{self, Bound};
+use crate::node::Node;
+use crate::security::listeners::Guard;
+use crate::server::schema_registry::calls;
+use hyper::HeaderMap;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_registry::call::{Call, Reply};
+use ottla_registry::errors::{Code, Error};
+use ottla_registry::request::Request;
+use ottla_security::tls;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+pub const VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY";
+/// Names the level of compatibility that holds while none is stored.
+pub const LEVEL_VARIABLE: &str = "OTTLA_SCHEMA_COMPATIBILITY";
+
+/// Binds `PORT` on loopback, or `HOST:PORT`. The error is a sentence.
+pub fn bind(address: &str) -> Result<Bound, String> {
+    http::bind(address, "the schema registry", &format!("--schema-registry, {VARIABLE}"))
+}
+
+/// Begins to answer, on the runtime that is entered. Returns the URL.
+pub fn open(Bound { listener, hosts, url }: Bound, node: &Arc<Node>) -> io::Result<String> {
+    let (name, guard) = guard_of(node).unzip();
+    // A certificate for this machine has its name, and seldom its address.
+    let secured = || url.replace("http://", "https://").replace("//127.0.0.1:", "//localhost:");
+    let url = if guard.is_some_and(|guard| guard.tls.is_some()) { secured() } else { url };
+    let (address, name) = (listener.local_addr()?, name.unwrap_or_default());
+    tracing::info!("Schema registry on {address}, at {url}, with the TLS and logins of the listener {name}");
+    let service = OfNode { node: Arc::clone(node), logins: Logins::default() };
+    tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, service));
+    Ok(url)
+}
+
+/// The listener whose TLS and logins the port has: of those for clients, the one that asks most. `None` while a listener
+/// takes nobody, because it may be that one.
+fn guard_of(node: &Node) -> Option<(String, Arc<Guard>)> {
+    let all = node.security.of_broker(&node.config).into_iter().map(|(name, guard)| Some((name, guard?)));
+    let mut all: BTreeMap<_, _> = all.collect::<Option<_>>()?;
+    // The brokers' own listener may know only them. But beside a plain one for local tools, it is that of the clients too.
+    if let Some((name, own)) = all.remove_entry(&node.config.inter_broker_listener)
+        && !all.values().any(|other| !other.is_open() || other.tls.is_some() && own.sasl.is_none())
+    {
+        all.insert(name, own);
+    }
+    all.into_iter().rev().max_by_key(|(_, guard)| (!guard.is_open(), guard.tls.is_some()))
+}
+
+struct OfNode {
+    node: Arc<Node>,
+    logins: Logins,
+}
+
+impl Service for OfNode {
+    type User = User;
+
+    fn tls(&self) -> Option<Option<Arc<tls::Server>>> {
+        guard_of(&self.node).map(|(_, guard)| guard.tls.clone())
+    }
+
+    async fn log_in(&self, headers: &HeaderMap, peer: &Peer) -> Result<User, Error> {
+        let (_, guard) =
+            guard_of(&self.node).ok_or_else(|| Code::Unavailable.says("A listener of this node takes nobody"))?;
+        let certified = peer.certified.clone().transpose().map_err(|why| Code::Unauthenticated.says(why))?;
+        self.logins.user_at(&self.node, guard, headers, peer.address, certified).await.map_err(refused)
+    }
+
+    async fn answer(&self, user: User, call: Call) -> Reply {
+        match self.authorize(&user, &call).await {
+            Ok(()) => calls::answer(&self.node, &call, None).await,
+            Err(refusal) => refusal,
+        }
+    }
+}
+
+impl OfNode {
+    async fn authorize(&self, user: &User, call: &Call) -> Result<(), Reply> {
+        let request = Request::of(call)?;
+        if let Some((operation, resource)) = request.right() {
+            user.authorize(operation, resource).map_err(refused)?;
+        }
+        // The number of contexts is limited, and only those who may delete one may use it up.
+        if let Some(context) = request.context_to_create()
+            && !user.may(Operation::AlterConfigs, Resource::Cluster)
+            && !self.is_open_to_writers(context).await?
+        {
+            user.authorize(Operation::AlterConfigs, Resource::Cluster).map_err(|refusal| {
+                Code::Forbidden.says(format!("The context {context} does not exist, and {}", refusal.text))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Whether the context exists, or an operator has configured it.
+    async fn is_open_to_writers(&self, context: &str) -> Result<bool, Reply> {
+        let name = utf8_percent_encode(context, NON_ALPHANUMERIC).to_string();
+        let listed = calls::answer(&self.node, &Call::get(format!("/contexts?contextPrefix={name}")), None).await;
+        if listed.status != 200 {
+            return Err(listed);
+        }
+        if listed.json().as_array().is_some_and(|all| all.iter().any(|it| it == context)) {
+            return Ok(true);
+        }
+        let config = calls::answer(&self.node, &Call::get(format!("/config/:{name}:")), None).await;
+        match config.status {
+            200 => Ok(true),
+            404 => Ok(false),
+            _ => Err(config),
+        }
+    }
+}

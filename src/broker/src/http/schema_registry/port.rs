@@ -1,0 +1,177 @@
+//! The registry's port: connections, TLS and HTTP, for a node and for `ottla schema-registry`.
+//!
+//! Invariant: connections, their bytes and their time are bounded. No body is read before its sender is known.
+
+use crate::http::guard::{Hosts, Refused};
+use crate::http::{self, Refusal, Response};
+use crate::time;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Body, Incoming};
+use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
+use hyper::{HeaderMap, Request, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use ottla_net::transport::Transport;
+use ottla_registry::call::{BODY_BYTES_MAX, Call, Reply};
+use ottla_registry::errors::{Code, Error};
+use ottla_security::tls;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+
+const CONNECTIONS_MAX: usize = 1024;
+const HEAD_BYTES_MAX: usize = 32 << 10;
+/// For TLS, for a head, for a body, and between two requests.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// Then a connection ends after its request, so a peer that takes no response does not keep it for good.
+const CONNECTION_TIME_MAX: Duration = Duration::from_secs(300);
+/// For the rest of a body that is refused: most clients read no response before they have sent all.
+const DRAIN_TIME: Duration = Duration::from_secs(5);
+/// Requests and responses above this size need one of the slots.
+const SMALL_BYTES: usize = 64 << 10;
+const SLOTS: usize = 16;
+/// After a connection could not be accepted.
+const PAUSE: Duration = Duration::from_millis(100);
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+
+/// What is known of a connection.
+#[derive(Debug)]
+pub struct Peer {
+    pub address: SocketAddr,
+    /// The user of its certificate, or why that names none.
+    pub certified: Option<Result<String, String>>,
+}
+
+/// What is behind a port.
+pub trait Service: Send + Sync + 'static {
+    type User: Send;
+
+    /// For a new connection. `None` if none is taken now.
+    fn tls(&self) -> Option<Option<Arc<tls::Server>>>;
+
+    fn log_in(&self, headers: &HeaderMap, peer: &Peer) -> impl Future<Output = Result<Self::User, Error>> + Send;
+
+    fn answer(&self, user: Self::User, call: Call) -> impl Future<Output = Reply> + Send;
+}
+
+struct Port<S> {
+    service: S,
+    hosts: Hosts,
+    request_slots: Semaphore,
+    /// Of their own, so that uploads that stall keep nobody from reading.
+    response_slots: Arc<Semaphore>,
+}
+
+/// Serves until dropped.
+pub async fn accept<S: Service>(listener: TcpListener, hosts: Hosts, service: S) {
+    let (request_slots, response_slots) = (Semaphore::new(SLOTS), Arc::new(Semaphore::new(SLOTS)));
+    let port = Arc::new(Port { service, hosts, request_slots, response_slots });
+    // With whether a call is under way on it.
+    let mut open: Vec<(Arc<AtomicBool>, JoinHandle<_>)> = Vec::new();
+    loop {
+        let Ok((stream, address)) = listener.accept().await else {
+            time::sleep(PAUSE).await;
+            continue;
+        };
+        open.retain(|(_, task)| !task.is_finished());
+        if open.len() == CONNECTIONS_MAX {
+            let Some(idle) = open.iter().position(|(is_busy, _)| !is_busy.load(Ordering::Relaxed)) else { continue };
+            open.remove(idle).1.abort();
+        }
+        let is_busy = Arc::<AtomicBool>::default();
+        open.push((Arc::clone(&is_busy), tokio::spawn(Arc::clone(&port).serve(stream, address, is_busy))));
+    }
+}
+
+impl<S: Service> Port<S> {
+    async fn serve(self: Arc<Self>, stream: TcpStream, address: SocketAddr, is_busy: Arc<AtomicBool>) -> Option<()> {
+        let local = stream.set_nodelay(true).and_then(|()| stream.local_addr()).ok()?;
+        let (transport, certified) = match self.service.tls()? {
+            None => (Transport::Plain(stream), None),
+            Some(tls) => {
+                let transport = time::timeout(PATIENCE, Transport::accept(stream, &tls, |_| ())).await.ok()?;
+                let transport = transport
+                    .inspect_err(|error| tracing::info!("Failed TLS with /{address} at the schema registry ({error})"))
+                    .ok()?;
+                let certified = transport.certificate().map(|certificate| tls.user_of(certificate));
+                (transport, certified)
+            }
+        };
+        let peer = Peer { address, certified };
+        let respond = |request| async {
+            let reply = self.reply(request, &peer, &is_busy).await.unwrap_or_else(Reply::from);
+            is_busy.store(false, Ordering::Relaxed);
+            response(reply)
+        };
+        let service = self.hosts.service(local, |_| true, respond);
+        let mut builder = hyper::server::conn::http1::Builder::new();
+        builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_BYTES_MAX).half_close(true);
+        let mut served = pin!(builder.serve_connection(TokioIo::new(transport), service));
+        if time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err() {
+            served.as_mut().graceful_shutdown();
+            let _ = time::timeout(2 * PATIENCE, served).await;
+        }
+        Some(())
+    }
+
+    async fn reply(
+        &self,
+        request: Result<Request<Incoming>, Refused>,
+        peer: &Peer,
+        is_busy: &AtomicBool,
+    ) -> Result<Reply, Error> {
+        let (head, mut body) = request.map_err(|foreign| refused(foreign.refusal))?.into_parts();
+        let user = self.service.log_in(&head.headers, peer).await?;
+        let busy = || Code::Unavailable.says("Too many large requests and responses are under way: try again");
+        let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES as u64);
+        let slot = || time::timeout(PATIENCE, self.request_slots.acquire());
+        let _held = if is_small { None } else { Some(slot().await.map_err(|_| busy())?) };
+        let read = time::timeout(PATIENCE, http::read_body(&mut body, BODY_BYTES_MAX)).await;
+        let body = read.map_err(|_| Code::BadRequest.says("The body has not come in time"))?.map_err(|refusal| {
+            tokio::spawn(time::timeout(DRAIN_TIME, async move { while let Some(Ok(_)) = body.frame().await {} }));
+            refused(refusal)
+        })?;
+        is_busy.store(true, Ordering::Relaxed);
+        let target = head.uri.path_and_query().map_or("/", |it| it.as_str()).to_owned();
+        let mut reply =
+            self.service.answer(user, Call { method: head.method.to_string(), target, body: body.into() }).await;
+        if reply.body.len() > SMALL_BYTES {
+            // It cannot wait for a slot: it has its memory already.
+            let slot = Arc::clone(&self.response_slots).try_acquire_owned().map_err(|_| busy())?;
+            reply.body = http::with_slot(reply.body, Some(slot));
+        }
+        Ok(reply)
+    }
+}
+
+pub fn refused(refusal: Refusal) -> Error {
+    let code = match refusal.status {
+        StatusCode::UNAUTHORIZED => Code::Unauthenticated,
+        StatusCode::FORBIDDEN => Code::Forbidden,
+        StatusCode::PAYLOAD_TOO_LARGE => Code::BodyTooLarge,
+        _ => Code::BadRequest,
+    };
+    code.says(refusal.text)
+}
+
+fn response(Reply { status, body }: Reply) -> Response {
+    let mut response = Response::new(Full::<Bytes>::new(body));
+    *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    // A bare schema is a user's text.
+    let headers = [
+        (CONTENT_TYPE, MEDIA_TYPE),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (CONTENT_SECURITY_POLICY, "default-src 'none'"),
+    ];
+    let challenge =
+        (status == Code::Unauthenticated.status()).then_some((WWW_AUTHENTICATE, r#"Basic realm="schema registry""#));
+    response
+        .headers_mut()
+        .extend(headers.into_iter().chain(challenge).map(|(name, value)| (name, HeaderValue::from_static(value))));
+    response
+}

@@ -1,0 +1,139 @@
+//! The lag of groups, now and over the last half hour. It is kept by topic: a user may know only some of a group's.
+
+use super::alive_brokers;
+use crate::node::Node;
+use crate::server::admin_client::offsets::{self, Group, Partition, Place};
+use crate::time;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+const SAMPLES_MAX: usize = 900;
+/// Those whose names come first.
+const GROUPS_MAX: usize = 1000;
+/// Pairs of a group and a topic. Each takes 8 KiB.
+const SERIES_MAX: usize = 2000;
+/// In place of a lag.
+const UNKNOWN: i64 = -1;
+
+#[derive(Debug)]
+pub struct Lag {
+    pub partition: Partition,
+    pub committed: i64,
+    pub end: Option<i64>,
+    pub lag: Option<i64>,
+}
+
+/// By the group's name.
+pub async fn lags(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<Lag>> {
+    let positions = offsets::of_groups(node, groups).await;
+    let partitions: Vec<_> = positions.values().flatten().map(|it| it.partition.clone()).collect();
+    let ends = offsets::of_partitions(node, partitions, Place::End).await;
+    let lag = |it: offsets::Position| {
+        let end = ends.get(&it.partition).copied();
+        let lag = it.lag.or(end.map(|end| end.saturating_sub(it.offset).max(0)));
+        Lag { partition: it.partition, committed: it.offset, end, lag }
+    };
+    positions.into_iter().map(|(group, all)| (group, all.into_iter().map(lag).collect())).collect()
+}
+
+#[derive(Debug, Default)]
+pub struct History {
+    times: VecDeque<i64>,
+    /// By group and topic. The last value of each belongs to the last time.
+    series: BTreeMap<String, BTreeMap<Arc<str>, VecDeque<i64>>>,
+}
+
+/// Runs until dropped.
+pub async fn sample(node: &Arc<Node>, history: &Mutex<History>) {
+    loop {
+        time::sleep(INTERVAL).await;
+        if node.serves.load(Ordering::Acquire) {
+            let (mut groups, is_complete) = offsets::groups(node, alive_brokers(node)).await;
+            groups.truncate(GROUPS_MAX);
+            let lags = lags(node, &groups).await;
+            let mut history = history.lock();
+            if is_complete.is_ok() {
+                history.series.retain(|name, _| groups.binary_search_by(|group| group.name.cmp(name)).is_ok());
+            }
+            history.add(node.clock.now().wall_ms, lags);
+        }
+    }
+}
+
+fn push(values: &mut VecDeque<i64>, value: i64) {
+    if values.len() == SAMPLES_MAX {
+        values.pop_front();
+    }
+    values.push_back(value);
+}
+
+impl History {
+    fn add(&mut self, wall_ms: i64, lags: BTreeMap<String, Vec<Lag>>) {
+        push(&mut self.times, wall_ms);
+        let mut count = 0;
+        self.series.retain(|_, topics| {
+            topics.retain(|_, values| values.iter().any(|lag| *lag != UNKNOWN));
+            topics.values_mut().for_each(|values| push(values, UNKNOWN));
+            count += topics.len();
+            !topics.is_empty()
+        });
+        for (group, all) in lags {
+            for of_topic in all.chunk_by(|a, b| a.partition.0 == b.partition.0) {
+                let Some(sum) = of_topic.iter().try_fold(0, |sum: i64, it| Some(sum.saturating_add(it.lag?))) else {
+                    continue;
+                };
+                let topic = &of_topic[0].partition.0;
+                if let Some(last) = self.series.get_mut(&group).and_then(|topics| topics.get_mut(topic)?.back_mut()) {
+                    *last = sum;
+                } else if count < SERIES_MAX {
+                    count += 1;
+                    self.series.entry(group.clone()).or_default().insert(Arc::clone(topic), [sum].into());
+                }
+            }
+        }
+    }
+
+    /// Times and lags, the oldest first, summed over the topics that count.
+    pub fn of_group(&self, group: &str, counts: impl Fn(&str) -> bool) -> Vec<(i64, i64)> {
+        let topics = self.series.get(group).into_iter().flatten();
+        let series: Vec<_> = topics.filter(|(topic, _)| counts(topic)).map(|(_, values)| values).collect();
+        let sample = |(at, time): (usize, &i64)| {
+            let back = self.times.len() - at;
+            let lags = series.iter().filter_map(|values| values.get(values.len().checked_sub(back)?).copied());
+            Some((*time, lags.filter(|lag| *lag != UNKNOWN).reduce(i64::saturating_add)?))
+        };
+        self.times.iter().enumerate().filter_map(sample).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of_g(topics: &[(&str, i64)]) -> BTreeMap<String, Vec<Lag>> {
+        let lag = |(topic, lag): &(&str, i64)| Lag {
+            partition: ((*topic).into(), 0),
+            committed: 0,
+            end: None,
+            lag: Some(*lag),
+        };
+        [("g".to_owned(), topics.iter().map(lag).collect())].into()
+    }
+
+    #[test]
+    fn topics_that_come_and_go_keep_their_times() {
+        let mut history = History::default();
+        history.add(1, of_g(&[("a", 1)]));
+        history.add(2, of_g(&[("a", 2), ("b", 10), ("b", 10)]));
+        history.add(3, BTreeMap::new());
+        history.add(4, of_g(&[("b", 40)]));
+        assert_eq!(history.of_group("g", |_| true), [(1, 1), (2, 22), (4, 40)]);
+        assert_eq!(history.of_group("g", |topic| topic == "a"), [(1, 1), (2, 2)]);
+        (5..).take(SAMPLES_MAX + 1).for_each(|time| history.add(time, of_g(&[("b", 0)])));
+        assert_eq!((history.of_group("g", |_| true).len(), history.series["g"].len()), (SAMPLES_MAX, 1));
+    }
+}

@@ -1,0 +1,104 @@
+//! Kafka's requests to any broker, this one too. Own handlers are called without a socket: a node in a container often
+//! cannot reach the address that it advertises.
+//!
+//! Invariant: nothing here knows the user. Callers ask for the user's rights first, and leave out what is not allowed.
+
+pub mod offsets;
+
+use crate::limits::connection_limits::Activity;
+use crate::node::Node;
+use crate::security::listeners::Guard;
+use crate::server::context::{ConnectionInfo, RequestContext};
+use crate::server::output::Part;
+use crate::server::registry::{self, Reply};
+use crate::server::request_time::body_position;
+use crate::time;
+use bytes::{Buf, Bytes, BytesMut};
+use kafka_protocol::protocol::{Decodable, Request, StrBytes};
+use ottla_base::config::SecurityProtocol;
+use ottla_base::errors::KafkaError;
+use ottla_protocol::header::RequestHeader;
+use std::io;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// A broker that is frozen is fenced only later.
+const TIME_MAX: Duration = Duration::from_secs(5);
+
+pub async fn ask<R: Request>(
+    node: &Arc<Node>,
+    broker: i32,
+    request: &R,
+    version: i16,
+) -> Result<R::Response, KafkaError> {
+    if broker != node.id {
+        let asking = time::timeout(TIME_MAX, Box::pin(node.admin_brokers.ask(broker, request, version..=version)));
+        return asking.await.unwrap_or(Err(KafkaError::RequestTimedOut));
+    }
+    let mut body = BytesMut::new();
+    request.encode(&mut body, version).map_err(|_| KafkaError::InvalidRequest)?;
+    let mut response = call(node, R::KEY, version, body.freeze()).await.ok_or(KafkaError::UnknownServerError)?;
+    R::Response::decode(&mut response, version).map_err(|_| KafkaError::UnknownServerError)
+}
+
+/// Asks several brokers at once. The answers are in no order.
+pub async fn ask_each<R>(
+    node: &Arc<Node>,
+    requests: impl IntoIterator<Item = (i32, R)>,
+    version: i16,
+) -> Vec<Result<R::Response, KafkaError>>
+where
+    R: Request<Response: Send> + Send + Sync + 'static,
+{
+    let mut asked = JoinSet::new();
+    for (broker, request) in requests {
+        let node = Arc::clone(node);
+        asked.spawn(async move { ask(&node, broker, &request, version).await });
+    }
+    let mut answers = Vec::new();
+    while let Some(answer) = asked.join_next().await {
+        answers.push(answer.unwrap_or(Err(KafkaError::UnknownServerError)));
+    }
+    answers
+}
+
+/// The error of a code in a response.
+pub fn checked(code: i16) -> Result<(), KafkaError> {
+    let error = KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError);
+    if error.is_none() { Ok(()) } else { Err(error) }
+}
+
+/// The body of the handler's response.
+async fn call(node: &Arc<Node>, api_key: i16, api_version: i16, body: Bytes) -> Option<Bytes> {
+    let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
+    let (listener, peer) = (node.config.inter_broker_listener.as_str().into(), (Ipv4Addr::LOCALHOST, 0).into());
+    let connection = ConnectionInfo::new(node, listener, peer, Arc::new(guard), Activity::new());
+    let connection = Arc::new(ConnectionInfo { is_own: true, ..connection });
+    let client_id = Some(StrBytes::from_string(format!("broker-{}-admin-listener", node.id)));
+    let header = RequestHeader { api_key, api_version, correlation_id: 0, client_id };
+    let mut frame =
+        match registry::by_key(api_key)?.start(RequestContext::new(&connection, header, body.len()), body).await {
+            Reply::Frame(frame) => frame,
+            Reply::Parts(parts) => tokio::task::spawn_blocking(move || gathered(&parts)).await.ok()?.ok()?,
+            Reply::Nothing | Reply::Close(_) => return None,
+        };
+    frame.advance(body_position(api_key, api_version).min(frame.len()));
+    Some(frame)
+}
+
+fn gathered(parts: &[Part]) -> io::Result<Bytes> {
+    let mut frame = Vec::with_capacity(parts.iter().map(Part::len).sum());
+    for part in parts {
+        match part {
+            Part::Bytes(bytes) => frame.extend_from_slice(bytes),
+            Part::FileRange { file, position, len } => {
+                let at = frame.len();
+                frame.resize(at + len, 0);
+                file.read_exact_at(&mut frame[at..], *position)?;
+            }
+        }
+    }
+    Ok(frame.into())
+}

@@ -1,0 +1,155 @@
+//! Offsets of partitions and of groups, wherever their leaders and coordinators are. Each broker is asked once.
+
+use super::{ask_each, checked};
+use crate::node::Node;
+use ottla_base::errors::KafkaError;
+use ottla_client::text;
+use ottla_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use ottla_protocol::messages::{
+    DescribeShareGroupOffsetsRequest, ListGroupsRequest, ListOffsetsRequest, OffsetFetchRequest,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A topic's name and an index.
+pub type Partition = (Arc<str>, i32);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    Start,
+    /// The last stable offset.
+    Stable,
+    /// The high watermark.
+    End,
+    /// The first record of this time or a later one; −1 if there is none.
+    Time(i64),
+}
+
+/// Those whose leader does not answer are left out.
+pub async fn of_partitions(
+    node: &Arc<Node>,
+    partitions: impl IntoIterator<Item = Partition>,
+    place: Place,
+) -> BTreeMap<Partition, i64> {
+    let timestamp = match place {
+        Place::Start => -2,
+        Place::Stable | Place::End => -1,
+        Place::Time(ms) => ms,
+    };
+    let (image, mut by_leader) = (node.metadata.image_full(), BTreeMap::<i32, Vec<ListOffsetsTopic>>::new());
+    for (name, partition_index) in BTreeSet::from_iter(partitions) {
+        let Some(state) = image.topic(&name).and_then(|topic| topic.partition(partition_index)) else { continue };
+        let (topics, asked) = (
+            by_leader.entry(state.leader).or_default(),
+            ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp },
+        );
+        match topics.last_mut().filter(|topic| *topic.name == *name) {
+            Some(topic) => topic.partitions.push(asked),
+            None => topics.push(ListOffsetsTopic { name: text(&name), partitions: vec![asked] }),
+        }
+    }
+    let isolation_level = (place == Place::Stable).into();
+    let request = |topics| ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
+    let requests: Vec<_> = by_leader.into_iter().map(|(leader, topics)| (leader, request(topics))).collect();
+    let mut found = BTreeMap::new();
+    for topic in ask_each(node, requests, 7).await.into_iter().flatten().flat_map(|answer| answer.topics) {
+        let (name, answered) =
+            (Arc::<str>::from(&*topic.name), topic.partitions.iter().filter(|it| it.error_code == 0));
+        found.extend(answered.map(|it| ((Arc::clone(&name), it.partition_index), it.offset)));
+    }
+    found
+}
+
+#[derive(Clone, Debug)]
+pub struct Group {
+    pub name: String,
+    /// `classic`, `consumer`, `share` or `streams`.
+    pub kind: String,
+    pub state: String,
+    /// What its members use it for, such as `consumer` or `connect`.
+    pub protocol: String,
+    pub coordinator: i32,
+}
+
+impl Group {
+    pub fn is_share(&self) -> bool {
+        self.kind == "share"
+    }
+}
+
+/// The groups that these brokers coordinate, by name, and why there may be more.
+pub async fn groups(node: &Arc<Node>, brokers: Vec<i32>) -> (Vec<Group>, Result<(), KafkaError>) {
+    let (image, mut groups, mut is_complete) = (node.metadata.image_full(), Vec::new(), Ok(()));
+    let requests: Vec<_> = brokers.into_iter().map(|id| (id, ListGroupsRequest::default())).collect();
+    for answer in ask_each(node, requests, 5).await {
+        let listed = answer.and_then(|answer| checked(answer.error_code).map(|()| answer.groups));
+        groups.extend(listed.inspect_err(|error| is_complete = Err(*error)).into_iter().flatten().map(|it| Group {
+            coordinator: node.groups.leader_for(&it.group_id, &image).unwrap_or(-1),
+            name: it.group_id.to_string(),
+            kind: it.group_type.to_lowercase(),
+            protocol: it.protocol_type.to_string(),
+            state: it.group_state.to_string(),
+        }));
+    }
+    groups.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    groups.dedup_by(|a, b| a.name == b.name);
+    (groups, is_complete)
+}
+
+/// Where a group stands in one partition.
+#[derive(Clone, Debug)]
+pub struct Position {
+    pub partition: Partition,
+    pub offset: i64,
+    pub metadata: String,
+    /// Of a share group, which may be done with records behind `offset`.
+    pub lag: Option<i64>,
+}
+
+/// By the group's name. A group whose coordinator does not answer for all of it is left out.
+pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<Position>> {
+    let mut plain = BTreeMap::<i32, OffsetFetchRequest>::new();
+    let mut shared = BTreeMap::<i32, DescribeShareGroupOffsetsRequest>::new();
+    for group in groups {
+        let group_id = text(&group.name);
+        if group.is_share() {
+            let asked = DescribeShareGroupOffsetsRequestGroup { group_id, topics: None };
+            shared.entry(group.coordinator).or_default().groups.push(asked);
+        } else {
+            let asked = OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
+            plain.entry(group.coordinator).or_default().groups.push(asked);
+        }
+    }
+    let mut found = BTreeMap::new();
+    let mut add = |group: &str, code: i16, positions: Vec<(i16, Position)>| {
+        if code == 0 && positions.iter().all(|(code, _)| *code == 0) {
+            let mut known: Vec<_> = positions.into_iter().map(|(_, it)| it).filter(|it| it.offset >= 0).collect();
+            known.sort_unstable_by(|a, b| a.partition.cmp(&b.partition));
+            found.insert(group.to_owned(), known);
+        }
+    };
+    for group in ask_each(node, plain, 8).await.into_iter().flatten().flat_map(|answer| answer.groups) {
+        let positions = group.topics.iter().flat_map(|topic| {
+            let name = Arc::<str>::from(&*topic.name);
+            topic.partitions.iter().map(move |it| {
+                let (partition, metadata) =
+                    ((Arc::clone(&name), it.partition_index), it.metadata.as_deref().unwrap_or("").to_owned());
+                (it.error_code, Position { partition, offset: it.committed_offset, metadata, lag: None })
+            })
+        });
+        add(&group.group_id, group.error_code, positions.collect());
+    }
+    for group in ask_each(node, shared, 1).await.into_iter().flatten().flat_map(|answer| answer.groups) {
+        let positions = group.topics.iter().flat_map(|topic| {
+            let name = Arc::<str>::from(&*topic.topic_name);
+            topic.partitions.iter().map(move |it| {
+                let (partition, lag) = ((Arc::clone(&name), it.partition_index), Some(it.lag).filter(|lag| *lag >= 0));
+                (it.error_code, Position { partition, offset: it.start_offset, metadata: String::new(), lag })
+            })
+        });
+        add(&group.group_id, group.error_code, positions.collect());
+    }
+    found
+}
