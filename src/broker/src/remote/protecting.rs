@@ -2,25 +2,24 @@
 //!
 //! Kafka allows both. The reset of the test controls goes to the controller, and does not ask here.
 
-use crate::node::Node;
+use super::RemoteLogManager;
 use crate::time;
 use ottla_base::config::keys;
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC as TOPIC;
-use ottla_metadata::ConfigResource;
+use ottla_metadata::{ConfigResource, MetadataImage};
 use std::sync::Arc;
 use std::time::Duration;
 
 const READ_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Returns why the topic has to keep its records now, and what to do, if so.
-pub async fn metadata_refusal(node: &Node) -> Option<String> {
-    let why = need(node).await?;
+pub async fn metadata_refusal(image: &MetadataImage, remote: Option<&Arc<RemoteLogManager>>) -> Option<String> {
+    let why = need(image, remote).await?;
     Some(format!("{TOPIC} has to keep its records, which are the only trace of the segments in remote storage: {why}."))
 }
 
-async fn need(node: &Node) -> Option<String> {
+async fn need(image: &MetadataImage, remote: Option<&Arc<RemoteLogManager>>) -> Option<String> {
     const GIVE_UP: &str = "or ask a broker without tiered storage, which leaves the objects in the store for ever";
-    let image = Arc::clone(&node.metadata.latest());
     image.topic(TOPIC)?;
     let is_tiered = |name: &str| {
         let value = image.config(&ConfigResource::topic(name), keys::topic::REMOTE_STORAGE_ENABLE);
@@ -33,7 +32,7 @@ async fn need(node: &Node) -> Option<String> {
             topic.name
         ));
     }
-    let remote = node.remote.as_ref()?;
+    let remote = remote?;
     let reader = Arc::clone(remote);
     let read = async move { time::timeout(READ_TIME_MAX, reader.metadata.catch_up_with_all()).await };
     if !matches!(remote.runtime.spawn(read).await, Ok(Ok(Ok(())))) {

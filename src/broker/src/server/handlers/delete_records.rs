@@ -61,9 +61,10 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
 
 /// The answer has no room for the reason of a refusal, so that goes to the log.
 async fn check_metadata_topic(context: &RequestContext, request: &DeleteRecordsRequest) -> Result<(), KafkaError> {
+    let node = context.node();
     if request.topics.iter().any(|topic| &*topic.name == REMOTE_LOG_METADATA_TOPIC)
         && context.may(Operation::Delete, Resource::Topic(REMOTE_LOG_METADATA_TOPIC))
-        && let Some(why) = metadata_refusal(context.node()).await
+        && let Some(why) = metadata_refusal(&node.metadata.latest(), node.remote.as_ref()).await
     {
         tracing::warn!("DeleteRecords is refused. {why}");
         return Err(KafkaError::PolicyViolation);

@@ -54,7 +54,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         name.as_deref().or(image.topic_name(*id).map(|name| &**name)) == Some(REMOTE_LOG_METADATA_TOPIC)
     };
     if topics.iter().any(is_metadata)
-        && let Some(why) = metadata_refusal(node).await
+        && let Some(why) = metadata_refusal(&node.metadata.latest(), node.remote.as_ref()).await
     {
         let error = ApiError::new(KafkaError::PolicyViolation, why);
         refused.extend(topics.extract_if(.., |it| is_metadata(it)).map(|(name, id)| (name, id, error.clone())));
