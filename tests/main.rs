@@ -1,4 +1,4 @@
-//! In-process integration tests: a node driven by raw requests, and the simulator.
+//! In-process integration tests: a node driven by raw requests.
 
 mod admin_listener;
 mod assignors;
@@ -44,7 +44,6 @@ mod schema_validation;
 mod scram;
 mod security;
 mod share_partitions;
-mod sim;
 mod space;
 mod startup;
 mod tiered;

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 /// How often something is tried: `gate` times, or `full` times where time does not matter.
 fn size(gate: usize, full: usize) -> usize {
-    if std::env::var("OTTLA_TEST_SIZE").is_ok_and(|size| size == "full") { full } else { gate }
+    if ottla_seed_runner::is_full_size() { full } else { gate }
 }
 
 /// What became of a request.

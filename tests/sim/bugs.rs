@@ -72,9 +72,4 @@ impl Bug {
         Bug::OpenedAsAfterCrash,
         Bug::AsideForgotten,
     ];
-
-    /// By its name, as `scripts/sim --bug` takes it.
-    pub fn from_name(name: &str) -> Option<Bug> {
-        Bug::ALL.into_iter().find(|bug| format!("{bug:?}") == name)
-    }
 }

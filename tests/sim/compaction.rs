@@ -12,6 +12,7 @@ use ottla_base::rng::Rng;
 use ottla_base::storage::{DirEntry, File, OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchHeader};
 use ottla_record::compression::{Compression, CompressionType};
+use ottla_seed_runner::{Seeds, find_bugs};
 use ottla_storage::log::cleaner::{Candidate, CleanError, CleanerConfig, Cleaning};
 use ottla_storage::log::{AppendBatch, AppendOrigin, Log, LogConfig, LogEffect, OpenParams};
 use std::collections::{BTreeMap, BTreeSet};
@@ -430,27 +431,19 @@ impl World {
     }
 }
 
+fn run(seed: u64, bug: Option<Bug>) -> Result<BTreeSet<&'static str>, String> {
+    let mut world = World::new(seed, bug);
+    world.run().map_err(|stop| format!("{stop:?}"))?;
+    Ok(world.seen)
+}
+
 #[test]
 fn a_compacted_log_keeps_the_newest_of_each_key_through_everything() {
-    let many = super::variable("OTTLA_SIM_SEEDS").unwrap_or(SEEDS);
-    let one: Option<u64> = super::variable("OTTLA_SIM_SEED");
-    let mut seen = BTreeSet::new();
-    for seed in one.map_or(0..many, |seed| seed..seed + 1) {
-        let mut world = World::new(seed, None);
-        if let Err(stop) = world.run() {
-            panic!("seed {seed} (OTTLA_SIM_SEED={seed}): {stop:?}");
-        }
-        seen.extend(world.seen);
-    }
-    let all = ["cleaned", "clean restart", "kill", "power cut", "records deleted", "segments deleted"];
-    assert!(one.is_some() || many < SEEDS || all.iter().all(|what| seen.contains(what)), "{seen:?}");
+    let expected = ["cleaned", "clean restart", "kill", "power cut", "records deleted", "segments deleted"];
+    Seeds::of_simulator(SEEDS).cover(&expected, |seed| run(seed, None));
 }
 
 #[test]
 fn planted_bugs_of_the_cleaner_are_found() {
-    for bug in [Bug::TombstoneTooEarly, Bug::CheckpointTooHigh, Bug::CleanedNotSynced] {
-        let found = (0..SEEDS_PER_BUG).find_map(|seed| World::new(seed, Some(bug)).run().err());
-        assert!(found.is_some(), "{bug:?} is not found in {SEEDS_PER_BUG} seeds");
-        println!("{bug:?}: {found:?}");
-    }
+    find_bugs([Bug::TombstoneTooEarly, Bug::CheckpointTooHigh, Bug::CleanedNotSynced], SEEDS_PER_BUG, run);
 }

@@ -3,6 +3,7 @@
 
 use super::Run;
 use super::world::World;
+use ottla_seed_runner::{catch, variable};
 use std::collections::BTreeMap;
 
 /// The first seed from here on is taken that makes a run in which everything of [`WANTED`] happens.
@@ -91,12 +92,11 @@ fn a_stop_at_every_write_breaks_no_promise() {
     };
     let found = (FIRST_SEED..FIRST_SEED + SEEDS_MAX).find_map(does_everything);
     let (seed, ops) = found.expect("no seed makes the script do what it is for");
-    let _replay = super::Replay(seed);
-    let only: Option<u64> = super::variable("OTTLA_SIM_STOP");
+    let only: Option<u64> = variable("OTTLA_SIM_STOP");
     for stop in (0..ops).filter(|stop| only.is_none_or(|only| only == *stop)) {
         for power in [false, true] {
             let mut world = World::new(seed, None);
-            if let Err(what) = world.run_script(SCRIPT, Some((stop, power))) {
+            if let Err(what) = catch(|| world.run_script(SCRIPT, Some((stop, power)))) {
                 panic!("seed {seed}, stop at operation {stop} of {ops}, power {power}: {what} (OTTLA_SIM_STOP={stop})");
             }
         }

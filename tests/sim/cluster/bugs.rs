@@ -182,9 +182,8 @@ impl Bug {
         (Bug::ResentUnchecked, 1563),
     ];
 
-    /// By its name, as `scripts/sim --bug` takes it.
-    pub fn from_name(name: &str) -> Option<Bug> {
-        let all = Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE);
-        all.map(|(bug, _)| bug).find(|bug| format!("{bug:?}") == name)
+    /// The bugs of all three lists.
+    pub fn all() -> impl Iterator<Item = Bug> {
+        Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE).map(|(bug, _)| bug)
     }
 }

@@ -6,7 +6,7 @@ use super::network::{Ask, Call, Key, Message, Purpose, Reply, Wish};
 use super::transactions::JOURNAL;
 use super::world::{CLIENTS, Event, Task, World};
 use super::{Run, Stop, TOPICS, ensure};
-use crate::sim::model::{key_of, read_batches};
+use crate::model::{key_of, read_batches};
 use bytes::Bytes;
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;

@@ -8,7 +8,7 @@ use super::replication::{Fetcher, Parked, Replica};
 use super::shards::Coordinator;
 use super::world::{Event, Task, World};
 use super::{LAG_MS, Run, SESSION_MS, Stop, ensure};
-use crate::sim::node::{Rest, close_logs};
+use crate::node::{Rest, close_logs};
 use ottla_base::clock::Now;
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;

@@ -40,10 +40,10 @@ mod troubles;
 mod truth;
 mod world;
 
-use super::{Outcome, Run, Stop, ensure, explore, planted};
+use super::{Run, Stop, ensure, kept};
 use bugs::Bug;
 use ottla_replication::partition::Acks;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use ottla_seed_runner::{Seeds, catch, find_bugs};
 use world::World;
 
 /// Seeds of a plain test run.
@@ -52,8 +52,6 @@ const TRANSACTION_SEEDS: u64 = 40;
 const DAMAGE_SEEDS: u64 = 48;
 /// Seeds among which a planted bug has to be found.
 const SEEDS_PER_BUG: u64 = 2_000;
-/// Seeds that once found something; always run.
-const KEPT: &str = include_str!("seeds");
 /// `broker.session.timeout.ms`. All times are shorter than a real cluster's, in about the same proportions.
 const SESSION_MS: u64 = 1_500;
 /// `replica.lag.time.max.ms`.
@@ -172,64 +170,49 @@ const EVERYTHING: &[&str] = &[
     "wrong controller asked",
 ];
 
-fn run(load: Load, seed: u64, bug: Option<Bug>) -> Outcome {
+fn run(load: Load, seed: u64, bug: Option<Bug>) -> Result<World, String> {
     let mut world = World::new(load, seed, bug);
     let node_log = || tracing_subscriber::fmt().without_time().with_target(false).with_test_writer().finish();
     let _logging = world.print.then(|| tracing::subscriber::set_default(node_log()));
-    let failure = match catch_unwind(AssertUnwindSafe(|| world.run())) {
-        Ok(result) => result.err(),
-        Err(_) => Some("a panic".to_owned()),
-    };
-    if world.print && failure.is_some() {
+    let result = catch(|| world.run());
+    if world.print && result.is_err() {
         world.print_logs();
     }
-    let mut seen = world.seen();
-    // The other seeds answer for the faults.
-    seen.retain(|what, _| load == Load::Plain || !EVERYTHING.contains(what));
-    seen.retain(|what, _| load != Load::Damage || !transactions::EVERYTHING.contains(what));
-    Outcome { trace: world.trace(), seen, failure }
+    result.map(|()| world)
 }
 
-fn replay(load: Load, seed: u64, bug: Option<Bug>) -> String {
-    let bug = bug.map(|bug| format!(" --bug {bug:?}")).unwrap_or_default();
-    let option = match load {
-        Load::Plain => "--cluster",
-        Load::Transactions => "--transactions",
-        Load::Damage => "--damage",
-    };
-    format!("replay: scripts/sim {option} --seed {seed}{bug} --trace")
+/// Runs the seeds of `kept_file`, which once found something, and `count` more.
+fn explore(load: Load, count: u64, kept_file: &str, expected: &[&str]) {
+    let seeds = Seeds::of_simulator(count).with_kept(kept(kept_file));
+    let bug = seeds.planted(Bug::all());
+    seeds.cover_exactly(expected, |seed| {
+        let mut seen = run(load, seed, bug)?.seen();
+        // The other seeds answer for the faults.
+        seen.retain(|what, _| load == Load::Plain || !EVERYTHING.contains(what));
+        seen.retain(|what, _| load != Load::Damage || !transactions::EVERYTHING.contains(what));
+        Ok(seen)
+    });
 }
 
 #[test]
 fn a_cluster_keeps_what_it_answered_whatever_happens_and_recovers() {
-    let bug = planted().map(|name| Bug::from_name(&name).expect("no such bug"));
-    explore(KEPT, SEEDS, EVERYTHING, |seed| run(Load::Plain, seed, bug), |seed| replay(Load::Plain, seed, bug));
+    explore(Load::Plain, SEEDS, include_str!("seeds"), EVERYTHING);
 }
 
 #[test]
 fn transactions_are_seen_whole_and_once_whatever_happens_and_none_hangs() {
-    let (load, bug) = (Load::Transactions, planted().map(|name| Bug::from_name(&name).expect("no such bug")));
-    let kept = include_str!("transactions/seeds");
-    explore(
-        kept,
-        TRANSACTION_SEEDS,
-        transactions::EVERYTHING,
-        |seed| run(load, seed, bug),
-        |seed| replay(load, seed, bug),
-    );
+    explore(Load::Transactions, TRANSACTION_SEEDS, include_str!("transactions/seeds"), transactions::EVERYTHING);
 }
 
 #[test]
 fn one_whole_replica_is_enough_and_the_others_heal() {
-    let (load, bug) = (Load::Damage, planted().map(|name| Bug::from_name(&name).expect("no such bug")));
-    let kept = include_str!("damage/seeds");
-    explore(kept, DAMAGE_SEEDS, damage::EVERYTHING, |seed| run(load, seed, bug), |seed| replay(load, seed, bug));
+    explore(Load::Damage, DAMAGE_SEEDS, include_str!("damage/seeds"), damage::EVERYTHING);
 }
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     for load in [Load::Plain, Load::Transactions] {
-        let traces = || [1, 2].map(|seed| run(load, seed, None).trace);
+        let traces = || [1, 2].map(|seed| run(load, seed, None).unwrap().trace());
         let first = traces();
         assert_eq!(first, traces(), "{load:?}");
         assert_ne!(first[0], first[1], "{load:?}");
@@ -239,34 +222,17 @@ fn the_same_seed_gives_the_same_trace() {
 #[test]
 #[ignore = "takes many minutes once a change has moved the seeds: scripts/sim --cluster --bugs"]
 fn planted_bugs_are_found() {
-    find(Load::Plain, &Bug::PLAIN);
+    find_bugs(Bug::PLAIN, SEEDS_PER_BUG, |seed, bug| run(Load::Plain, seed, bug));
 }
 
 #[test]
 #[ignore = "takes minutes once a change has moved the seeds: scripts/sim --transactions --bugs"]
 fn planted_bugs_of_transactions_are_found() {
-    find(Load::Transactions, &Bug::OF_TRANSACTIONS);
+    find_bugs(Bug::OF_TRANSACTIONS, SEEDS_PER_BUG, |seed, bug| run(Load::Transactions, seed, bug));
 }
 
 #[test]
 #[ignore = "takes minutes once a change has moved the seeds: scripts/sim --damage --bugs"]
 fn planted_bugs_of_damage_are_found() {
-    find(Load::Damage, &Bug::OF_DAMAGE);
-}
-
-fn find(load: Load, bugs: &[(Bug, u64)]) {
-    let mut missed = Vec::new();
-    for &(bug, first) in bugs {
-        match std::iter::once(first)
-            .chain(0..SEEDS_PER_BUG)
-            .find_map(|seed| Some((seed, run(load, seed, Some(bug)).failure?)))
-        {
-            Some((seed, failure)) => {
-                assert_eq!(run(load, seed, None).failure, None, "seed {seed} fails without {bug:?} too");
-                println!("{bug:?}: seed {seed}: {}", failure.chars().take(200).collect::<String>())
-            }
-            None => missed.push(bug),
-        }
-    }
-    assert!(missed.is_empty(), "not found in {SEEDS_PER_BUG} seeds: {missed:?}");
+    find_bugs(Bug::OF_DAMAGE, SEEDS_PER_BUG, |seed, bug| run(Load::Damage, seed, bug));
 }

@@ -9,7 +9,7 @@ use super::replication::Replica;
 use super::transactions::STATE;
 use super::world::{Task, World};
 use super::{Load, Run, Stop, TOPICS, damage};
-use crate::sim::node::{Place, settle_gone};
+use crate::node::{Place, settle_gone};
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};

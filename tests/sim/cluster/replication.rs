@@ -6,8 +6,8 @@ use super::network::{Ask, Call, FetchedPartition, FollowerRequest, Key, Purpose,
 use super::quorum::FOR_EVER_MS;
 use super::world::{CLIENTS, Task, World};
 use super::{LAG_MS, Load, Run, Stop};
-use crate::sim::model::{Promise, key_of};
-use crate::sim::node::{Wait, begin_truncation};
+use crate::model::{Promise, key_of};
+use crate::node::{Wait, begin_truncation};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::errors::ApiError;

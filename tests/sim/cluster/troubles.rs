@@ -4,7 +4,7 @@ use super::TOPICS;
 use super::network::Key;
 use super::replicas::min_isr;
 use super::world::{CLIENTS, Event, Task, World};
-use crate::sim::node::dir_of;
+use crate::node::dir_of;
 use ottla_base::storage::{SimStorage, Storage};
 use ottla_controller::Request;
 use ottla_metadata::MetadataVersion;

@@ -12,7 +12,7 @@ use super::network::Key;
 use super::replicas::min_isr;
 use super::world::World;
 use super::{Load, Run, Stop, TOPICS, ensure};
-use crate::sim::model::{Batch, read_batches};
+use crate::model::{Batch, read_batches};
 use bytes::Bytes;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::storage::Storage;

@@ -1,6 +1,4 @@
 //! The share coordinator against models that know each offset by itself. `compat-tests/replies` compares its answers and records with Kafka's.
-//!
-//! `OTTLA_SEEDS` asks for more seeds.
 
 use super::batches::combine;
 use super::*;
@@ -13,14 +11,11 @@ use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_metadata::loader::MetadataLoader;
 use ottla_record::generated::metadata::{PartitionRecord, TopicRecord};
+use ottla_seed_runner::Seeds;
 
 const TOPIC: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 const PARTITIONS: i32 = 3;
 const INTERVAL_MS: u32 = 10_000;
-
-fn seeds(at_least: u64) -> std::ops::Range<u64> {
-    0..std::env::var("OTTLA_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(0).max(at_least)
-}
 
 fn key(partition: i32) -> SharePartitionKey {
     SharePartitionKey { group_id: "g".into(), topic_id: TOPIC, partition }
@@ -156,13 +151,14 @@ fn states(shard: &Shard<ShareCoordinator>) -> Vec<(SharePartitionKey, Snapshot)>
 
 #[test]
 fn combined_batches_give_each_offset_its_highest_count_and_state() {
-    for seed in seeds(5_000) {
+    Seeds::at_least(5_000).run(|seed| {
         let rng = &mut Rng::from_seed(seed);
         let (so_far, new, start) = (random_batches(rng, -3), random_batches(rng, 0), rng.below(12) as i64 - 1);
         let mut offsets = Offsets::new();
         lay(&mut offsets, &[&so_far[..], &new].concat(), start);
         assert_eq!(combine(&so_far, &new, start), batches_of(&offsets), "{so_far:?} and {new:?} from {start}");
-    }
+        Ok(())
+    });
 }
 
 #[test]
@@ -205,8 +201,9 @@ fn random_step(f: &mut Fixture, model: &mut Model, rng: &mut Rng) {
 
 #[test]
 fn what_is_committed_outlives_pruning_and_a_change_of_coordinator() {
-    let (mut pruned, mut cut) = (0, 0);
-    for seed in seeds(60) {
+    let seeds = Seeds::at_least(60);
+    let runs = seeds.run(|seed| {
+        let mut cut = 0;
         let rng = &mut Rng::from_seed(seed);
         let mut f =
             Fixture::new(ShareCoordinatorConfig { updates_per_snapshot: rng.below(6) as u32, ..Default::default() });
@@ -223,22 +220,20 @@ fn what_is_committed_outlives_pruning_and_a_change_of_coordinator() {
                 model = committed.clone();
             }
             let found = states(&f.shard);
-            assert_eq!(
-                found,
-                states(&Fixture::load(&f.config, &f.log, f.log_start, f.now)),
-                "seed {seed}, step {step}"
-            );
+            assert_eq!(found, states(&Fixture::load(&f.config, &f.log, f.log_start, f.now)), "step {step}");
             let found = found
                 .into_iter()
                 .map(|(key, it)| (key.partition, it.state_epoch, it.progress.start_offset, it.progress.batches));
             let wanted = model
                 .iter()
                 .map(|(partition, (epoch, start, offsets))| (*partition, *epoch, *start, batches_of(offsets)));
-            assert_eq!(found.collect::<Vec<_>>(), wanted.collect::<Vec<_>>(), "seed {seed}, step {step}");
+            assert_eq!(found.collect::<Vec<_>>(), wanted.collect::<Vec<_>>(), "step {step}");
         }
-        pruned += f.log_start;
-    }
-    assert!(pruned > 1_000 && cut > 100, "{pruned} records were pruned, {cut} pruned logs lost their end");
+        Ok((f.log_start, cut))
+    });
+    let (pruned, cut) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.0, sum.1 + run.1));
+    let is_enough = pruned > 1_000 && cut > 100;
+    assert!(is_enough || !seeds.is_complete(), "{pruned} records were pruned, {cut} pruned logs lost their end");
 }
 
 #[test]

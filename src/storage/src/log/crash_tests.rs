@@ -12,6 +12,7 @@ use crate::log_dirs::checkpoints;
 use bytes::Bytes;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchHeader, batches};
+use ottla_seed_runner::{Seeds, catch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -459,17 +460,13 @@ fn run(seed: u64, steps: u32, stop_at: Option<u64>, power_cut: bool) -> u64 {
     ops
 }
 
-/// `OTTLA_LOG_SEEDS` runs that many more seeds.
 fn every_stop(seeds: std::ops::Range<u64>, power_cut: bool) {
-    let more = std::env::var("OTTLA_LOG_SEEDS").ok().and_then(|n| n.parse::<u64>().ok()).unwrap_or(0);
-    for seed in seeds.start..seeds.end + more {
-        let ops = std::panic::catch_unwind(|| run(seed, 60, None, power_cut));
-        let ops = ops.unwrap_or_else(|_| panic!("run({seed}, 60, None, {power_cut}) fails"));
-        for stop in 0..ops {
-            let outcome = std::panic::catch_unwind(|| run(seed, 60, Some(stop), power_cut));
-            assert!(outcome.is_ok(), "run({seed}, 60, Some({stop}), {power_cut}) fails");
+    Seeds::of_log(seeds).run(|seed| {
+        for stop in 0..run(seed, 60, None, power_cut) {
+            catch(|| Ok(run(seed, 60, Some(stop), power_cut))).map_err(|why| format!("stop {stop}: {why}"))?;
         }
-    }
+        Ok(())
+    });
 }
 
 #[test]

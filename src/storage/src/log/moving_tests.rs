@@ -14,6 +14,7 @@ use crate::log_dirs::scan::{check_duplicate_logs, settle_replaced};
 use crate::log_dirs::{LogDirScan, LogToOpen, scan_log_dir};
 use ottla_base::storage::{SimStorage, Storage};
 use ottla_record::batch::batches;
+use ottla_seed_runner::{Seeds, catch};
 use std::path::Path;
 
 const DIRS: [&str; 2] = ["/a", "/b"];
@@ -231,13 +232,12 @@ fn run(seed: u64, stop_at: Option<u64>, power_cut: bool) -> u64 {
 }
 
 fn every_stop(seeds: std::ops::Range<u64>, power_cut: bool) {
-    for seed in seeds {
-        let ops = run(seed, None, power_cut);
-        for stop in 0..ops {
-            let outcome = std::panic::catch_unwind(|| run(seed, Some(stop), power_cut));
-            assert!(outcome.is_ok(), "run({seed}, Some({stop}), {power_cut}) fails");
+    Seeds::fixed(seeds).run(|seed| {
+        for stop in 0..run(seed, None, power_cut) {
+            catch(|| Ok(run(seed, Some(stop), power_cut))).map_err(|why| format!("stop {stop}: {why}"))?;
         }
-    }
+        Ok(())
+    });
 }
 
 #[test]

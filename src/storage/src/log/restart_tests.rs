@@ -10,6 +10,7 @@ use bytes::Bytes;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::record::records;
 use ottla_record::batch::{BatchBuilder, BatchHeader, RECORDS_OFFSET, batches};
+use ottla_seed_runner::Seeds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -425,20 +426,12 @@ fn harm_each_file(seed: u64, stop: Stop) -> usize {
     files(&disk, ".txnindex").len()
 }
 
-/// `OTTLA_LOG_SEEDS` runs that many more seeds.
 #[test]
 fn clients_get_the_same_answers_whichever_derived_file_is_lost_or_damaged() {
-    let more = std::env::var("OTTLA_LOG_SEEDS").ok().and_then(|n| n.parse::<u64>().ok()).unwrap_or(0);
-    let (mut abort_indexes, mut failed) = (0, Vec::new());
-    for seed in 0..12 + more {
-        let stop = if seed % 2 == 0 { Stop::Clean } else { Stop::Kill };
-        match std::panic::catch_unwind(|| harm_each_file(seed, stop)) {
-            Ok(count) => abort_indexes += count,
-            Err(_) => failed.push((seed, stop)),
-        }
-    }
-    assert!(failed.is_empty(), "harm_each_file fails with {failed:?}");
-    assert!(abort_indexes > 12, "the scripts abort too little: {abort_indexes}");
+    let seeds = Seeds::of_log(0..12);
+    let runs = seeds.run(|seed| Ok(harm_each_file(seed, if seed % 2 == 0 { Stop::Clean } else { Stop::Kill })));
+    let abort_indexes: usize = runs.iter().sum();
+    assert!(abort_indexes > 12 || !seeds.is_complete(), "the scripts abort too little: {abort_indexes}");
 }
 
 #[test]

@@ -5,8 +5,6 @@
 //! - The log start passes no record that retention keeps.
 //! - A replica that has begun behind remote storage knows the producers.
 //! - In the end the store has no object that is not needed.
-//!
-//! `OTTLA_SEEDS` asks for more seeds, `OTTLA_SEED` for one.
 
 use super::*;
 use crate::log::{EpochCache, EpochEntry, Log, LogConfig, LogEffect, LogError, OpenParams, SegmentData};
@@ -19,8 +17,8 @@ use ottla_base::storage::Storage;
 use ottla_base::storage::sim::SimStorage;
 use ottla_record::batch::{BatchBuilder, BatchHeader, stored_batches};
 use ottla_record::control::ControlRecord;
+use ottla_seed_runner::{Seeds, find_bugs, is_replay};
 use std::collections::{BTreeMap, BTreeSet};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -612,7 +610,7 @@ impl World {
         self.now = self.now.plus_ms(2);
         let at = if self.rng.one_in(2) { self.leader.0 } else { self.rng.below(3) as usize };
         let action = self.rng.below(99);
-        if std::env::var_os("OTTLA_SEED").is_some() {
+        if is_replay() {
             let offsets = |log: &Log| {
                 [log.log_start_offset(), log.local_start_offset(), log.high_watermark(), log.log_end_offset()]
             };
@@ -697,16 +695,14 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
 
 #[test]
 fn nothing_is_lost_between_the_disks_and_a_failing_store() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    let seeds = number("OTTLA_SEED").map_or(0..number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    let of_seed = |seed| catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("OTTLA_SEED={seed}"));
-    let each: Vec<_> = seeds.clone().map(of_seed).collect();
+    let seeds = Seeds::by_default(SEEDS);
+    let each = seeds.run(|seed| Ok(run(seed, None)));
     assert!(
         20 * each.iter().filter(|seen| seen.is_empty()).count() <= each.len().max(20),
         "too many runs end undecidable"
     );
     let seen: BTreeSet<_> = each.into_iter().flatten().collect();
-    assert!(seeds.count() < SEEDS as usize || seen.len() == 12, "{seen:#?}");
+    assert!(!seeds.is_complete() || seen.len() == 12, "{seen:#?}");
 }
 
 #[test]
@@ -723,7 +719,5 @@ fn kafkas_bugs_are_found_when_they_are_planted() {
         DeletesBeforeTheStartMoves,
         TrustsTheRecord,
     ];
-    for bug in bugs {
-        assert!((0..SEEDS).any(|seed| catch_unwind(AssertUnwindSafe(|| run(seed, Some(bug)))).is_err()), "{bug:?}");
-    }
+    find_bugs(bugs, SEEDS, |seed, bug| Ok(run(seed, bug)));
 }

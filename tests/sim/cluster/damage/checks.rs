@@ -10,7 +10,7 @@ use super::super::truth::Committed;
 use super::super::world::World;
 use super::super::{Load, Run, ensure};
 use super::files;
-use crate::sim::model::Batch;
+use crate::model::Batch;
 use ottla_base::storage::SimStorage;
 use ottla_record::batch::BatchHeader;
 use ottla_replication::partition::FetchPosition;

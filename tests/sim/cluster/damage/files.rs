@@ -1,9 +1,9 @@
 //! What the segments on a disk hold, read without the log's code: looking must not make a replica notice its damage.
 
 use super::super::world::World;
-use crate::sim::Run;
-use crate::sim::model::Batch;
-use crate::sim::node::dir_of;
+use crate::Run;
+use crate::model::Batch;
+use crate::node::dir_of;
 use bytes::Bytes;
 use ottla_base::storage::{SimStorage, Storage};
 use std::path::PathBuf;

@@ -3,7 +3,7 @@
 use super::super::network::Key;
 use super::super::world::{Task, World};
 use super::super::{Load, Run};
-use crate::sim::model::read_error;
+use crate::model::read_error;
 use ottla_storage::log::{ReadError, ScrubScope};
 
 /// What a step of the background pass reads: half a segment.

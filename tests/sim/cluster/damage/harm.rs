@@ -9,7 +9,7 @@ use super::super::world::World;
 use super::super::{Load, Run};
 use super::RETENTION_MS;
 use super::files::{self, SegmentFile};
-use crate::sim::model::Batch;
+use crate::model::Batch;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_metadata::LeaderRecoveryState;

@@ -10,7 +10,7 @@ use super::super::replication::{Token, code_of};
 use super::super::world::World;
 use super::ledger::{Attempt, label};
 use super::{Asked, Asker, OFFSETS, Request, SOURCE, STATE};
-use crate::sim::model::{Batch, Promise, key_of};
+use crate::model::{Batch, Promise, key_of};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
 use ottla_coordinator::entries::Marker;

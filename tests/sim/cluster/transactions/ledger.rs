@@ -12,7 +12,7 @@ use super::super::network::Key;
 use super::super::world::World;
 use super::super::{Run, ensure};
 use super::{OFFSETS, SOURCE, STATE, TOPICS};
-use crate::sim::model::Batch;
+use crate::model::Batch;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::entries::Record;
 use ottla_coordinator::group::api::INVALID_OFFSET;

@@ -11,7 +11,7 @@ use super::super::world::{Event, World};
 use super::super::{Run, ensure};
 use super::ledger::marker_of;
 use super::{Act, COMPACTED, TOPICS};
-use crate::sim::model::Batch;
+use crate::model::Batch;
 use ottla_coordinator::runtime::TransactionResult::{Abort, Commit};
 use ottla_storage::log::LogSnapshot;
 use std::collections::BTreeSet;

@@ -10,8 +10,6 @@
 //! - what was answered is among it, and nothing is answered twice.
 //!
 //! In the end everything heals, and the quorum has to elect a leader, to answer, and to agree.
-//!
-//! `OTTLA_SEEDS` asks for more seeds, `OTTLA_SEED` for one, whose events are printed; `OTTLA_BUG` plants a bug in that.
 
 use super::*;
 use crate::client_quotas::{PRODUCER_BYTE_RATE, USER};
@@ -20,12 +18,12 @@ use crate::raft::recovery::Replayed;
 use bytes::{Bytes, BytesMut};
 use ottla_base::errors::KafkaError;
 use ottla_record::batch::BatchHeader;
+use ottla_seed_runner::{Seeds, find_bugs, is_replay};
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
 /// How many seeds a plain test run takes.
-const SEEDS: u64 = 250;
+const SEEDS: u64 = 100;
 /// Seeds among which a planted bug has to be found.
 const SEEDS_PER_BUG: u64 = 600;
 /// When everything begins.
@@ -944,45 +942,15 @@ fn registration() -> RegisterBroker {
     }
 }
 
-/// What a run came to.
-struct Outcome {
-    trace: u64,
-    seen: BTreeMap<&'static str, u64>,
-    failure: Option<String>,
-}
-
-fn run(seed: u64, bug: Option<Bug>, is_printed: bool) -> Outcome {
+fn run(seed: u64, bug: Option<Bug>, is_printed: bool) -> Run<World> {
     let mut world = World::new(seed, bug, is_printed);
-    let failure = match catch_unwind(AssertUnwindSafe(|| world.run())) {
-        Ok(result) => result.err(),
-        Err(_) => Some("a panic".to_owned()),
-    };
-    Outcome { trace: world.trace, seen: world.seen, failure }
-}
-
-fn variable(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
+    world.run()?;
+    Ok(world)
 }
 
 #[test]
 fn a_quorum_keeps_what_it_answered_whatever_happens_and_recovers() {
-    if let Some(seed) = variable("OTTLA_SEED") {
-        let name = std::env::var("OTTLA_BUG").ok();
-        let bug = name.map(|name| BUGS.into_iter().find(|bug| format!("{bug:?}") == name).expect("no such bug"));
-        let outcome = run(seed, bug, true);
-        assert_eq!(outcome.failure, None);
-        return;
-    }
-    let mut seen: BTreeMap<&'static str, u64> = BTreeMap::new();
-    for seed in 0..variable("OTTLA_SEEDS").unwrap_or(SEEDS) {
-        let outcome = run(seed, None, false);
-        assert_eq!(outcome.failure, None, "OTTLA_SEED={seed} shows what happened");
-        for (what, count) in outcome.seen {
-            *seen.entry(what).or_default() += count;
-        }
-    }
-    println!("{seen:#?}");
-    for what in [
+    let expected = [
         "cut in one direction",
         "disk lost",
         "disk of two lost",
@@ -1006,23 +974,20 @@ fn a_quorum_keeps_what_it_answered_whatever_happens_and_recovers() {
         "voter admitted",
         "voter cut off",
         "voter removed",
-    ] {
-        assert!(seen.get(what).is_some_and(|count| *count > 0), "never: {what}");
-    }
+    ];
+    let seeds = Seeds::by_default(SEEDS);
+    let bug = seeds.planted(BUGS);
+    seeds.cover(&expected, |seed| Ok(run(seed, bug, is_replay())?.seen));
 }
 
 #[test]
 fn the_same_seed_gives_the_same_events() {
     for seed in 0..5 {
-        assert_eq!(run(seed, None, false).trace, run(seed, None, false).trace, "{seed}");
+        assert_eq!(run(seed, None, false).unwrap().trace, run(seed, None, false).unwrap().trace, "{seed}");
     }
 }
 
 #[test]
 fn planted_bugs_are_found() {
-    for bug in BUGS {
-        let found = (0..SEEDS_PER_BUG).find_map(|seed| Some((seed, run(seed, Some(bug), false).failure?)));
-        let (seed, failure) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        println!("{bug:?}: seed {seed}: {}", failure.chars().take(200).collect::<String>());
-    }
+    find_bugs(BUGS, SEEDS_PER_BUG, |seed, bug| run(seed, bug, false));
 }

@@ -4,14 +4,13 @@
 //! - Whatever either has shown as committed is in every later state, so no image has a tail that is cut later.
 //! - Kafka starts only when every voter was ready for it. Its leaders then have everything.
 //! - A broker that has any of Kafka's logs can follow any of Ottla's voters.
-//!
-//! `OTTLA_SEEDS` asks for more seeds, `OTTLA_SEED` for one, whose events are printed.
 
 use super::kafka::{History, KafkaNode, KafkaQuorum, ids_of, served};
 use super::*;
 use crate::raft::node::NodeSync;
 use crate::raft::quorum_state;
 use crate::snapshot_job::SnapshotJob;
+use ottla_seed_runner::{Seeds, find_bugs, is_replay};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
@@ -26,11 +25,9 @@ const HEALING_STEPS_MAX: u64 = 30_000 / STEP_MS;
 
 static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(schema);
 
-static IS_PRINTED: LazyLock<bool> = LazyLock::new(|| std::env::var_os("OTTLA_SEED").is_some());
-
 macro_rules! note {
     ($($text:tt)+) => {
-        if *IS_PRINTED {
+        if is_replay() {
             println!($($text)+);
         }
     };
@@ -399,30 +396,19 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
 
 #[test]
 fn nothing_committed_is_lost_between_kafka_and_ottla() {
-    let variable = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    if let Some(seed) = variable("OTTLA_SEED") {
-        return drop(run(seed, None));
-    }
-    let mut seen = BTreeSet::new();
-    for seed in (0..variable("OTTLA_SEEDS").unwrap_or(SEEDS)).chain(FOUND_BY) {
-        seen.extend(catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("OTTLA_SEED={seed} shows it")));
-    }
-    for what in [
+    let expected = [
         "Kafka has left a log as it was",
         "a log is replaced before anything is committed",
         "a log is replaced late",
         "a voter is not ready",
         "raft's file of an earlier time is replaced",
-    ] {
-        assert!(seen.contains(what), "never: {what}");
-    }
+    ];
+    Seeds::by_default(SEEDS).with_kept(FOUND_BY).cover(&expected, |seed| Ok(run(seed, None)));
 }
 
 #[test]
 fn planted_bugs_of_the_takeover_are_found() {
-    for bug in [Bug::TrustsInheritance, Bug::AlwaysReady] {
-        assert!((0..SEEDS).any(|seed| catch_unwind(|| run(seed, Some(bug))).is_err()), "{bug:?} is not found");
-    }
+    find_bugs([Bug::TrustsInheritance, Bug::AlwaysReady], SEEDS, |seed, bug| Ok(run(seed, bug)));
 }
 
 /// Directories that Ottla has had before, and on which Kafka has left three different ends, one with a tail that was not committed.

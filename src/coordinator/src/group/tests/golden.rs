@@ -403,8 +403,7 @@ fn replay_a_recording() {
 #[test]
 #[ignore = "writes scripts for the recorder"]
 fn print_random_scripts() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(20);
-    for seed in 0..seeds {
+    for seed in 0..ottla_seed_runner::variable("OTTLA_SEEDS").unwrap_or(20) {
         println!("{}", Generator::script(seed));
     }
 }

@@ -15,6 +15,7 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::loader::MetadataLoader;
 use ottla_record::generated::group::CoordinatorRecordKey as Key;
 use ottla_record::generated::metadata::{MetadataRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+use ottla_seed_runner::{Seeds, find_bugs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -356,14 +357,10 @@ fn run(seed: u64, bug: Option<Bug>) -> Verdict {
 
 #[test]
 fn once_faults_stop_each_subscribed_partition_has_a_state_and_a_member() {
-    for seed in 0..SEEDS {
-        assert_eq!(run(seed, None), Ok(()), "seed {seed}");
-    }
+    Seeds::fixed(0..SEEDS).run(|seed| Ok(run(seed, None)?));
 }
 
 #[test]
 fn planted_bugs_are_found() {
-    for (bug, fault) in BUGS {
-        assert!((0..SEEDS).any(|seed| run(seed, Some(bug)) == Err(fault)), "{bug:?}");
-    }
+    find_bugs(BUGS, SEEDS, |seed, bug| Ok(run(seed, bug)?));
 }

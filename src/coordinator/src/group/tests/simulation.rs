@@ -16,11 +16,11 @@ use bytes::Bytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
 use ottla_record::generated::group::{CoordinatorRecordKey, CoordinatorRecordValue};
+use ottla_seed_runner::Seeds;
 use std::collections::BTreeMap;
 
 const PARTITIONS: usize = 6;
 const EVENTS: usize = 600;
-/// How many seeds a plain test run takes; `OTTLA_SEEDS` asks for more.
 const SEEDS: u64 = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -494,17 +494,7 @@ fn run(seed: u64) -> World {
 
 #[test]
 fn any_schedule_keeps_the_promises_and_heals() {
-    let mut seen: BTreeMap<&'static str, u64> = BTreeMap::new();
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(SEEDS);
-    for seed in 0..seeds {
-        let result = std::panic::catch_unwind(|| run(seed).seen);
-        let Ok(of_run) = result else { panic!("seed {seed} fails: run it alone in `a_seed_replays`") };
-        for (what, count) in of_run {
-            *seen.entry(what).or_default() += count;
-        }
-    }
-    println!("{seen:?}");
-    let all = [
+    let expected = [
         "start",
         "crash",
         "leave",
@@ -521,9 +511,7 @@ fn any_schedule_keeps_the_promises_and_heals() {
         "try again",
         "skip assignment",
     ];
-    for what in all {
-        assert!(seen.get(what).is_some_and(|count| *count > 0), "{what} never happened");
-    }
+    Seeds::by_default(SEEDS).cover(&expected, |seed| Ok(run(seed).seen));
 }
 
 #[test]

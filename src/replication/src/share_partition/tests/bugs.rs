@@ -1,8 +1,9 @@
 //! Bugs that the simulation has to find. They are planted around the core, in what it is given, so that it behaves as if it had them.
 
-use super::simulation::{SEEDS, World, outcome};
+use super::simulation::{SEEDS, World, run};
 use crate::share_partition::Settings;
 use ottla_coordinator::share_state::{ShareState, StateBatch};
+use ottla_seed_runner::find_bugs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -68,7 +69,5 @@ impl World {
 
 #[test]
 fn planted_bugs_of_share_partitions_are_found() {
-    let finds = |bug, check: &str, seed| outcome(seed, Some(bug)).is_err_and(|why| why.contains(check));
-    let missed = ALL.into_iter().filter(|(bug, check)| !(0..SEEDS).any(|seed| finds(*bug, check, seed)));
-    assert_eq!(missed.collect::<Vec<_>>(), []);
+    find_bugs(ALL, SEEDS, run);
 }

@@ -1,7 +1,7 @@
 //! One share partition with its leaders, its coordinator and its members, all the shipped cores, on any schedule.
 //!
 //! Leaders change while the old ones go on, coordinators lose what was not committed, writes fail before and after they have taken effect, members
-//! die and answer late, the log is compacted and loses its start. `OTTLA_SEEDS` asks for more seeds.
+//! die and answer late, the log is compacted and loses its start.
 
 use super::bugs::Bug;
 use super::members::Holding;
@@ -18,6 +18,7 @@ use ottla_coordinator::share_state::{
 use ottla_metadata::MetadataImage;
 use ottla_metadata::loader::MetadataLoader;
 use ottla_record::generated::metadata::{MetadataRecord, PartitionRecord, TopicRecord};
+use ottla_seed_runner::Seeds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -312,20 +313,13 @@ impl World {
     }
 }
 
-/// What has happened in a run, or which check has failed.
-pub fn outcome(seed: u64, bug: Option<Bug>) -> Result<BTreeSet<&'static str>, String> {
-    std::panic::catch_unwind(|| World::new(seed, bug).run()).map_err(|panic| match panic.downcast::<String>() {
-        Ok(text) => *text,
-        Err(panic) => panic.downcast_ref::<&str>().copied().unwrap_or_default().to_owned(),
-    })
+pub fn run(seed: u64, bug: Option<Bug>) -> Result<BTreeSet<&'static str>, String> {
+    Ok(World::new(seed, bug).run())
 }
 
 #[test]
 fn on_any_schedule_a_record_has_one_holder_and_is_not_lost() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(0).max(SEEDS);
-    let run = |seed| outcome(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
-    let seen: BTreeSet<_> = (0..seeds).flat_map(run).collect();
-    let all = [
+    let expected = [
         "a late word is refused",
         "a lock is renewed",
         "a lock runs out",
@@ -336,5 +330,5 @@ fn on_any_schedule_a_record_has_one_holder_and_is_not_lost() {
         "the coordinator loses a write",
         "the last delivery",
     ];
-    assert_eq!(seen, all.into());
+    Seeds::at_least(SEEDS).cover_exactly(&expected, |seed| run(seed, None));
 }

@@ -2,12 +2,13 @@
 //! loads, so that it behaves as if it had them. No product code knows of them.
 
 use super::clients::{consumer_heartbeat, listed};
-use super::{SEEDS, World, outcome};
+use super::{SEEDS, World};
 use crate::group::CoordinatorRecord;
 use crate::group::api::GroupRequest;
 use crate::group::consumer::api::Heartbeat;
 use crate::group::modern::LEAVE_GROUP_STATIC_MEMBER_EPOCH;
 use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRecordValue as Value};
+use ottla_seed_runner::find_bugs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -93,10 +94,5 @@ impl World {
 
 #[test]
 fn planted_bugs_of_consumer_groups_are_found() {
-    let is_found = |(bug, check): &(Bug, &str)| {
-        let seed = (0..SEEDS).find(|seed| outcome(*seed, Some(*bug), false).is_err_and(|why| why.contains(check)));
-        seed.inspect(|seed| println!("{bug:?} is found by seed {seed}")).is_some()
-    };
-    let missed: Vec<_> = ALL.into_iter().filter(|bug| !is_found(bug)).collect();
-    assert!(missed.is_empty(), "not found: {missed:?}");
+    find_bugs(ALL, SEEDS, |seed, bug| Ok(World::new(seed, bug, false).run()));
 }

@@ -2,8 +2,6 @@
 //! hold, and `bugs` what the checks have to find. This file has what happens around them: topics change, the log lags
 //! and refuses, and the coordinator is replaced by one that loads a log whose end may be lost and whose start may be
 //! compacted.
-//!
-//! `OTTLA_SEEDS` asks for more seeds. `OTTLA_SEED`, with `--nocapture`, prints what happens in one.
 
 mod bugs;
 mod checks;
@@ -26,6 +24,7 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::loader::MetadataLoader;
 use ottla_record::generated::group::CoordinatorRecordKey as Key;
 use ottla_record::generated::metadata::{MetadataRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+use ottla_seed_runner::{Seeds, is_replay};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -393,29 +392,9 @@ impl World {
     }
 }
 
-/// What has happened, or the message of the check that has failed.
-fn outcome(seed: u64, bug: Option<Bug>, traces: bool) -> Result<BTreeSet<&'static str>, String> {
-    std::panic::catch_unwind(|| World::new(seed, bug, traces).run().seen).map_err(|panic| {
-        let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-        text.or(panic.downcast_ref::<String>().cloned()).unwrap_or_default()
-    })
-}
-
 #[test]
 fn any_schedule_keeps_partitions_with_one_owner_and_heals() {
-    let number = |name| std::env::var(name).ok().and_then(|n| n.parse::<u64>().ok());
-    if let Some(seed) = number("OTTLA_SEED") {
-        return assert_eq!(outcome(seed, None, true).err(), None);
-    }
-    let (mut seen, mut failed) = (BTreeSet::new(), Vec::new());
-    for seed in (0..number("OTTLA_SEEDS").unwrap_or(0).max(SEEDS)).chain(FINDERS) {
-        match outcome(seed, None, false) {
-            Ok(of_run) => seen.extend(of_run),
-            Err(why) => failed.push(format!("OTTLA_SEED={seed}: {why}")),
-        }
-    }
-    assert!(failed.is_empty(), "{} seeds fail:\n{}", failed.len(), failed.join("\n"));
-    let all = [
+    let expected = [
         "upgrade",
         "downgrade",
         "fail over",
@@ -438,8 +417,8 @@ fn any_schedule_keeps_partitions_with_one_owner_and_heals() {
         "healed with a pattern",
         "healed as a classic group",
     ];
-    let missing: Vec<&str> = all.into_iter().filter(|what| !seen.contains(what)).collect();
-    assert!(missing.is_empty(), "never happened: {missing:?}");
+    let run = |seed| Ok(World::new(seed, None, is_replay()).run().seen);
+    Seeds::at_least(SEEDS).with_kept(FINDERS).cover(&expected, run);
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! Bugs that the simulation has to find. They are planted in what the coordinator is asked and what it loads.
 
-use super::{SEEDS, World, outcome};
+use super::{SEEDS, World};
 use crate::group::CoordinatorRecord;
 use crate::group::streams::StreamsGroup;
 use crate::group::streams::api::Heartbeat;
 use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRecordValue as Value};
+use ottla_seed_runner::find_bugs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -73,8 +74,5 @@ impl World {
 
 #[test]
 fn planted_bugs_of_streams_groups_are_found() {
-    for (bug, check) in ALL {
-        let is_found = (0..SEEDS).any(|seed| outcome(seed, Some(bug)).is_err_and(|why| why.contains(check)));
-        assert!(is_found, "{bug:?} is not found");
-    }
+    find_bugs(ALL, SEEDS, |seed, bug| Ok(World::new(seed, bug).run()));
 }

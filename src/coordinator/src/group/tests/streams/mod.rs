@@ -1,8 +1,6 @@
 //! The threads of a Streams application against one coordinator, from a seed. `threads` has what they do, `checks` what
 //! must hold, and `bugs` what the checks have to find. Here answers are lost, topics grow, the log lags and refuses,
 //! and the coordinator is replaced.
-//!
-//! `OTTLA_SEEDS` asks for more seeds.
 
 mod bugs;
 mod checks;
@@ -23,6 +21,7 @@ use ottla_base::rng::Rng;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::loader::MetadataLoader;
 use ottla_record::generated::metadata::{MetadataRecord, PartitionRecord, TopicRecord};
+use ottla_seed_runner::Seeds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -199,16 +198,9 @@ impl World {
     }
 }
 
-/// What has happened, or the message of the check that has failed.
-fn outcome(seed: u64, bug: Option<Bug>) -> Result<BTreeSet<&'static str>, String> {
-    let text = |panic: Box<dyn std::any::Any + Send>| panic.downcast::<String>().map_or(String::new(), |text| *text);
-    std::panic::catch_unwind(|| World::new(seed, bug).run()).map_err(text)
-}
-
 #[test]
 fn any_schedule_keeps_tasks_with_one_owner_and_heals() {
-    let seeds = std::env::var("OTTLA_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(0).max(SEEDS);
-    let mut missing = BTreeSet::from([
+    let expected = [
         "a compacted log is loaded",
         "an answer is lost",
         "a thread is fenced",
@@ -217,9 +209,6 @@ fn any_schedule_keeps_tasks_with_one_owner_and_heals() {
         "topics do not fit",
         "the assignment is delayed",
         "a stale commit is refused",
-    ]);
-    for seed in 0..seeds {
-        missing = &missing - &outcome(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
-    }
-    assert!(missing.is_empty(), "never happened: {missing:?}");
+    ];
+    Seeds::at_least(SEEDS).cover(&expected, |seed| Ok(World::new(seed, None).run()));
 }

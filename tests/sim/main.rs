@@ -1,0 +1,130 @@
+//! Deterministic simulation of one node: the pure cores on a simulated disk, in one loop, from a seed.
+//!
+//! In reading order: [`world`] (the node's surroundings and the event loop), [`node`] (how a node starts and stops:
+//! what a shell does around the cores), [`disk`], [`model`] (what a partition has to hold), [`producers`], [`groups`],
+//! [`metadata`] (clients), [`admin`] (administrators and the other replica), [`checks`] (invariants), [`bugs`] (bugs to be
+//! found), [`script`] (crashes at every write), [`compaction`] (a partition of its own that is compacted all the time).
+//!
+//! No threads, no clock, no randomness but from the seed: the same seed gives the same trace. What is promised is in
+//! docs/guarantees.md: a killed process loses nothing that was acknowledged, a power cut nothing that was flushed, and
+//! metadata is flushed before it is acknowledged.
+//!
+//! `scripts/sim` runs chosen seeds, plants bugs and prints events.
+
+mod admin;
+mod bugs;
+mod checks;
+mod cluster;
+mod compaction;
+mod disk;
+mod groups;
+mod metadata;
+mod model;
+mod node;
+mod producers;
+mod script;
+mod world;
+
+use bugs::Bug;
+use ottla_seed_runner::{Seeds, find_bugs};
+use ottla_storage::log::{LogError, StorageError};
+use world::World;
+
+/// Why an action did not run to its end.
+#[derive(Debug)]
+enum Stop {
+    /// An invariant does not hold.
+    Violation(String),
+    /// The disk said no; whether it was made to is for the event loop to judge.
+    Disk(StorageError),
+}
+
+impl Stop {
+    /// For errors that do not tell the disk's own.
+    fn disk(what: impl std::fmt::Display) -> Stop {
+        std::io::Error::other(what.to_string()).into()
+    }
+}
+
+type Run<T = ()> = Result<T, Stop>;
+
+fn violation<T>(what: String) -> Run<T> {
+    Err(Stop::Violation(what))
+}
+
+impl From<StorageError> for Stop {
+    fn from(error: StorageError) -> Stop {
+        Stop::Disk(error)
+    }
+}
+
+impl From<std::io::Error> for Stop {
+    fn from(error: std::io::Error) -> Stop {
+        Stop::Disk(StorageError::new("a file", error))
+    }
+}
+
+impl From<LogError> for Stop {
+    fn from(error: LogError) -> Stop {
+        match error {
+            LogError::Storage(error) => error.into(),
+            LogError::Unreadable(error) => model::read_error(error),
+            other => Stop::Violation(other.to_string()),
+        }
+    }
+}
+
+impl From<String> for Stop {
+    fn from(error: String) -> Stop {
+        Stop::Violation(error)
+    }
+}
+
+macro_rules! ensure {
+    ($condition:expr, $($message:tt)+) => {
+        if !$condition {
+            return Err($crate::Stop::Violation(format!($($message)+)));
+        }
+    };
+}
+use ensure;
+
+/// Events of one random run.
+const EVENTS: u32 = 400;
+/// Seeds of a plain test run.
+const SEEDS: u64 = 60;
+/// Seeds among which a planted bug has to be found.
+const SEEDS_PER_BUG: u64 = 300;
+/// Seeds that once found something; always run.
+const KEPT: &str = include_str!("seeds");
+
+fn run(seed: u64, bug: Option<Bug>) -> Result<World, String> {
+    let mut world = World::new(seed, bug);
+    world.run(EVENTS)?;
+    Ok(world)
+}
+
+/// Parses a file of seeds: one a line, and after a # what it found.
+fn kept(file: &str) -> impl Iterator<Item = u64> {
+    file.lines().filter_map(|line| line.split('#').next()?.trim().parse().ok())
+}
+
+#[test]
+fn any_schedule_keeps_the_promises_and_heals() {
+    let seeds = Seeds::of_simulator(SEEDS).with_kept(kept(KEPT));
+    let bug = seeds.planted(Bug::ALL);
+    seeds.cover_exactly(world::EVERYTHING, |seed| Ok(run(seed, bug)?.seen()));
+}
+
+#[test]
+fn the_same_seed_gives_the_same_trace() {
+    let traces = || [1, 2].map(|seed| run(seed, None).unwrap().trace());
+    let first = traces();
+    assert_eq!(first, traces());
+    assert_ne!(first[0], first[1]);
+}
+
+#[test]
+fn planted_bugs_are_found() {
+    find_bugs(Bug::ALL, SEEDS_PER_BUG, run);
+}
