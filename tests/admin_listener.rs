@@ -5,11 +5,6 @@ use ottla_broker::boot::{Options, start};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 
-/// On an address of loopback that no other test uses, so the port stays free.
-pub fn free_address(host: &str) -> SocketAddr {
-    TcpListener::bind((host, 0)).unwrap().local_addr().unwrap()
-}
-
 fn options(admin: &str) -> Options {
     Options { admin_listener: Some(admin.into()), port: Some(0), ephemeral: true, ..Options::default() }
 }
@@ -34,7 +29,7 @@ pub fn assert_shown(address: SocketAddr, line: &str) {
 
 #[test]
 fn errors_are_counted_by_api_for_each_partition_that_has_one() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address("127.0.8.4"));
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
     let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..Broker::options(dir.path(), &[]) });
     let mut client = broker.connect();
     create(&mut client, "t", 2, &[]);
@@ -59,7 +54,7 @@ fn errors_are_counted_by_api_for_each_partition_that_has_one() {
 
 #[test]
 fn probes_are_answered_whatever_others_send_or_keep_back() {
-    let address = free_address("127.0.8.1");
+    let address = reserved_address();
     let node = start(options(&address.to_string())).unwrap();
     let _silent: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(address).unwrap()).collect();
     for (request, status, end) in [
@@ -82,7 +77,7 @@ fn probes_are_answered_whatever_others_send_or_keep_back() {
 
 #[test]
 fn a_broker_that_waits_for_its_controller_is_healthy_and_not_ready() {
-    let (address, controller) = (free_address("127.0.8.2"), free_address("127.0.8.3"));
+    let (address, controller) = (reserved_address(), reserved_address());
     let of_cluster = |admin: &str, id: i32, role: &str, listener: &str| Options {
         overrides: vec![
             format!("node.id={id}"),

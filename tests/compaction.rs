@@ -91,42 +91,58 @@ fn the_newest_value_of_each_key_stays_and_the_checkpoint_says_how_far() {
     assert_eq!(put(&mut client, "kept", "k", "v"), 0);
 }
 
+/// Writes 200 records with five keys.
+fn fill(client: &mut Client, topic: &str) {
+    for i in 0..200 {
+        put(client, topic, &format!("k{}", i % 5), &"v".repeat(60));
+    }
+}
+
+/// Starts a node, fills a compacted topic and waits until it is cleaned. A cleaner that began before, and that nothing
+/// holds back, has had more time for the same work by then, however loaded the machine is.
+fn node_with_a_cleaned_topic(prepare: impl FnOnce(&mut Client)) -> Broker {
+    let broker = Broker::with(BUSY);
+    let mut client = broker.connect();
+    prepare(&mut client);
+    create(&mut client, "probe", 1, COMPACT);
+    fill(&mut client, "probe");
+    wait_for("a cleaned log", || read_all(&mut client, "probe").len() < 80);
+    broker
+}
+
 #[test]
 fn a_topic_is_cleaned_once_its_policy_says_so_and_never_without_the_cleaner() {
-    for enabled in [true, false] {
-        let enable = format!("log.cleaner.enable={enabled}");
-        let broker = Broker::with(&["log.cleaner.backoff.ms=20", &enable]);
-        let mut client = broker.connect();
-        create(&mut client, "later", 1, &[("internal.segment.bytes", "4000")]);
-        create(&mut client, "probe", 1, COMPACT);
-        for i in 0..200 {
-            put(&mut client, "later", &format!("k{}", i % 5), &"v".repeat(60));
-            put(&mut client, "probe", &format!("k{}", i % 5), &"v".repeat(60));
-        }
-        if enabled {
-            wait_for("the other topic", || read_all(&mut client, "probe").len() < 80);
-        }
-        assert_eq!(read_all(&mut client, "later").len(), 200);
-        alter(&mut client, "later", &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]);
-        if enabled {
-            wait_for("a cleaned log", || read_all(&mut client, "later").len() < 80);
-        } else {
-            std::thread::sleep(std::time::Duration::from_millis(150));
-            assert_eq!((read_all(&mut client, "later").len(), read_all(&mut client, "probe").len()), (200, 200));
-        }
-    }
+    let prepare = |client: &mut Client| {
+        create(client, "later", 1, &[("internal.segment.bytes", "4000")]);
+        fill(client, "later");
+    };
+    let compact = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")];
+    let disabled = Broker::with(&["log.cleaner.backoff.ms=20", "log.cleaner.enable=false"]);
+    prepare(&mut disabled.connect());
+    alter(&mut disabled.connect(), "later", &compact);
+
+    let enabled = node_with_a_cleaned_topic(prepare);
+    let mut client = enabled.connect();
+    assert_eq!(read_all(&mut client, "later").len(), 200);
+    alter(&mut client, "later", &compact);
+    wait_for("a cleaned log", || read_all(&mut client, "later").len() < 80);
+    assert_eq!(read_all(&mut disabled.connect(), "later").len(), 200);
 }
 
 #[test]
 fn a_throttled_cleaner_takes_its_time_until_it_is_let_go() {
-    let broker = Broker::with(&["log.cleaner.backoff.ms=20", "log.cleaner.io.max.bytes.per.second=100"]);
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::on(dir.path(), &["log.cleaner.backoff.ms=20", "log.cleaner.io.max.bytes.per.second=1"]);
     let mut client = broker.connect();
     create(&mut client, "slow", 1, COMPACT);
-    for i in 0..200 {
-        put(&mut client, "slow", &format!("k{}", i % 5), &"v".repeat(60));
-    }
-    std::thread::sleep(std::time::Duration::from_millis(200));
-    assert_eq!(read_all(&mut client, "slow").len(), 200, "at 100 bytes a second this takes minutes");
+    fill(&mut client, "slow");
+    // A cleaning first syncs what it will clean, and records that.
+    wait_for("the cleaning to begin", || {
+        let points = std::fs::read_to_string(data(dir.path(), "recovery-point-offset-checkpoint")).unwrap_or_default();
+        points.lines().filter_map(|line| line.strip_prefix("slow 0 ")).any(|offset| offset != "0")
+    });
+    node_with_a_cleaned_topic(|_| ()).stop();
+    assert_eq!(read_all(&mut client, "slow").len(), 200, "at one byte a second this takes an hour");
     // Deleting it does not wait for the cleaner.
     delete(&mut client, "slow");
     broker.stop();

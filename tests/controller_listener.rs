@@ -229,7 +229,7 @@ fn an_envelope_hides_no_request_that_is_too_large() {
 #[test]
 fn a_voters_snapshot_may_fill_a_frame() {
     let broker = Broker::with(&[]);
-    let Some(running) = broker.node() else { return };
+    let running = broker.node().unwrap();
     let id = &running.node().cluster_id;
     let mut body = bytes::BytesMut::from(&[&[0], &(id.len() as u16).to_be_bytes()[..], id.as_bytes()].concat()[..]);
     let snapshot = Some(PeerSnapshot { index: 1, term: 1, data: vec![0; 99 << 20].into() });

@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 };
 use ottla_base::storage::{DirEntry, DiskStorage, File, OpenMode, Storage, SyncMode};
 use ottla_broker::boot::{Options, RunningNode, start_on};
+use std::collections::BTreeSet;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -39,8 +40,6 @@ enum Fault {
     Stuck,
     /// Writes take until the disk is repaired.
     Held,
-    /// No fault: a write has met with [`Fault::Held`].
-    Holding,
     /// Reads fail.
     Read,
     /// The process has no descriptor left.
@@ -54,11 +53,13 @@ enum Fault {
 struct Faulty {
     disk: DiskStorage,
     faults: Arc<Mutex<Vec<(PathBuf, Fault)>>>,
+    /// The paths whose operations have met a fault since the last repair.
+    met: Arc<Mutex<BTreeSet<PathBuf>>>,
 }
 
 impl Faulty {
     fn new() -> Faulty {
-        Faulty { disk: DiskStorage::new(SyncMode::Durable), faults: Arc::default() }
+        Faulty { disk: DiskStorage::new(SyncMode::Durable), faults: Arc::default(), met: Arc::default() }
     }
 
     /// From now on everything below `path` does `fault`.
@@ -68,11 +69,19 @@ impl Faulty {
 
     fn repair(&self) {
         self.faults.lock().unwrap().clear();
+        self.met.lock().unwrap().clear();
+    }
+
+    /// Whether an operation below `path` has met a fault since the last repair.
+    fn has_met_fault(&self, path: &Path) -> bool {
+        self.met.lock().unwrap().iter().any(|met| met.starts_with(path))
     }
 
     fn check(&self, path: &Path, fault: &Fault) -> io::Result<()> {
         let faults = self.faults.lock().unwrap();
-        match faults.iter().find(|(below, what)| path.starts_with(below) && what == fault) {
+        let found = faults.iter().find(|(below, what)| path.starts_with(below) && what == fault);
+        self.met.lock().unwrap().extend(found.map(|_| path.to_owned()));
+        match found {
             // ENOSPC, EMFILE, EACCES and EIO.
             Some((_, Fault::Full)) => Err(io::Error::from_raw_os_error(28)),
             Some((_, Fault::Descriptors)) => Err(io::Error::from_raw_os_error(24)),
@@ -102,11 +111,8 @@ impl File for FaultyFile {
     }
 
     fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
-        if self.storage.check(&self.path, &Fault::Held).is_err() {
-            self.storage.break_below(&self.path, Fault::Holding);
-            while self.storage.check(&self.path, &Fault::Held).is_err() {
-                std::thread::sleep(Duration::from_millis(1));
-            }
+        while self.storage.check(&self.path, &Fault::Held).is_err() {
+            std::thread::sleep(Duration::from_millis(1));
         }
         self.storage.check_write(&self.path)?;
         self.file.write_vectored_at(parts, offset)
@@ -188,8 +194,12 @@ pub struct World {
 
 impl World {
     pub fn new() -> World {
+        World::with(&[])
+    }
+
+    fn with(settings: &[&str]) -> World {
         let mut world = World { dir: tempfile::tempdir().unwrap(), disk: Faulty::new(), node: None };
-        world.start(&[]);
+        world.start(settings);
         world
     }
 
@@ -213,9 +223,10 @@ impl World {
 
     /// Lets `begin` start a write to the first partition of `topic`, and keeps that from ending during `meanwhile`.
     pub fn hold_write(&self, topic: &str, begin: impl FnOnce(), meanwhile: impl FnOnce()) {
-        self.disk.break_below(&self.place(topic, 0).1, Fault::Held);
+        let log = self.place(topic, 0).1;
+        self.disk.break_below(&log, Fault::Held);
         begin();
-        wait_for("the write", || self.disk.faults.lock().unwrap().iter().any(|(_, fault)| *fault == Fault::Holding));
+        wait_for("the write", || self.disk.has_met_fault(&log));
         meanwhile();
         self.disk.repair();
     }
@@ -544,12 +555,13 @@ fn a_process_without_descriptors_flushes_when_it_has_some() {
     let (dir, log) = world.place(&topic, 0);
     assert_eq!(produce_code(&mut client, &topic, 0), 0);
     world.disk.break_below(&log, Fault::Descriptors);
-    std::thread::sleep(Duration::from_millis(600));
-    world.disk.repair();
     let recovery_point = || {
         let checkpoint = std::fs::read_to_string(dir.join("recovery-point-offset-checkpoint")).unwrap_or_default();
         checkpoint.lines().any(|line| line == format!("{topic} 0 1"))
     };
+    // On a loaded machine the flush may have come before the fault.
+    wait_for("an attempt to flush", || world.disk.has_met_fault(&log) || recovery_point());
+    world.disk.repair();
     wait_for("the flush", recovery_point);
     assert_eq!(produce_code(&mut client, &topic, 0), 0);
 }
@@ -557,7 +569,8 @@ fn a_process_without_descriptors_flushes_when_it_has_some() {
 #[test]
 fn a_move_that_was_refused_for_a_while_ends_and_leaves_one_log() {
     for fault in [Fault::Descriptors, Fault::Denied] {
-        let mut world = World::new();
+        // The move is to meet the fault, not a periodic checkpoint.
+        let mut world = World::with(&["log.flush.offset.checkpoint.interval.ms=600000"]);
         let mut client = world.connect();
         let topic = unique("refused");
         create(&mut client, &topic, 1, &[]);
@@ -574,7 +587,7 @@ fn a_move_that_was_refused_for_a_while_ends_and_leaves_one_log() {
             world.disk.repair();
             assert_eq!(moves::alter(&mut client, &to, &topic, 0), 0);
         } else {
-            std::thread::sleep(Duration::from_millis(300));
+            wait_for("a refusal", || world.disk.has_met_fault(&to));
             assert_eq!(moves::described(&mut client, &topic).len(), 2, "it waits");
             world.disk.repair();
         }
@@ -724,16 +737,17 @@ fn a_broker_without_a_controller_waits_for_room_for_the_metadata_too() {
     create(&mut client, "before", 1, &[]);
     wait_for("the first topic", || knows("before"));
 
+    let is_waiting = || world.disk.has_met_fault(&dir.join("__cluster_metadata-0"));
     world.disk.break_below(&dir, Fault::Full);
     create(&mut client, "meanwhile", 1, &[]);
-    std::thread::sleep(Duration::from_millis(300));
+    wait_for("a refused write of metadata", is_waiting);
     assert!(!knows("meanwhile"), "it cannot keep what it was told, and serves on without");
     world.disk.repair();
     wait_for("the second topic", || knows("meanwhile"));
     // And it can be stopped while it waits.
     world.disk.break_below(&dir, Fault::Full);
     create(&mut client, "afterwards", 1, &[]);
-    std::thread::sleep(Duration::from_millis(300));
+    wait_for("a refused write of metadata", is_waiting);
     world.node.take().unwrap().stop().unwrap();
 }
 

@@ -414,10 +414,8 @@ fn the_other_dynamic_values_stay_in_force_when_one_does_not_fit_any_more() {
     let broker = Broker::on(dir.path(), &[&format!("log.dirs={a}")]);
     let mut client = broker.connect();
     assert_eq!(shown(&mut client, TOPIC, "t", "retention.ms").0, Some("-1".into()));
-    if let Some(node) = broker.node() {
-        let node = node.node();
-        assert_eq!(node.replicas.settings("t", &node.metadata.image()).retention_ms, -1);
-    }
+    let node = broker.node().unwrap().node();
+    assert_eq!(node.replicas.settings("t", &node.metadata.image()).retention_ms, -1);
 }
 
 #[test]
@@ -521,15 +519,11 @@ fn silent_producers_are_forgotten_as_soon_as_the_key_says() {
 }
 
 #[test]
-#[cfg_attr(target_vendor = "apple", ignore = "macOS has no loopback address but 127.0.0.1")]
 fn listeners_come_and_go_while_the_node_runs() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &[]);
     let mut client = broker.connect();
-    // An address where nobody else looks for a port.
-    let free = std::net::TcpListener::bind("127.0.0.2:0").unwrap();
-    let address = free.local_addr().unwrap();
-    drop(free);
+    let address = reserved_address();
     let map = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,EXTRA:PLAINTEXT,OTHER:PLAINTEXT,SECURE:SSL";
     set(&mut client, BROKER, "1", "listener.security.protocol.map", map);
     let with = |extra: &str| format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0{extra}");

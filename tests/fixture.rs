@@ -2,8 +2,7 @@
 //!
 //! The broker is a node in this process, in a temporary directory of its own. To record [`crate::replies`] from Apache
 //! Kafka, `OTTLA_ORACLE` names a command that starts it instead: `$OTTLA_ORACLE DIR key=value…` must print
-//! `bootstrap=HOST:PORT`, `controller=HOST:PORT` and `pid=N`. With `OTTLA_ORACLE_BOOTSTRAP` set too, a broker with
-//! default settings is the one that serves there.
+//! `bootstrap=HOST:PORT`, `controller=HOST:PORT` and `pid=N`.
 
 use crate::client::Client;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -17,7 +16,8 @@ use ottla_base::ids::Uuid;
 use ottla_broker::boot::{Options, RunningNode};
 use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use ottla_record::batch::{BatchBuilder, BatchError, Record, for_each_record, stored_batches};
-use std::net::SocketAddr;
+use socket2::{Domain, Socket, Type};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -45,7 +45,6 @@ share.coordinator.state.topic.min.isr=1
 /// A broker that serves, stopped when dropped.
 pub struct Broker {
     node: Option<RunningNode>,
-    is_oracle: bool,
     oracle_pid: Option<u32>,
     pub address: SocketAddr,
     /// Of its controller's listener, where that is known.
@@ -56,16 +55,6 @@ pub struct Broker {
 impl Broker {
     /// One with default settings.
     pub fn start() -> Broker {
-        if let Ok(bootstrap) = std::env::var("OTTLA_ORACLE_BOOTSTRAP") {
-            return Broker {
-                node: None,
-                is_oracle: true,
-                oracle_pid: None,
-                address: bootstrap.parse().unwrap(),
-                controller: None,
-                _dir: None,
-            };
-        }
         Broker::with(&[])
     }
 
@@ -90,7 +79,7 @@ impl Broker {
         let node = ottla_broker::boot::start(options).unwrap();
         let controller = node.addresses_of("CONTROLLER").first().copied();
         let address = node.address().unwrap();
-        Broker { address, controller, node: Some(node), is_oracle: false, oracle_pid: None, _dir: None }
+        Broker { address, controller, node: Some(node), oracle_pid: None, _dir: None }
     }
 
     /// Options of a node whose data lies in `dir`: a properties file with what an oracle is started with too, and
@@ -110,7 +99,6 @@ impl Broker {
         let word = |key: &str| out.split_whitespace().find_map(|w| w.strip_prefix(key)).expect("an oracle that runs");
         Broker {
             node: None,
-            is_oracle: true,
             oracle_pid: Some(word("pid=").parse().unwrap()),
             address: word("bootstrap=").parse().unwrap(),
             controller: Some(word("controller=").parse().unwrap()),
@@ -120,7 +108,7 @@ impl Broker {
 
     /// Whether this is Apache Kafka.
     pub fn is_oracle(&self) -> bool {
-        self.is_oracle
+        self.oracle_pid.is_some()
     }
 
     /// The node, if it is ours.
@@ -171,6 +159,26 @@ pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
         assert!(Instant::now() < deadline, "{what} did not come");
         std::thread::sleep(Duration::from_millis(2));
     }
+}
+
+/// An address of loopback that is reserved until this process ends, for a node that must know its port before it starts.
+///
+/// The socket that holds the port does not listen. So connections are refused, the system gives the port to nobody who
+/// asks for any port, and a node can bind it as often as it likes, because it sets `SO_REUSEADDR` too.
+pub fn reserved_address() -> SocketAddr {
+    // On macOS two sockets share a port only if their addresses differ.
+    let host = if cfg!(target_vendor = "apple") { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    socket.set_reuse_address(true).unwrap();
+    socket.bind(&SocketAddr::from((host, 0)).into()).unwrap();
+    let port = socket.local_addr().unwrap().as_socket().unwrap().port();
+    std::mem::forget(socket);
+    SocketAddr::from((Ipv4Addr::LOCALHOST, port))
+}
+
+/// The ports of so many calls of [`reserved_address`].
+pub fn reserved_ports<const N: usize>() -> [u16; N] {
+    [(); N].map(|()| reserved_address().port())
 }
 
 /// A name that no other test uses.

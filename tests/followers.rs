@@ -1,6 +1,6 @@
 //! A leader whose follower does only what the test has it do.
 
-use crate::admin_listener::{free_address, get};
+use crate::admin_listener::get;
 use crate::client::Client;
 use crate::configs::alter_request;
 use crate::fixture::*;
@@ -192,7 +192,7 @@ fn leave_only_the_other_in_sync(broker: &Broker, topic_id: Uuid) {
 
 #[test]
 fn a_broker_with_a_replica_out_of_sync_is_ready_and_not_in_sync() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address("127.0.8.23"));
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
     let options = Broker::options(dir.path(), &["broker.session.timeout.ms=600000"]);
     let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..options });
     let _follower = Follower::join(&broker);
@@ -207,8 +207,7 @@ fn a_broker_with_a_replica_out_of_sync_is_ready_and_not_in_sync() {
 #[test]
 fn records_come_however_often_there_is_something_new_to_follow() {
     let broker = leader();
-    let Some(node) = broker.node() else { return };
-    let node = node.node();
+    let node = broker.node().unwrap().node();
     let follower = Follower::join(&broker);
     let mut client = broker.connect();
     let topic = unique("led-by-another");
@@ -435,8 +434,7 @@ fn a_smaller_isr_counts_together_with_the_floor_that_it_was_agreed_on_by() {
         "replica.lag.time.max.ms=200",
         "replica.fetch.wait.max.ms=100",
     ]);
-    let Some(node) = broker.node() else { return };
-    let node = node.node();
+    let node = broker.node().unwrap().node();
     let mut follower = Follower::join(&broker);
     let (mut client, mut producer) = (broker.connect(), broker.connect());
     let (first, second) = (unique("a"), unique("b"));
@@ -463,17 +461,21 @@ fn a_smaller_isr_counts_together_with_the_floor_that_it_was_agreed_on_by() {
         wait_for("the floor", || {
             node.metadata.latest().topic_configs(&second).is_some_and(|configs| !configs.is_empty())
         });
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let last_decided = || runtime.block_on(node.controller.last_decided(Duration::from_secs(120))).unwrap();
+        let before = last_decided();
         producer.send(&produce_request(&second, 0, batch(&["v"]), -1).with_timeout_ms(3_000), 12);
         // The follower does not get the record in time, and is taken out of the ISR.
-        for _ in 0..10 {
-            std::thread::sleep(Duration::from_millis(100));
+        wait_for("the controller's decision", || {
             replica.with_partition(|partition, now| partition.maybe_shrink_isr(now));
-        }
+            last_decided() > before
+        });
         drop(release);
     });
     let response = producer.receive::<ProduceRequest>(12);
     assert_ne!(response.responses[0].partition_responses[0].error_code, 0, "the leader alone has it");
     // It may lead all the same, by the new floor.
-    let partition = node.metadata.image_full().partition(replica.topic_id, 0).cloned().unwrap();
-    assert_eq!((&*partition.isr, &*partition.elr), (&[1][..], &[2][..]));
+    let partition = || node.metadata.image_full().partition(replica.topic_id, 0).cloned().unwrap();
+    wait_for("the smaller ISR", || partition().isr[..] == [1]);
+    assert_eq!(partition().elr[..], [2]);
 }

@@ -1,6 +1,6 @@
 //! What `/metrics` says of groups that are in use. `scripts/compat metrics` compares the names with Kafka's.
 
-use crate::admin_listener::{assert_shown, free_address, get};
+use crate::admin_listener::{assert_shown, get};
 use crate::configs::alter_request;
 use crate::fixture::*;
 use crate::groups::{commit, commit_request};
@@ -17,7 +17,7 @@ const SHARERS: &str = "the \"queue\"";
 
 #[test]
 fn groups_are_counted_by_protocol_and_state_with_what_they_do() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address("127.0.8.20"));
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
     let options = Broker::options(dir.path(), &["share.coordinator.state.topic.num.partitions=1"]);
     let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..options });
     let (mut client, mut sharer) = (broker.connect(), broker.connect());
@@ -109,7 +109,7 @@ fn groups_are_counted_by_protocol_and_state_with_what_they_do() {
 
 #[test]
 fn groups_with_huge_names_do_not_make_the_page_huge_or_hide_the_lag_of_others() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address("127.0.8.21"));
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
     let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..Broker::options(dir.path(), &[]) });
     let mut client = broker.connect();
     create(&mut client, "t", 20, &[]);

@@ -1,6 +1,6 @@
 //! A node that cannot join its cluster says why, in `/ready` and when it gives up.
 
-use crate::admin_listener::{free_address, get};
+use crate::admin_listener::get;
 use crate::fixture::*;
 use ottla_broker::boot::{Options, start};
 use ottla_broker::time::{MovableClock, thread_start};
@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Starts node 2, whose other controller is said to be at `other`. It must come to name `cause`.
-fn waits_because(roles: &str, host: &str, other: SocketAddr, cause: &str) {
-    let (admin, own) = (free_address(host), free_address(host));
+fn waits_because(roles: &str, other: SocketAddr, cause: &str) {
+    let (admin, own) = (reserved_address(), reserved_address());
     let (own_voter, own_listener) = match roles {
         "broker" => (String::new(), String::new()),
         _ => (format!(",2@{own}"), format!(",CONTROLLER://{own}")),
@@ -53,7 +53,7 @@ fn waits_because(roles: &str, host: &str, other: SocketAddr, cause: &str) {
 #[test]
 fn a_node_names_the_controller_that_is_not_there() {
     for roles in ["broker", "broker,controller"] {
-        waits_because(roles, "127.0.9.1", free_address("127.0.9.2"), "could not be established: Connection refused");
+        waits_because(roles, reserved_address(), "could not be established: Connection refused");
     }
 }
 
@@ -62,22 +62,22 @@ fn a_node_names_the_other_cluster_id() {
     let foreign = Broker::with(&[]);
     let id = &foreign.node().unwrap().node().cluster_id;
     let of_controller = format!("reaches a controller with the cluster id {id}, and this node has b3R0bGEt");
-    waits_because("broker,controller", "127.0.9.3", foreign.controller_address(), &of_controller);
+    waits_because("broker,controller", foreign.controller_address(), &of_controller);
     let of_broker = "reaches a controller whose cluster id is not this node's b3R0bGEt";
-    waits_because("broker", "127.0.9.3", foreign.controller_address(), of_broker);
+    waits_because("broker", foreign.controller_address(), of_broker);
 }
 
 #[test]
 fn a_node_says_that_a_brokers_port_is_not_a_controllers() {
     let other = Broker::with(&[]);
     for roles in ["broker", "broker,controller"] {
-        waits_because(roles, "127.0.9.4", other.address, "reaches a broker's listener");
+        waits_because(roles, other.address, "reaches a broker's listener");
     }
 }
 
 #[test]
 fn a_node_names_the_cluster_id_also_where_no_controller_has_metadata_yet() {
-    let (other, absent) = (free_address("127.0.9.5"), free_address("127.0.9.6"));
+    let (other, absent) = (reserved_address(), reserved_address());
     let options = Options {
         overrides: vec![
             "process.roles=controller".into(),
@@ -92,6 +92,6 @@ fn a_node_names_the_cluster_id_also_where_no_controller_has_metadata_yet() {
     };
     let cause = "reaches a controller whose cluster id is not this node's b3R0bGEt";
     let lonely = start(options).unwrap();
-    waits_because("broker,controller", "127.0.9.5", other, cause);
+    waits_because("broker,controller", other, cause);
     lonely.stop().unwrap();
 }

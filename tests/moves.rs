@@ -307,14 +307,12 @@ fn the_controller_learns_where_a_replica_has_gone_and_deleted_records_stay_delet
     assert_eq!(alter(&mut client, &to, "told", 0), 0);
     wait_until_in(&mut client, "told", &to);
     assert_eq!(list_offsets(&mut client, "told", &[(0, -2)])[0].offset, 2);
-    if let Some(node) = broker.node() {
-        let node = node.node();
-        let here = node.replicas.get(id, 0).unwrap().directory();
-        wait_for("the controller", || {
-            let image = node.metadata.image();
-            image.topic("told").and_then(|t| t.partition(0)).is_some_and(|p| p.directories == [here])
-        });
-    }
+    let node = broker.node().unwrap().node();
+    let here = node.replicas.get(id, 0).unwrap().directory();
+    wait_for("the controller", || {
+        let image = node.metadata.image();
+        image.topic("told").and_then(|t| t.partition(0)).is_some_and(|p| p.directories == [here])
+    });
     drop(client);
     broker.stop();
     let broker = dirs.start(&[]);

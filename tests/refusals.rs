@@ -2,7 +2,7 @@
 
 use crate::configs::alter_request;
 use crate::fixture::*;
-use crate::released::{LAST_WITH_TIERED_TOPICS, free_ports, of_cluster, options, unpack};
+use crate::released::{LAST_WITH_TIERED_TOPICS, of_cluster, options, unpack};
 use ottla_broker::boot::start;
 use std::path::{Path, PathBuf};
 
@@ -76,7 +76,7 @@ fn a_controller_of_kafkas_quorum_serves_nothing_alone_and_keeps_its_log() {
         }
         let segment = metadata.join(format!("{:020}.log", 0));
         let before = std::fs::read(&segment).unwrap();
-        let mut settings = of_cluster(id, free_ports());
+        let mut settings = of_cluster(id, reserved_ports());
         settings.push("initial.broker.registration.timeout.ms=300".to_owned());
         let refusal = start(options(&home, &settings)).unwrap_err().message;
         assert!(refusal.contains("could not register within"), "{refusal}");

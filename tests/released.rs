@@ -27,7 +27,6 @@ use ottla_protocol::generated::{OffsetCommitRequest, OffsetFetchRequest, offset_
 use ottla_record::batch::{BatchError, batches, for_each_record};
 use ottla_record::compression::{Compression, CompressionType};
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -304,13 +303,8 @@ fn options_with_registry(dir: &Path) -> Options {
     Options { schema_registry: Some("0".to_owned()), schema_registry_file, ..options(dir, &[]) }
 }
 
-pub fn free_ports() -> [u16; 3] {
-    let listeners = NODES.map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
-    listeners.map(|listener| listener.local_addr().unwrap().port())
-}
-
 fn start_cluster(dirs: [PathBuf; 3]) -> Vec<Broker> {
-    let ports = free_ports();
+    let ports = reserved_ports();
     let start = |id: usize| {
         let options = options(&dirs[id - 1], &of_cluster(id, ports));
         move || Broker::of(options)
@@ -441,7 +435,7 @@ impl Released {
     }
 
     fn start_cluster(binary: &str, homes: &[PathBuf; 3]) -> [Released; 3] {
-        let ports = free_ports();
+        let ports = reserved_ports();
         std::thread::scope(|scope| {
             let start =
                 |id: usize| scope.spawn(move || Released::start(binary, &homes[id - 1], &of_cluster(id, ports)));

@@ -203,7 +203,7 @@ fn a_port_that_is_taken_is_refused() {
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:0");
     let text = refused(dir.path(), &[&listeners]);
     assert_says(&text, &["127.0.0.1", &port.to_string()]);
-    drop(taken);
+    let port = reserved_address().port();
     let mut options = Broker::options(dir.path(), &[]);
     options.port = Some(port);
     let node = start(options).unwrap();
@@ -364,12 +364,6 @@ fn values_are_looked_up_where_the_file_says() {
     assert_eq!(broker.connect().call(&request, 7).topics[0].num_partitions, 3);
 }
 
-/// Two ports that nobody listens at.
-fn free_ports() -> [u16; 2] {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    listeners.map(|listener| listener.local_addr().unwrap().port())
-}
-
 /// One of two controllers of a static quorum, which find each other by `CLUSTER_ID`.
 fn one_of_two(id: usize, ports: [u16; 2], dir: &Path) -> Options {
     let settings = [
@@ -385,7 +379,7 @@ fn one_of_two(id: usize, ports: [u16; 2], dir: &Path) -> Options {
 
 #[test]
 fn a_controller_without_a_majority_stays_and_registers_when_there_is_one() {
-    let ports = free_ports();
+    let ports = reserved_ports();
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let start = |id: usize| {
         let mut options = one_of_two(id, ports, dirs[id - 1].path());
@@ -411,7 +405,7 @@ const STARTING_IN: &str = "OTTLA_STARTING_IN";
 #[ignore = "run by another test, as the node that it ends"]
 fn a_node_that_does_not_come_up() {
     let Some(dir) = std::env::var_os(STARTING_IN) else { return };
-    run_until_signal(one_of_two(1, free_ports(), Path::new(&dir))).unwrap();
+    run_until_signal(one_of_two(1, reserved_ports(), Path::new(&dir))).unwrap();
 }
 
 #[test]

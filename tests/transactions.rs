@@ -1,6 +1,6 @@
 //! Transactions at one node: what takes a moved clock, a crash or many rounds. `scripts/compat replies` compares every answer with Kafka's.
 
-use crate::admin_listener::{assert_shown, free_address, get};
+use crate::admin_listener::{assert_shown, get};
 use crate::client::Client;
 use crate::clock::{NEVER_IDLE, with_clock};
 use crate::fixture::*;
@@ -180,7 +180,7 @@ fn a_producer_whose_epochs_are_used_up_goes_on_with_a_new_id() {
 
 #[test]
 fn an_open_transaction_shows_in_the_metrics_until_it_ends() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address("127.0.8.22"));
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
     let options = Broker::options(dir.path(), &[PATIENT, "transaction.state.log.num.partitions=1"]);
     let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..options });
     let mut producer = Producer::first(&broker);

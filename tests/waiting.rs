@@ -58,7 +58,7 @@ fn a_fetch_that_waits_is_answered_when_its_time_is_up_or_its_topic_goes() {
 #[test]
 fn a_fetch_does_not_wait_for_memory_that_produces_hold() {
     let broker = Broker::with(&[]);
-    let Some(node) = broker.node() else { return };
+    let node = broker.node().unwrap();
     let mut client = broker.connect();
     create(&mut client, "t", 100, &[]);
     let budget = &node.node().budget;

@@ -1,7 +1,7 @@
 //! A leader that makes no progress: its disk hangs, or it hears nobody.
 
 use super::*;
-use crate::admin_listener::{assert_shown, free_address, get};
+use crate::admin_listener::{assert_shown, get};
 use ottla_broker::node::Node;
 use std::net::SocketAddr;
 
@@ -63,7 +63,7 @@ fn catch_workers(world: &World, topics: &[String]) -> Vec<Client> {
 #[test]
 fn a_hung_directory_is_left_to_other_replicas_and_stops_no_other_directory() {
     let first = Broker::with(&[]);
-    let admin = free_address("127.0.8.41");
+    let admin = reserved_address();
     let (world, mut client) = (join(&first, admin, &[]), first.connect());
     // New logs take turns between the directories.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -135,7 +135,7 @@ fn a_single_node_waits_for_a_hung_disk_and_refuses_nothing() {
 #[test]
 fn a_leader_that_hears_neither_controller_nor_follower_sends_its_clients_on() {
     let first = Broker::with(&[]);
-    let admin = free_address("127.0.8.42");
+    let admin = reserved_address();
     let world = join(&first, admin, &["broker.session.timeout.ms=3000", "controlled.shutdown.enable=false"]);
     let mut client = first.connect();
     create_at(&world, &mut client, "shared", &[2, 1]);
