@@ -6,3 +6,9 @@ over our directories), clients (scenarios x clients), crashes (kill -9 under loa
 cluster (several nodes, on the hosts of network), summary (the closing line).
 Only Python's standard library is used here; what a client needs lives in that client's folder.
 """
+
+import sys
+from pathlib import Path
+
+# For the package `tooling`.
+sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts"))

@@ -19,6 +19,7 @@ CLIENTS = cache.COMPAT / "clients"
 JAVA_TRANSACTIONS = CLIENTS / "java" / "Transactions.java"
 # Members of consumer groups hear of a change with their next heartbeat, whose interval the broker sets.
 SETTINGS = {"group.consumer.heartbeat.interval.ms": "200", "group.consumer.min.heartbeat.interval.ms": "200"}
+virtual_environment = cache.virtual_environment
 
 
 def java():
@@ -40,20 +41,6 @@ def old_java():
     built = cache.ensure("client-java-2.1", [folder / "pom.xml", *sources], build)
     return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", f"{built}:{built}/*", "Scenarios"]
-
-
-def virtual_environment(name, requirements):
-    """The python of a virtual environment with pinned requirements."""
-
-    def build(path):
-        # Not relocatable, so it is made under its final name: `partial` becomes a mark.
-        target = path.parent / f"{path.name.removesuffix('.partial')}-{cache.digest(requirements)}.venv"
-        cache.command(["python3", "-m", "venv", "--clear", target])
-        cache.command([target / "bin" / "pip", "install", "-q", "--disable-pip-version-check", "--only-binary", ":all:",
-                       "-r", requirements], tries=3)
-
-    mark = cache.ensure(f"venv-{name}", [requirements], build)
-    return mark.parent / f"{mark.name}.venv" / "bin" / "python"
 
 
 def python(name):

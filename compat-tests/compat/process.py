@@ -14,14 +14,14 @@ import struct
 import subprocess
 import tempfile
 import time
-from dataclasses import dataclass
 from pathlib import Path
+
+from tooling import probe
+from tooling.probe import *
 
 from . import cache, nodes, released, summary
 
 LINE = re.compile(r"^\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\] (TRACE|DEBUG|INFO|WARN|ERROR|FATAL) .* \(\S+\)$")
-# For two cores. An optimised binary takes about a quarter of it.
-IDLE_ANONYMOUS_MIB_MAX = 10
 
 
 class Process:
@@ -71,81 +71,6 @@ class Process:
         return self.process.wait(seconds), time.monotonic() - begin
 
 
-def connect(address, seconds=5):
-    host, port = address.split(",")[0].rsplit(":", 1)
-    sock = socket.create_connection((host.strip("[]"), int(port)), seconds)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return sock
-
-
-def string(text):
-    return struct.pack(">h", len(text)) + text.encode()
-
-
-def call(sock, key, version, body):
-    frame = struct.pack(">hhi", key, version, 7) + string("probe") + body
-    sock.sendall(struct.pack(">i", len(frame)) + frame)
-
-    def exactly(count):
-        data = b""
-        while len(data) < count:
-            more = sock.recv(count - len(data))
-            if not more:
-                raise ConnectionError("closed")
-            data += more
-        return data
-
-    answer = exactly(struct.unpack(">i", exactly(4))[0])
-    assert answer[:4] == struct.pack(">i", 7), "another correlation id"
-    return answer[4:]
-
-
-def metadata(sock, topic):
-    """Metadata v4 with auto-creation; the topic's error code."""
-    answer = call(sock, 3, 4, struct.pack(">i", 1) + string(topic) + b"\x01")
-    at = 4  # throttle time
-    brokers = struct.unpack_from(">i", answer, at)[0]
-    at += 4
-    for _ in range(brokers):
-        at += 4
-        at += 2 + struct.unpack_from(">h", answer, at)[0] + 4
-        rack = struct.unpack_from(">h", answer, at)[0]
-        at += 2 + max(rack, 0)
-    at += 2 + max(struct.unpack_from(">h", answer, at)[0], 0) + 4  # cluster id, controller
-    return struct.unpack_from(">h", answer, at + 4)[0]
-
-
-CRC_TABLE = []
-for byte in range(256):
-    value = byte
-    for _ in range(8):
-        value = value >> 1 ^ (0x82F63B78 if value & 1 else 0)
-    CRC_TABLE.append(value)
-
-
-def crc32c(data):
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc = crc >> 8 ^ CRC_TABLE[(crc ^ byte) & 255]
-    return crc ^ 0xFFFFFFFF
-
-
-def batch(value):
-    record = b"\x00\x00\x00\x01" + bytes([len(value) << 1]) + value + b"\x00"  # attributes, deltas, null key, value, no headers
-    record = bytes([len(record) << 1]) + record
-    now = int(time.time() * 1000)
-    body = struct.pack(">hiqqqhii", 0, 0, now, now, -1, -1, -1, 1) + record
-    return struct.pack(">qiib", 0, 9 + len(body), -1, 2) + struct.pack(">I", crc32c(body)) + body
-
-
-def produce(sock, topic, value=b"first"):
-    """Produce v7, acks=-1; the partition's error code."""
-    data = batch(value)
-    body = struct.pack(">hhii", -1, -1, 5000, 1) + string(topic) + struct.pack(">ii", 1, 0) + struct.pack(">i", len(data)) + data
-    answer = call(sock, 0, 7, body)
-    return struct.unpack_from(">h", answer, 4 + 2 + len(topic) + 4 + 4)[0]
-
-
 def first_ack(*args):
     """Seconds from exec to the first acknowledged record of a topic that does not exist yet."""
     with Process(*args) as process:
@@ -177,30 +102,8 @@ def any_port():
     return ["--override", "listeners=PLAINTEXT://127.0.0.1:0"]
 
 
-@dataclass
-class Memory:
-    """`resident_mib` is what `ps` shows. Most of it is pages of the binary, and their number depends on the build and on the page cache."""
-
-    resident_mib: float
-    anonymous_mib: float
-
-    def __str__(self) -> str:
-        return f"{self.resident_mib:.1f} MiB resident, {self.anonymous_mib:.1f} MiB of it anonymous"
-
-
-def memory(pid: int) -> Memory:
-    status = Path(f"/proc/{pid}/status").read_text()
-    kib = dict(re.findall(r"(\w+):\s+(\d+) kB", status))
-    return Memory(int(kib["VmRSS"]) / 1024, int(kib["RssAnon"]) / 1024)
-
-
 def idle_memory() -> Memory:
-    """The memory of a new node after one record."""
-    with Process(*any_port()) as process:
-        with connect(process.address(), 60) as sock:
-            assert metadata(sock, "t") == 0 and produce(sock, "t") == 0, process.log()[-500:]
-        time.sleep(1)
-        return memory(process.process.pid)
+    return probe.idle_memory(nodes.ottla_binary())
 
 
 def crowds(report: summary.Report) -> None:

@@ -15,7 +15,9 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from . import cache, dist, dockerfile, helm, installed, nodes, runner, shipped, summary
+from tooling import dist, helm
+
+from . import cache, dockerfile, installed, nodes, runner, shipped, summary
 from .containers.engine import until
 
 VERSION = installed.VERSION

@@ -14,7 +14,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from . import cache, dist, helm, nodes, runner, summary
+from tooling import dist, helm
+
+from . import cache, nodes, runner, summary
 from .runner import Job, read_yaml
 
 ACTIONLINT, SHELLCHECK = "1.7.12", "0.11.0"

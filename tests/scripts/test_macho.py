@@ -6,8 +6,8 @@ import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
-from compat import macho
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
+from tooling import macho
 
 CODE_BYTES = 5000
 

@@ -18,7 +18,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from .. import cache, helm
+from tooling import helm
+
+from .. import cache
 from ..containers import engine
 from ..containers.engine import attempt, run
 

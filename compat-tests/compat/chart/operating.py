@@ -5,7 +5,8 @@ import os
 import re
 import socket
 
-from .. import helm
+from tooling import helm
+
 from ..containers.engine import attempt, run
 from . import kubernetes, rendering, traffic
 from .kubernetes import until

@@ -7,7 +7,8 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-from .. import helm
+from tooling import helm
+
 from ..containers.engine import attempt, run
 from . import kubernetes
 from .kubernetes import Json, until

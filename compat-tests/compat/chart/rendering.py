@@ -7,7 +7,9 @@ import subprocess
 import tomllib
 from typing import Any
 
-from .. import cache, helm
+from tooling import helm
+
+from .. import cache
 
 SECURED = {"tls": {"secretName": "tls"}, "sasl": {"secretName": "users"}}
 EVERYTHING = {

@@ -8,7 +8,8 @@ from pathlib import Path
 from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
 
-from .. import helm
+from tooling import helm
+
 from ..cluster import Stuck
 from .server import BUCKET, PREFIX, Server
 from .stores import URL, Settings, aiven_settings

@@ -1,6 +1,7 @@
 """Builds the binary of a release. musl and the linker come with Rust, the C compiler is a pinned Zig.
 
-A binary for macOS needs nothing of Apple's SDK: lists of symbols stand in for its libraries. On a Mac it is built with Apple's tools.
+A binary for macOS needs nothing of Apple's SDK: lists of symbols stand in for its libraries. On a Mac it is built with
+Apple's tools.
 """
 
 import os
@@ -40,7 +41,9 @@ def is_for_macos(target: str) -> bool:
 
 
 def pip_install(package: str, folder: Path) -> None:
-    cache.command(["python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", folder, package], tries=3)
+    cache.command(
+        ["python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", folder, package], tries=3
+    )
 
 
 def zig() -> Path:
@@ -49,6 +52,7 @@ def zig() -> Path:
 
 def macos_libraries() -> Path:
     """What the linker takes for Apple's SDK. With it, a call that macOS 11 lacks does not link."""
+
     def install(folder: Path) -> None:
         pip_install(ZIG_WITH_MACOS_11, folder / "zig")
         (folder / "usr/lib").mkdir(parents=True)

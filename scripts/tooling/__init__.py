@@ -1,0 +1,1 @@
+"""What the scripts of a release share. The tests import it, and it imports nothing of theirs."""

@@ -1,0 +1,119 @@
+"""Where fetched and built things live, and how they get there.
+
+Everything is under one directory ($OTTLA_CACHE, by default `.cache` in the checkout) in folders whose name
+contains a hash of the inputs, so that a changed pin or source is a new folder and an interrupted build is no folder.
+"""
+
+import fcntl
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def directory() -> Path:
+    path = Path(os.environ.get("OTTLA_CACHE") or ROOT / ".cache").absolute()
+    path.mkdir(parents=True, exist_ok=True)
+    return path
+
+
+def digest(*inputs: Path | str) -> str:
+    """A short hash over files (Path) and words (str)."""
+    sha = hashlib.sha256()
+    for item in inputs:
+        sha.update(item.read_bytes() if isinstance(item, Path) else item.encode())
+        sha.update(b"\0")
+    return sha.hexdigest()[:12]
+
+
+def ensure(name: str, inputs: Iterable[Path | str], build: Callable[[Path], object]) -> Path:
+    """The folder `name-<hash of inputs>`; calls `build(folder)` to make it if it does not exist yet."""
+    cache = directory()
+    final = cache / f"{name}-{digest(*inputs)}"
+    if final.is_dir():
+        return final
+    with open(cache / f"{name}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if final.is_dir():
+            return final
+        partial = cache / f"{name}.partial"
+        shutil.rmtree(partial, ignore_errors=True)
+        partial.mkdir()
+        build(partial)
+        partial.rename(final)
+    return final
+
+
+def command(args: Sequence[object], tries: int = 1, **options: Any) -> str:
+    """Runs a set-up command; its output is shown only when it fails. Registries time out now and then: `tries`."""
+    options |= {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    for _ in range(tries):
+        done = subprocess.run([str(a) for a in args], text=True, **options)
+        if done.returncode == 0:
+            return done.stdout
+    sys.stderr.write(done.stdout)
+    raise SystemExit(f"failed with exit code {done.returncode}: {' '.join(map(str, args))[:300]}")
+
+
+def debian_packages(name: str, packages: list[str], arch: str, *, with_dependencies: bool = False) -> Path:
+    """A folder with these .deb files. With lists of its own, apt needs no root and serves any architecture."""
+
+    def fetch(folder: Path) -> None:
+        if not shutil.which("apt-get"):
+            raise SystemExit(f"there is no apt-get to download {', '.join(packages)}")
+        with tempfile.TemporaryDirectory() as state:
+            Path(state).chmod(0o755)  # As root, apt downloads as another user.
+            Path(state, "partial").mkdir()
+            hooks = Path(state, "partial", "no-hooks.conf")
+            hooks.write_text("#clear APT::Update;\n#clear Acquire::IndexTargets::deb::DEP-11;\n")
+            options = [f"Dir::State::Lists={state}", f"Dir::Cache={state}", "Dir::State::status=/dev/null"]
+            options += [f"APT::Architecture={arch}", f"APT::Architectures={arch}"]
+            options += ["Acquire::Languages=none", "Acquire::Retries=3"]
+            apt = ["apt-get", "-qq", *(f"-o{option}" for option in options)]
+            # A source that fails may be one that has none of these packages.
+            subprocess.run([*apt, "-c", hooks, "update"], stdout=sys.stderr, check=False)
+            wanted = packages
+            if with_dependencies:
+                plan = command([*apt, "--simulate", "--no-install-recommends", "install", *packages])
+                wanted = [line.split()[1] for line in plan.splitlines() if line.startswith("Inst ")]
+            command([*apt, "download", *wanted], tries=3, cwd=folder)
+
+    return ensure(f"{name}-{arch}", packages, fetch)
+
+
+def unpacked_debian_package(package: str) -> Path:
+    """A folder with the files of a package for this machine. Installing it could start a service."""
+    arch = command(["dpkg", "--print-architecture"]).strip()
+    (deb,) = debian_packages(f"{package}-deb", [package], arch).glob("*.deb")
+    return ensure(package, [deb.name], lambda folder: command(["dpkg-deb", "-x", deb, folder]))
+
+
+def maven_jars(name: str, pom: Path, *options: str) -> Path:
+    """A folder with the jars that a pom names, and those that they need."""
+
+    def fetch(folder: Path) -> None:
+        goal = ["dependency:copy-dependencies", "-DincludeScope=runtime", f"-DoutputDirectory={folder}"]
+        command(["mvn", "-q", "-B", "-f", pom, *goal, *options], tries=3)
+
+    return ensure(name, [pom, *options], fetch)
+
+
+def virtual_environment(name: str, requirements: Path) -> Path:
+    """The python of a virtual environment with pinned requirements."""
+
+    def build(path: Path) -> None:
+        # Not relocatable, so it is made under its final name: `partial` becomes a mark.
+        target = path.parent / f"{path.name.removesuffix('.partial')}-{digest(requirements)}.venv"
+        command(["python3", "-m", "venv", "--clear", target])
+        options = ["-q", "--disable-pip-version-check", "--only-binary", ":all:"]
+        command([target / "bin" / "pip", "install", *options, "-r", requirements], tries=3)
+
+    mark = ensure(f"venv-{name}", [requirements], build)
+    return mark.parent / f"{mark.name}.venv" / "bin" / "python"
