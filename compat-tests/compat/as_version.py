@@ -14,7 +14,7 @@ from pathlib import Path
 
 from . import cache, clients, nodes, older_kafka, process, summary
 from .older_kafka import Answer, span
-from .scripts import eventually
+from .waiting import eventually
 
 PATCHES = {patch.rpartition(".")[0]: patch for patch in older_kafka.PATCHES}
 SETTINGS = {

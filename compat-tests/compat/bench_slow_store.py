@@ -18,8 +18,8 @@ from pathlib import Path
 
 from .bench_tiered import MIB, SETTINGS, await_uploads
 from .bench_transactions import Client, java_client
+from .harness import OTTLA, Node
 from .tiered import stores
-from .tiered.node import OTTLA, Node
 
 LATENCY_SECONDS = 0.075
 TOPIC = "old"
@@ -72,7 +72,7 @@ def measure(client: Client, load: Load, rounds: int, scale: float) -> None:
                 rates.append(size / 1e6 / seconds)
                 print(
                     f"{load.name}: {rates[-1]:.0f} MB/s; {store.reads} GETs, up to {store.reads_at_once_max} at once;"
-                    f" bytes loaded ÷ values read {node.metric('remotefetchbytes_total', TOPIC) / size:.2f};"
+                    f" bytes loaded ÷ values read {node.topic_metric('remotefetchbytes_total', TOPIC) / size:.2f};"
                     f" peak memory {peak_mib(node)} MiB",
                     flush=True,
                 )

@@ -5,7 +5,6 @@ Kafka runs twice, with each of the two plugins that there are for a directory. T
 
 import contextlib
 import statistics
-import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -15,6 +14,7 @@ from .bench import Figure
 from .bench_transactions import Client, java_client
 from .tiered import stores
 from .tiered.stage import metadata_topic
+from .waiting import Patience
 
 MIB = 2**20
 OLD_RECORDS, OLD_PARTITIONS, OLD_SEGMENT_BYTES = 1_000_000, 4, 32 * MIB
@@ -141,8 +141,8 @@ def one_round(client: Client, node: nodes.Node, scale: float, took: Callable[[st
 
 def await_uploads(node: nodes.Node, topic: str) -> None:
     """Until each partition has its active segment alone."""
-    deadline = time.monotonic() + 180
-    while any(len(list(folder.glob("*.log"))) > 1 for folder in node.data.glob(f"{topic}-*")):
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"{node.name} does not tier {topic}:\n{node.tail()}")
-        time.sleep(0.1)
+
+    def is_tiered() -> bool:
+        return all(len(list(folder.glob("*.log"))) <= 1 for folder in node.data.glob(f"{topic}-*"))
+
+    Patience(180, 0.1).until(f"{node.name} does not tier {topic}:\n", is_tiered, node.tail)

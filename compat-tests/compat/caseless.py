@@ -11,13 +11,12 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 from . import cache
+from .waiting import Patience
 
 POOL_BYTES = 32 << 30
-START_SECONDS_MAX = 120
 
 
 def run(command: list[str]) -> int:
@@ -47,11 +46,13 @@ def run_in_namespace(programs: Path, scratch: Path, command: list[str]) -> int:
         Path("/var", name).mkdir()
     with subprocess.Popen([scratch / "zfs-fuse", "--no-daemon", "--no-kstat-mount"]) as daemon:
         try:
-            deadline = time.monotonic() + START_SECONDS_MAX
-            while subprocess.run([scratch / "zpool", "list"], capture_output=True, check=False).returncode:
-                if daemon.poll() is not None or time.monotonic() > deadline:
-                    raise SystemExit("zfs-fuse has not started")
-                time.sleep(0.05)
+            for _ in Patience().attempts():
+                if daemon.poll() is not None:
+                    raise SystemExit("zfs-fuse has ended")
+                if subprocess.run([scratch / "zpool", "list"], capture_output=True, check=False).returncode == 0:
+                    break
+            else:
+                raise SystemExit("zfs-fuse has not started")
             options = ["-o", "cachefile=none", "-O", "casesensitivity=insensitive", "-m", folder]
             cache.command([scratch / "zpool", "create", *options, "caseless", pool])
             cache.command(["umount", "--lazy", "/var"])

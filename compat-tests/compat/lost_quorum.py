@@ -11,7 +11,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from .recipes import BLOCKS, HOSTS, VOTERS, Machine, roles, write
-from .scripts import PATIENCE, STARTED, eventually
+from .scripts import PATIENCE, STARTED
+from .waiting import eventually
 
 FIXED_LIST = "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093"
 # No node gives up while it waits for a quorum.

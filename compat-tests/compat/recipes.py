@@ -17,7 +17,8 @@ import traceback
 from pathlib import Path
 
 from . import cache, nodes, summary
-from .scripts import PATIENCE, STARTED, eventually
+from .scripts import PATIENCE, STARTED
+from .waiting import eventually
 
 HOSTS = "abcd"
 VOTERS = ["Follower", "Follower", "Leader"]

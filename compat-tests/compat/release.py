@@ -18,7 +18,7 @@ from pathlib import Path
 from tooling import dist, helm
 
 from . import cache, dockerfile, installed, nodes, runner, shipped, summary
-from .containers.engine import until
+from .waiting import until
 
 VERSION = installed.VERSION
 TAG = f"v{VERSION}"

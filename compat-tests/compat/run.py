@@ -12,7 +12,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from . import cache, nodes, summary
-from .scripts import PATIENCE, eventually
+from .scripts import PATIENCE
+from .waiting import eventually
 
 TOPICS = 'ottla kafka-topics --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS"'
 # The trap runs between two sleeps. The loop ends by itself if no signal comes.

@@ -17,7 +17,8 @@ from pathlib import Path
 
 from . import cache, nodes, summary
 from .recipes import bring_up_loopback
-from .scripts import PATIENCE, eventually
+from .scripts import PATIENCE
+from .waiting import eventually
 
 CTRL_C = "^C"
 # What a listener on localhost does not answer.

@@ -1,4 +1,4 @@
-"""The scripts of a release do not import the tests."""
+"""The scripts of a release do not import the tests, and suites have no wait or cluster of their own."""
 
 import ast
 import unittest
@@ -20,3 +20,14 @@ class Sharing(unittest.TestCase):
             modules += [node.module or "" for node in syntax(path, ast.ImportFrom)]
             self.assertNotIn("compat", [module.partition(".")[0] for module in modules], path)
             self.assertNotIn("compat-tests", path.read_text(), path)
+
+    def test_suites_use_the_shared_wait_and_cluster(self):
+        exempt = (ROOT / "scripts" / "lint-exempt.txt").read_text().splitlines()
+        package = ROOT / "compat-tests" / "compat"
+        for path in set(package.rglob("*.py")) - {ROOT / name for name in exempt}:
+            if path != package / "waiting.py":
+                loops = [loop.lineno for loop in syntax(path, ast.While) if "time.sleep(" in ast.unparse(loop)]
+                self.assertEqual(loops, [], f"{path} polls in these lines: use compat/waiting.py")
+            if path != package / "harness.py":
+                bases = [ast.unparse(base) for node in syntax(path, ast.ClassDef) for base in node.bases]
+                self.assertNotIn("nodes.Cluster", bases, f"{path} has a cluster of its own: use compat/harness.py")

@@ -14,7 +14,6 @@ import subprocess
 import sys
 import tarfile
 import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +22,7 @@ from tooling import helm
 from .. import cache
 from ..containers import engine
 from ..containers.engine import attempt, run
+from ..waiting import Patience
 
 VERSION = "1.34.3"
 CONDA = [f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}", "etcd=3.4.16", "coredns=1.8.4"]
@@ -31,6 +31,7 @@ NODE, NODE_IP = "node", "10.88.0.1"
 STATE = Path("/run/kubernetes")
 KUBECONFIG = STATE / "kubeconfig"
 PATIENCE_SECONDS = 400
+until = Patience(PATIENCE_SECONDS, 0.5).until
 PAUSE_IMAGE = "localhost/pause:1"
 VOLUMES = 30
 # The kubelet would set these for the whole machine. It is shown files that have its values already.
@@ -252,10 +253,3 @@ def succeeds(*words: str) -> bool:
 
 def apply(resource: Json) -> None:
     kubectl("apply", "--server-side", "-f", write("resource.json", resource))
-
-
-def until(what: str, holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not holds():
-        assert time.monotonic() < deadline, f"waited {PATIENCE_SECONDS} s for {what}"
-        time.sleep(0.5)

@@ -1,5 +1,6 @@
 """What the base images of other Kafka images supply: an init, GNU's programs, time zones."""
 
+from ..waiting import until
 from . import engine
 from .contract import APACHE, CONFLUENT, KRAFT, create, start
 from .engine import Container, podman
@@ -13,7 +14,7 @@ def expect_reaping(container: Container) -> None:
     orphan = container.shell("sleep 1000 >/dev/null 2>&1 & echo $!")
     assert container.shell(f"ps -o ppid= -p {orphan}") == "1"
     container.shell(f"kill {orphan}")
-    engine.until("the orphan to be reaped", lambda: not container.shell(f"ps -o pid= -p {orphan} || true"))
+    until("the orphan to be reaped", lambda: not container.shell(f"ps -o pid= -p {orphan} || true"))
     assert container.shell(ZOMBIES) == "0"
 
 
@@ -70,7 +71,7 @@ def a_daemon_is_found_and_stopped_as_kafkas_is() -> None:
     box.shell("""file=/etc/kafka/server.properties; kafka-storage format -t AAAAAAAAAAAAAAAAAAAAAQ -c $file
         kafka-server-start.sh -daemon $file; cub kafka-ready -b localhost:9092 1 100""")
     assert box.shell("pgrep -cf 'kafka[.]Kafka'; kafka-server-stop.sh") == "1"
-    engine.until("the end of the node", lambda: box.shell("pgrep -c java || true") == "0")
+    until("the end of the node", lambda: box.shell("pgrep -c java || true") == "0")
     assert "shut down completed" in box.shell("cat /opt/kafka/logs/kafkaServer.out")
 
 

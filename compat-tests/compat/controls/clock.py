@@ -2,9 +2,10 @@
 
 import time
 
+from ..harness import same
 from .faults import FENCED, PROTOCOLS, a_successor_commits_alone, open_transaction
 from .programs import record
-from .stage import DAY, HOUR, MINUTE, SHARE_LOCK, TIMEOUT, Stage, case, same
+from .stage import DAY, HOUR, MINUTE, SHARE_LOCK, TIMEOUT, Stage, case
 
 
 @case()

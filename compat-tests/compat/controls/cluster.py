@@ -3,9 +3,10 @@
 import re
 
 from .. import process
+from ..harness import same
 from .faults import FENCED, PROTOCOLS, open_transaction
 from .programs import PATIENCE_SECONDS, Admin, record, until
-from .stage import DAY, HOUR, TIMEOUT, Stage, case, same
+from .stage import DAY, HOUR, TIMEOUT, Stage, case
 
 NODES = (1, 2, 3)
 UNKNOWN_TOPIC_OR_PARTITION = 3
@@ -57,7 +58,7 @@ def a_member_follows_its_coordinator(stage: Stage, protocol: str) -> None:
         producer.write("orders", f"move {node}")
         same(consumer.values_to(f"move {node}"), [f"move {node}"])
         # librdkafka leaves it to its user to repeat a commit that went to the former coordinator.
-        until(lambda: not consumer.refusal("commit"), lambda: consumer.refusal("commit"))
+        until("the commit is refused:", lambda: not consumer.refusal("commit"), lambda: consumer.refusal("commit"))
         same(stage.admin.committed("billing", "orders"), node + 1)
     same(consumer.events, [])
     stage.broker.post("rebalance", moved["from"], group="billing")
@@ -133,7 +134,11 @@ def a_reset_and_a_snapshot_reach_every_replica(stage: Stage) -> None:
     # A connected producer may look for its coordinator after the reset, which makes __transaction_state again.
     aborting.close().result(PATIENCE_SECONDS)
     producer.send(*to_each("orders", "seed"))
-    until(lambda: offsets(stage, "stable", "orders") == [4, 1, 1], lambda: offsets(stage, "stable", "orders"))
+    until(
+        "the stable offsets are",
+        lambda: offsets(stage, "stable", "orders") == [4, 1, 1],
+        lambda: offsets(stage, "stable", "orders"),
+    )
     stage.broker.post("snapshots", 1, name="seeded")
     producer.send(*to_each("orders", "later"))
     stage.broker.post("reset", 2)
@@ -178,7 +183,11 @@ def node_3_serves_only_what_is_new(stage: Stage) -> None:
     broker = stage.broker
     move = {"topic": "kept", "partition": 0, "to": 3}
     # It is refused until the node is in sync.
-    until(lambda: broker.http("POST", "leader", move, 3)[0] == 200, lambda: broker.http("POST", "leader", move, 3))
+    until(
+        "the leader does not move:",
+        lambda: broker.http("POST", "leader", move, 3)[0] == 200,
+        lambda: broker.http("POST", "leader", move, 3),
+    )
     same(stage.admin.topics(), ["kept"])
     same(stage.values("kept", "new"), ["new"])
 
@@ -193,8 +202,8 @@ def a_paused_node_is_passed_over_and_serves_again(stage: Stage) -> None:
     broker.cluster("resume", 3)
     # For a moment it answers with what it knew before the pause, as any broker does.
     with process.connect(broker.bootstrap.split(",")[2], PATIENCE_SECONDS) as connection:
-        until(lambda: process.metadata(connection, "kept") == UNKNOWN_TOPIC_OR_PARTITION, lambda: "it has the topic")
-    until(lambda: "(id: 3 " in broker.tool("kafka-broker-api-versions"), lambda: "it is fenced")
+        until("it has the topic", lambda: process.metadata(connection, "kept") == UNKNOWN_TOPIC_OR_PARTITION)
+    until("it is fenced", lambda: "(id: 3 " in broker.tool("kafka-broker-api-versions"))
     stage.admin = stage.client(Admin, "admin", "admin")
     stage.create("kept")
     same(stage.producer().write("kept", "new"), [0])

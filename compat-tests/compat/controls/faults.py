@@ -2,8 +2,9 @@
 
 import time
 
+from ..harness import same
 from .programs import Consumer, Producer, record, until
-from .stage import HOUR, Stage, case, same
+from .stage import HOUR, Stage, case
 
 PROTOCOLS = ("classic", "consumer")
 # A producer's error when another has taken its place, by library and by the request that finds it out.
@@ -18,7 +19,9 @@ def a_retriable_error_is_retried(stage: Stage) -> None:
     same(stage.producer().write("orders", "first"), [0])
     same(stage.broker.listed(fault), (2, False))
     same(stage.admin.offset("end", "orders"), 1)
-    until(lambda: stage.broker.log().count(f"Fault {fault} hits Produce") == 2, stage.broker.log)
+    until(
+        "the log lacks a hit:", lambda: stage.broker.log().count(f"Fault {fault} hits Produce") == 2, stage.broker.log
+    )
 
 
 @case()
@@ -206,10 +209,10 @@ def a_forced_rebalance_reaches_every_member(stage: Stage, protocol: str) -> None
             member.poll()
         return all(held(each) == 1 and len(each.events) >= count for each, count in zip(members, counts, strict=True))
 
-    until(lambda: each_has_one_after([1, 1]), lambda: [member.events for member in members])
+    until("the events are", lambda: each_has_one_after([1, 1]), lambda: [member.events for member in members])
     counts = [len(member.events) + 2 for member in members]
     stage.broker.post("rebalance", group="billing")
-    until(lambda: each_has_one_after(counts), lambda: [member.events for member in members])
+    until("the events are", lambda: each_has_one_after(counts), lambda: [member.events for member in members])
     same([member.events[-2].split()[0] for member in members], ["revoked", "revoked"])
     same(sorted(member.events[-1] for member in members), ["assigned 0", "assigned 1"])
 

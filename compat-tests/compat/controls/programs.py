@@ -9,15 +9,17 @@ import itertools
 import json
 import subprocess
 import threading
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from typing import Any, NamedTuple
 
 from .. import clients, first_use
+from ..waiting import Patience
 
 # Only so that a hang ends. Whatever the cases end by the clock lasts longer than this.
 PATIENCE_SECONDS = 60
+PATIENCE = Patience(PATIENCE_SECONDS, 0.01)
+until = PATIENCE.until
 COMMANDS: dict[str, Callable[[], first_use.Command]] = {
     "java": lambda: first_use.java(clients.CLIENTS / "java" / "Controlled.java"),
     "librdkafka": lambda: [clients.python("librdkafka")[0], clients.CLIENTS / "librdkafka" / "controlled.py"],
@@ -67,13 +69,6 @@ def running(library: str) -> Iterator[Program]:
     finally:
         process.kill()
         process.wait()
-
-
-def until(holds: Callable[[], object], what: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not holds():
-        assert time.monotonic() < deadline, f"waited in vain: {what()}"
-        time.sleep(0.01)
 
 
 def name_of(error: object) -> str:
@@ -167,7 +162,11 @@ class Consumer(Client):
                 self.poll()
             return holds()
 
-        until(polled, lambda: f"records {self.records}, events {self.events}, errors {set(self.errors)}")
+        until(
+            "the consumer has only",
+            polled,
+            lambda: f"records {self.records}, events {self.events}, errors {set(self.errors)}",
+        )
 
     def read_to(self, value: str) -> list[Record]:
         """The records that were not yet read, when one with this value has come."""

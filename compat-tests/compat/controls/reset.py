@@ -10,9 +10,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from .. import nodes
+from ..harness import same
 from .faults import PROTOCOLS, a_successor_commits_alone, open_transaction
 from .programs import PATIENCE_SECONDS, Client, Producer, record, until
-from .stage import DAY, HOUR, Stage, case, same
+from .stage import DAY, HOUR, Stage, case
 
 WAYS = ("reset", "deletion")
 
@@ -66,7 +67,7 @@ def go_on(stage: Stage, client: Client) -> None:
             [refusal] = client.write("orders", "refused")
             if refusal == "UNKNOWN_TOPIC_OR_PARTITION":
                 # A deleted topic is first reported as unknown, as in Kafka, and is created a moment later.
-                until(lambda: "orders" in stage.admin.topics(), stage.admin.topics)
+                until("the topics are", lambda: "orders" in stage.admin.topics(), stage.admin.topics)
             else:
                 same(refusal, "UNKNOWN_TOPIC_ID")
         client.ask("purge", topic="orders")
@@ -274,7 +275,11 @@ def resets_amid_writes_restore_the_snapshot(stage: Stage, _: str = "") -> None:
             for _turn in range(5):
                 stage.broker.post("reset", snapshot="seeded")
                 outcomes.clear()
-                until(lambda: writing.done() or sum(isinstance(each, int) for each in outcomes) > 2, lambda: outcomes)
+                until(
+                    "the outcomes are",
+                    lambda: writing.done() or sum(isinstance(each, int) for each in outcomes) > 2,
+                    lambda: outcomes,
+                )
                 same(stage.read("orders", "traffic")[0].value, "seed")
                 same(stage.admin.offset("end", "orders", 1), 1)
         finally:

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
@@ -12,8 +11,8 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, TypeVar
 
-from .. import nodes
-from .programs import PATIENCE_SECONDS, Admin, Client, Consumer, Producer, Program, Record, until
+from ..harness import Process
+from .programs import PATIENCE, PATIENCE_SECONDS, Admin, Client, Consumer, Producer, Program, Record
 
 MINUTE = 60_000
 HOUR = 60 * MINUTE
@@ -45,17 +44,17 @@ SETTINGS = {
 C = TypeVar("C", bound=Client)
 
 
-class Broker:
+class Broker(Process):
     """`ottla` or `ottla cluster` with the controls on. Nodes are counted from 1."""
 
-    def __init__(self, home: Path) -> None:
-        self.home = home
-        self.bootstrap = (home / "ready").read_text().strip()
-        self.admin_urls = (home / "admin").read_text().strip().split(",")
+    patience = PATIENCE
+
+    def __init__(self, home: Path, words: list[str]) -> None:
+        super().__init__(home, words, {})
         self.headers: dict[str, str] = {}
 
     def http(self, method: str, path: str, body: object = None, node: int = 1) -> tuple[int, Any]:
-        address = self.admin_urls[node - 1].removeprefix("http://")
+        address = self.file("admin").split(",")[node - 1].removeprefix("http://")
         with contextlib.closing(HTTPConnection(address, timeout=PATIENCE_SECONDS)) as connection:
             connection.request(method, f"/control/{path}", None if body is None else json.dumps(body), self.headers)
             response = connection.getresponse()
@@ -80,35 +79,9 @@ class Broker:
     def advance(self, ms: int) -> Any:
         return self.post("clock", advance_ms=ms)
 
-    def ottla(self, *words: str | Path) -> str:
-        done = subprocess.run(
-            [nodes.ottla_binary(), *words],
-            env=environment(self.home),
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=2 * PATIENCE_SECONDS,
-            check=False,
-        )
-        assert done.returncode == 0, done
-        return done.stdout
-
-    def tool(self, line: str) -> str:
-        name, *words = line.split()
-        return self.ottla(name, "--bootstrap-server", self.bootstrap, *words)
-
     def cluster(self, action: str, node: int) -> None:
         [directory] = self.home.glob("ottla-cluster-*")
         self.ottla("cluster", action, str(node), "--dir", directory)
-
-    def log(self) -> str:
-        # A search of all folders would stumble over partitions that are being removed.
-        paths = [self.home / "log", *sorted(self.home.glob("ottla-cluster-*/node-*/log"))]
-        return "".join(path.read_text(errors="replace") for path in paths)
-
-
-def environment(home: Path) -> dict[str, str]:
-    return {"PATH": os.environ["PATH"], "TMPDIR": str(home)}
 
 
 @contextlib.contextmanager
@@ -119,34 +92,20 @@ def broker(count: int = 1, settings: dict[str, object] | None = None) -> Iterato
             words = ["cluster", "--nodes", str(count)]
         else:
             words = ["--admin-listener", "0"] if "listeners" in own else ["--port", "0"]
-        words += ["--ephemeral", "--test-controls", "--ready-file", f"{home}/ready", "--admin-file", f"{home}/admin"]
+        words += ["--ephemeral", "--test-controls", "--admin-file", f"{home}/admin"]
         words += [f"--override={key}={value}" for key, value in (SETTINGS | own).items()]
-        with open(home / "log", "wb") as log:
-            process = subprocess.Popen(
-                [nodes.ottla_binary(), *words], env=environment(home), stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+        started = Broker(home, words)
         try:
-            until(lambda: (home / "ready").exists() or process.poll() is not None, (home / "log").read_text)
-            assert process.poll() is None, (home / "log").read_text()
-            started = Broker(home)
-            try:
-                yield started
-            except Exception as error:
-                error.add_note(f"The end of the log:\n{started.log()[-3000:]}")
-                raise
-            assert process.poll() is None and "panicked" not in started.log(), started.log()[-3000:]
+            yield started.start()
+            assert started.running and started.running.poll() is None and "panicked" not in started.log()
+            # No fault that is left, and no delayed response, keeps it from a clean stop.
+            started.stop()
+        except Exception as error:
+            error.add_note(f"The end of the log:\n{started.log()[-3000:]}")
+            raise
         finally:
-            code = stop(process)
-        # No fault that is left, and no delayed response, keeps it from that.
-        assert code == 0, f"exit code {code} at SIGTERM: {started.log()[-3000:]}"
-
-
-def stop(process: subprocess.Popen[bytes]) -> int:
-    process.terminate()
-    with contextlib.suppress(subprocess.TimeoutExpired):
-        return process.wait(PATIENCE_SECONDS)
-    process.kill()
-    return process.wait()
+            with contextlib.suppress(AssertionError, subprocess.TimeoutExpired):
+                started.stop()
 
 
 class Stage:
@@ -260,7 +219,3 @@ def case(*variants: str, nodes: int = 1, settings: Callable[[], dict[str, object
         return function
 
     return register
-
-
-def same(found: object, wanted: object) -> None:
-    assert found == wanted, f"{found!r} instead of {wanted!r}"

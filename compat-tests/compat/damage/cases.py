@@ -100,7 +100,9 @@ def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
         end_offset = cut(stage, 3, partition, kept_segments=3)
         stage.play(starts(2, 3))
         waits = r"have no leader.* wait for brokers \[1\]"
-        until(lambda: not stage.lines(CONTROLLER, waits) and "the controller does not say for whom it waits")
+        until(
+            lambda: not stage.cluster.node(CONTROLLER).lines(waits) and "the controller does not say for whom it waits"
+        )
         assert leader(stage) == -1, f"broker {leader(stage)} leads, although broker 1 may have more"
 
         said = stage.elect("unclean", "--topic", NUMBERS, "--partition", "0")
@@ -114,7 +116,7 @@ def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
         stage.load.numbered = [(NUMBERS, 0)]
         stage.load.write_numbers()
         stage.play([*starts(1), step("heal")])
-        assert stage.metric(1, "ottla_truncations_set_aside_total"), "no truncation is counted"
+        assert stage.cluster.node(1).metric("ottla_truncations_set_aside_total"), "no truncation is counted"
         assert any(stage.replica(1, partition).glob("aside-*")), "broker 1 has kept nothing aside"
 
 
@@ -130,9 +132,11 @@ def a_single_node_refuses_lost_offsets_and_names_them() -> None:
 
         for index, offsets in enumerate(lost):
             check_refusal(stage, index, offsets)
-        assert stage.metric(1, "ottla_damaged_replicas") == 2
-        until(lambda: not stage.metric(1, "ottla_log_losses_found_total") and "no loss is counted")
-        assert stage.get(1, "/in-sync")[0] == 200, "no peer can repair it, so a restart has nothing to wait for"
+        assert stage.cluster.node(1).metric("ottla_damaged_replicas") == 2
+        until(lambda: not stage.cluster.node(1).metric("ottla_log_losses_found_total") and "no loss is counted")
+        assert stage.cluster.node(1).get("/in-sync")[0] == 200, (
+            "no peer can repair it, so a restart has nothing to wait for"
+        )
         stage.load.write_numbers()
 
 
@@ -145,9 +149,9 @@ def check_refusal(stage: Stage, index: int, offsets: range) -> None:
 
     until(lacks_error)
     named = rf"(?=.*{NUMBERED[index]}\b).*\b{offsets.start} to {offsets[-1]}\b"
-    until(lambda: not stage.lines(1, named) and f"the log does not name {offsets}")
+    until(lambda: not stage.cluster.node(1).lines(named) and f"the log does not name {offsets}")
     series = f'ottla_partition_lost_offsets{{partition="{index}",topic="{NUMBERS}"}}'
-    until(lambda: (found := stage.metric(1, series)) != len(offsets) and f"{series} is {found}")
+    until(lambda: (found := stage.cluster.node(1).metric(series)) != len(offsets) and f"{series} is {found}")
 
 
 def log(stage: Stage, id: int, partition: str) -> list[segments.Batch]:

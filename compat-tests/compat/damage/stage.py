@@ -2,14 +2,12 @@
 
 import contextlib
 import os
-import re
 import shutil
 import signal
 import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
-from http.client import HTTPConnection
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -18,6 +16,8 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
 from .. import nodes
+from ..harness import OTTLA, Cluster
+from ..waiting import Overdue, Patience
 from . import segments
 from .faults import AIMED_FAULTS, FAULTS
 from .load import LEDGER, NUMBERS, PATIENCE_SECONDS, STATE, TIERED, Load
@@ -58,23 +58,20 @@ ENDING = threading.Event()
 
 def until(lacks: Callable[[], object]) -> None:
     """Waits until nothing is lacking."""
-    begin = time.monotonic()
-    while lacking := lacks():
-        waited = time.monotonic() - begin
-        assert waited < PATIENCE_SECONDS and not ENDING.is_set(), f"after {waited:.0f} s: {lacking}"
-        time.sleep(min(1, 0.05 + waited / 10))
+    for _ in Patience(PATIENCE_SECONDS, 1).attempts():
+        if not (lacking := lacks()):
+            return
+        assert not ENDING.is_set(), f"the suite ends: {lacking}"
+    raise Overdue(f"after {PATIENCE_SECONDS} s: {lacking}")
 
 
 class Stage:
-    def __init__(self, cluster: nodes.Cluster, is_tiered: bool) -> None:
+    def __init__(self, cluster: Cluster, is_tiered: bool) -> None:
         self.cluster = cluster
-        self.brokers = [node for node in cluster.nodes if "broker" in node.roles]
+        self.brokers = cluster.brokers
         self.topics = [NUMBERS, LEDGER, STATE] + [TIERED] * is_tiered
         self.internal_topics = [OFFSETS, TRANSACTIONS] + [REMOTE_METADATA] * is_tiered
         self.load = Load(cluster.bootstrap, [(NUMBERS, index) for index in range(3)] + [(TIERED, 0)] * is_tiered)
-        self.admin_ports = dict(enumerate(nodes.free_ports(len(cluster.nodes)), 1))
-        for node in cluster.nodes:
-            node.host = ["env", f"OTTLA_ADMIN_LISTENER=127.0.0.1:{self.admin_ports[node.id]}"]
         self.draw = Random(0)
         self.history: list[str] = []
 
@@ -132,11 +129,11 @@ class Stage:
         """The background pass of a node that has just started has read its logs."""
         uncompacted = [name for name in self.partitions if name.startswith((NUMBERS, LEDGER))]
         size = sum(path.stat().st_size for name in uncompacted for path in segments.files(self.replica(id, name)))
-        until(lambda: (self.metric(id, CHECKED) or 0) < size and f"node {id} has not checked {size} bytes")
+        until(lambda: (self.cluster.node(id).metric(CHECKED) or 0) < size and f"node {id} has not checked {size} bytes")
 
     def prefer(self) -> None:
         """The election may fail: a preferred leader can be down or out of sync."""
-        if self.has_quorum() and self.running():
+        if self.has_quorum() and self.cluster.running():
             self.elect("preferred", "--all-topic-partitions")
 
     def stop(self, id: int) -> None:
@@ -147,7 +144,7 @@ class Stage:
 
     def kill(self, *ids: int) -> None:
         """None of them sees another die."""
-        self.check_processes()
+        self.cluster.check_processes()
         for id in ids:
             self.cluster.node(id).process.send_signal(signal.SIGSTOP)
         for id in ids:
@@ -157,9 +154,7 @@ class Stage:
         self.cluster.node(id).prepare()
         self.cluster.node(id).launch()
         if self.has_quorum():
-            for node in self.cluster.nodes:
-                if node.process:
-                    node.wait_until_served(PATIENCE_SECONDS)
+            self.cluster.wait_until_served()
 
     def snapshot(self, id: int) -> None:
         """Copies the disk of a running node at one moment."""
@@ -200,26 +195,19 @@ class Stage:
         until(self.load.check_offsets)
         until(lambda: self.not_whole() or self.out_of_sync())
         for node in self.cluster.nodes:
-            assert not self.lines(node.id, "panicked"), f"node {node.id} panicked"
+            assert not node.lines("panicked"), f"node {node.id} panicked"
 
     # What the steps and the cases look at.
 
     def replica(self, id: int, partition: str) -> Path:
-        return Path(self.cluster.node(id).data / partition)
-
-    def running(self) -> list[Any]:
-        return [node for node in self.brokers if node.process]
+        return self.cluster.node(id).data / partition
 
     def has_quorum(self) -> bool:
-        voters = [node for node in self.cluster.nodes if "controller" in node.roles]
+        voters = self.cluster.controllers
         return 2 * sum(bool(node.process) for node in voters) > len(voters)
 
-    def check_processes(self) -> None:
-        for node in self.cluster.nodes:
-            assert not node.process or node.process.poll() is None, f"node {node.id} ended:\n{node.tail(5)}"
-
     def elect(self, kind: str, *which: str) -> str:
-        tool = ["kafka-leader-election", "--bootstrap-server", str(self.running()[0].bootstrap)]
+        tool = ["kafka-leader-election", "--bootstrap-server", str(self.cluster.running()[0].bootstrap)]
         done = subprocess.run(
             [nodes.ottla_binary(), *tool, "--election-type", kind, *which],
             capture_output=True,
@@ -234,8 +222,8 @@ class Stage:
 
     def out_of_sync(self, topics: list[str] | None = None) -> str:
         """Names a partition whose ISR is not the running brokers."""
-        self.check_processes()
-        running = [node.id for node in self.running()]
+        self.cluster.check_processes()
+        running = [node.id for node in self.cluster.running()]
         try:
             known = self.metadata()
         except KafkaException as error:
@@ -249,7 +237,7 @@ class Stage:
         return ""
 
     def not_whole(self) -> str:
-        self.check_processes()
+        self.cluster.check_processes()
         faults = []
         for partition in self.partitions:
             topic = partition.rpartition("-")[0]
@@ -261,36 +249,26 @@ class Stage:
         return "\n".join(faults)
 
     def failing_probes(self) -> list[str]:
-        answers = {node.id: self.get(node.id, "/in-sync") for node in self.brokers}
+        answers = {node.id: node.get("/in-sync") for node in self.brokers}
         failing = [f"/in-sync of node {id}: {text}" for id, (status, text) in answers.items() if status != 200]
-        return failing + [f"node {id} has damaged replicas" for id in answers if self.metric(id, DAMAGED) != 0]
-
-    def get(self, id: int, path: str) -> tuple[int, str]:
-        with contextlib.closing(HTTPConnection("127.0.0.1", self.admin_ports[id], timeout=PATIENCE_SECONDS)) as link:
-            link.request("GET", path)
-            response = link.getresponse()
-            return response.status, response.read().decode()
-
-    def metric(self, id: int, series: str) -> float | None:
-        found = re.search(rf"^{re.escape(series)} (\S+)$", self.get(id, "/metrics")[1], re.MULTILINE)
-        return float(found[1]) if found else None
-
-    def lines(self, id: int, pattern: str) -> list[str]:
-        log = self.cluster.node(id).log
-        return [line for line in log.read_text(errors="replace").splitlines() if re.search(pattern, line)]
+        return failing + [
+            f"node {id} has damaged replicas" for id in answers if self.cluster.node(id).metric(DAMAGED) != 0
+        ]
 
     def account(self) -> str:
         lines = ["The steps:", *self.history]
         for node in self.cluster.nodes:
-            warnings = self.lines(node.id, " (WARN|ERROR|FATAL) |panicked")[-8:]
+            warnings = node.lines(" (WARN|ERROR|FATAL) |panicked")[-8:]
             lines += [f"The last warnings in {node.log}:", *(line[:400] for line in warnings)]
         return "\n  ".join(lines)
 
 
 @contextlib.contextmanager
 def staged(*, brokers: int = 3, has_controller_apart: bool = False, is_tiered: bool = False) -> Iterator[Stage]:
-    settings = SETTINGS | ({} if brokers > 1 else {**nodes.SETTINGS, "min.insync.replicas": "1"})
-    cluster = nodes.Cluster("ottla", brokers, int(has_controller_apart), settings)
+    settings = (
+        nodes.CLUSTER_SETTINGS | SETTINGS | ({} if brokers > 1 else {**nodes.SETTINGS, "min.insync.replicas": "1"})
+    )
+    cluster = Cluster([OTTLA] * brokers, [OTTLA] * has_controller_apart, settings)
     if is_tiered:
         for node in cluster.nodes:
             node.settings |= {**TIERED_SETTINGS, "rsm.config.storage.url": (cluster.directory / "store").as_uri()}

@@ -4,15 +4,12 @@ Each case has a cluster of its own. With the target `kafka` every node that woul
 which shows that a case is sound.
 """
 
-import time
 from collections.abc import Callable
 from functools import partial
 
-from .. import mixed, summary
-from ..cluster import Stuck
-from ..transactions import programs
+from .. import summary
+from ..harness import Case, chosen, run_case
 from . import forwarding, full_disk, lost_log, retries, snapshot, soak, tours, under_kafka
-from .stage import Case
 
 GATE = "under-kafka"
 
@@ -37,17 +34,8 @@ def cases(seconds: float) -> dict[str, Callable[[Case], None]]:
 
 def main(target: str, only: list[str] | None, is_full: bool, seconds: float) -> int:
     known = cases(seconds)
-    names = only or (list(known) if is_full else [GATE])
-    if unknown := [name for name in names if name not in known]:
-        raise SystemExit(f"--only {unknown[0]} is none of: {', '.join(known)}")
+    names = chosen(only or (list(known) if is_full else [GATE]), known)
     report = summary.Report("live-move")
     for name in names:
-        case, begin = Case(name, target, report), time.monotonic()
-        print(name, flush=True)
-        try:
-            known[name](case)
-        # A node that does not start or stop raises RuntimeError.
-        except (Stuck, mixed.Unexpected, programs.Gone, programs.Refused, RuntimeError) as why:
-            case.check("it comes to its end", False, why)
-        print(f"  {time.monotonic() - begin:.0f} s", flush=True)
+        run_case(Case(name, target, report), known[name])
     return report.close()

@@ -9,8 +9,9 @@ import re
 
 from .. import cache, cases, nodes, replies, rights
 from ..cluster import Stuck
+from ..harness import Case
 from ..secured.stage import jaas
-from .stage import Case, Stage
+from .stage import Stage
 
 CASES = cache.COMPAT / "live-move" / "forwarded.cases"
 USERS = ("admin", "topic_create", "nobody")

@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from .. import nodes
+from ..harness import Case, Node
 from . import load, replicas
-from .stage import Case, Stage
+from .stage import Stage
 
 TOPIC, SINGLE = "kept", "single"
 # More than the pages that the log files have already.
@@ -77,7 +78,7 @@ def under_ottla(case: Case) -> None:
 
 
 @contextlib.contextmanager
-def reading(stage: Stage, node: nodes.Kafka) -> Iterator[list[Path]]:
+def reading(stage: Stage, node: Node) -> Iterator[list[Path]]:
     """Kafka's console consumer and Ottla's. They commit nothing, so no error tells them to look for another leader."""
     commands = {
         stage.directory / "java.out": node.java("org.apache.kafka.tools.consumer.ConsoleConsumer"),
@@ -92,7 +93,7 @@ def reading(stage: Stage, node: nodes.Kafka) -> Iterator[list[Path]]:
         yield list(commands)
 
 
-def fill(node: nodes.Kafka) -> Path:
+def fill(node: Node) -> Path:
     """Takes the reserve too: with that, the node would go on writing its metadata."""
     (node.data / "ottla-reserve").unlink(missing_ok=True)
     filler: Path = node.data / "filler"

@@ -5,8 +5,9 @@ Kafka's own broker leads again with its empty log if it was the last to stop: th
 
 import shutil
 
+from ..harness import KAFKA, OTTLA, Case
 from . import replicas
-from .stage import KAFKA, OTTLA, Case, Stage
+from .stage import Stage
 
 TOPIC, LOST = "kept", "lost"
 
@@ -27,7 +28,7 @@ def run(case: Case) -> None:
 
         def lose() -> None:
             shutil.rmtree(ours.data / f"{TOPIC}-0")
-            stage.start([ours], OTTLA)
+            stage.start_as([ours], OTTLA)
 
         write("at first")
         stage.stop([ours])
@@ -39,14 +40,14 @@ def run(case: Case) -> None:
         stage.stop([kafka])
         stage.stop([ours])
         lose()
-        stage.start([kafka], KAFKA)
+        stage.start_as([kafka], KAFKA)
         write("after it was the last to stop")
         stage.stop([kafka])
         stage.stop([ours])
         for segment in (ours.data / f"{TOPIC}-0").glob("*.log"):
             segment.unlink()
-        stage.start([ours], OTTLA)
-        stage.start([kafka], KAFKA)
+        stage.start_as([ours], OTTLA)
+        stage.start_as([kafka], KAFKA)
         write("after only its segments were removed")
         give_up(stage)
         replicas.compare(stage, [TOPIC], copies=2)
@@ -60,11 +61,11 @@ def give_up(stage: Stage) -> None:
         stage.stop([node])
         shutil.rmtree(node.data / f"{LOST}-0")
     ours, kafka = stage.brokers
-    stage.start([ours], OTTLA)
+    stage.start_as([ours], OTTLA)
     stage.shows(f"kafka-topics --describe --topic {LOST}", "Leader: none")
     stage.tool(f"kafka-configs --alter --topic {LOST} --add-config unclean.leader.election.enable=true")
     stage.is_led(LOST, ours.id, in_sync=1)
-    stage.start([kafka], KAFKA)
+    stage.start_as([kafka], KAFKA)
     stage.is_in_sync()
     stage.write(LOST, ["new"])
     found = stage.read(LOST)

@@ -48,8 +48,8 @@ def compare_internal(stage: Stage) -> None:
     A replica of the metadata may begin later than others, behind a snapshot. No run fills a segment of the other
     topics, so they are not cleaned.
     """
-    for name in sorted({log.name for node in stage.members for log in node.data.glob("__*-[0-9]")}):
-        logs = [log for node in stage.members if (log := node.data / name).exists()]
+    for name in sorted({log.name for node in stage.nodes for log in node.data.glob("__*-[0-9]")}):
+        logs = [log for node in stage.nodes if (log := node.data / name).exists()]
         last = max(last_batch(log) for log in logs)
         stage.wait(f"a replica of {name} stays behind", partial(have_reached, logs, last))
         found = [b"".join(batch for base, batch in batches(content(log)) if base <= last) for log in logs]

@@ -15,9 +15,10 @@ from collections.abc import Iterator
 from functools import partial
 
 from .. import cache, clients, nodes
+from ..harness import Case, Node
 from ..transactions import programs
 from . import replicas
-from .stage import Case, Stage
+from .stage import Stage
 
 TOPIC = "pipelined"
 PARTITIONS, PRODUCERS = 6, 4
@@ -43,7 +44,7 @@ def prefer_others(stage: Stage, turn: int) -> None:
     stage.tool(f"kafka-reassign-partitions --execute --reassignment-json-file {plan}")
 
 
-def hold(node: nodes.Kafka) -> None:
+def hold(node: Node) -> None:
     os.kill(node.pid, signal.SIGSTOP)
     try:
         time.sleep(HELD_SECONDS)

@@ -1,7 +1,7 @@
 """A new broker joins a controller of Kafka that has trimmed its log. Then Kafka's broker starts on its snapshots."""
 
-from .. import nodes
-from .stage import KAFKA, OTTLA, Case, Stage, logged
+from ..harness import KAFKA, OTTLA, Case, Node
+from .stage import Stage
 
 SETTINGS = {
     "metadata.log.max.record.bytes.between.snapshots": "2000",
@@ -18,7 +18,7 @@ def run(case: Case) -> None:
         # Kafka looks once a minute for segments to remove.
         stage.wait("the controller does not trim its log", lambda: offsets(controller, "log")[0] > 0)
 
-        stage.start([ours], OTTLA)
+        stage.start_as([ours], OTTLA)
         stage.place("late", "2", "--config min.insync.replicas=1")
         stage.write("late", ["one"])
         fetched = offsets(controller, "log")[-1]
@@ -29,17 +29,17 @@ def run(case: Case) -> None:
         knows_all(stage, "from the controller's snapshot")
 
         stage.stop([ours])
-        stage.start([ours], OTTLA)
+        stage.start_as([ours], OTTLA)
         knows_all(stage, "from its own snapshot")
         stage.stop([ours])
         written = offsets(ours, "checkpoint")
-        stage.start([ours], KAFKA)
-        loaded = [offset for offset in written if f"handleLoadSnapshot({offset:020}" in logged(ours)]
+        stage.start_as([ours], KAFKA)
+        loaded = [offset for offset in written if f"handleLoadSnapshot({offset:020}" in ours.logged()]
         case.check("Kafka's broker loads a snapshot that it finds", loaded, f"none of {written}")
         knows_all(stage, "as Kafka")
 
 
-def offsets(node: nodes.Kafka, suffix: str) -> list[int]:
+def offsets(node: Node, suffix: str) -> list[int]:
     """Where the segments of its metadata log begin, or its snapshots end."""
     return sorted(int(file.name[:20]) for file in (node.data / "__cluster_metadata-0").glob(f"*.{suffix}")) or [0]
 

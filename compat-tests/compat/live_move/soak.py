@@ -8,10 +8,10 @@ import os
 import random
 import time
 
-from .. import nodes
+from ..harness import KAFKA, OTTLA, Case, Node
 from ..transactions.history import COPIES, LEDGER
 from . import load, replicas, retries
-from .stage import KAFKA, OTTLA, Case, Stage
+from .stage import Stage
 
 
 class Faults:
@@ -50,7 +50,7 @@ class Faults:
         stage.tool(f"kafka-topics --delete --topic {topic}")
         stage.place(topic, placed)
         stage.write(topic, ["new"])
-        stage.start([away], away.name)
+        stage.start_as([away], away.name)
         stage.is_in_sync()
         logs = [node.data / f"{topic}-0" for node in (away, *others)]
         stage.wait(f"the replicas of {topic} differ", lambda: len(set(map(replicas.content, logs))) == 1)
@@ -67,15 +67,15 @@ class Faults:
     def move_controllers(self) -> None:
         self.stage.move_controllers(OTTLA if self.stage.controllers[0].name == KAFKA else KAFKA)
 
-    def broker(self, kind: str) -> nodes.Kafka:
+    def broker(self, kind: str) -> Node:
         return self.draw.choice([node for node in self.stage.brokers if node.name == kind])
 
-    def kill(self, node: nodes.Kafka) -> None:
+    def kill(self, node: Node) -> None:
         node.kill()
         # Otherwise it is back before its session has ended.
         if self.draw.random() < 0.5:
             self.load.goes_on()
-        self.stage.start([node], node.name)
+        self.stage.start_as([node], node.name)
 
 
 FAULTS = [

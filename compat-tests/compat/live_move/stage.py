@@ -10,18 +10,16 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from .. import cache, nodes, summary, tools
+from .. import cache, nodes, tools
 from ..cluster import Stuck
+from ..harness import KAFKA, OTTLA, PATIENCE, Case, CheckedCluster, Node
 from ..secured.stage import AUTHORIZER, Settings, escaped, said
+from ..waiting import Patience
 
 BLOCKS = dict(re.findall(r"(?ms)^ *```sh (\S+)\n(.*?)^ *```", (cache.ROOT / "docs" / "migrate.md").read_text()))
-KAFKA, OTTLA = "kafka", "ottla"
-# How long something that must come may take.
-PATIENCE = 180
 SETTINGS = {
     **AUTHORIZER,
     "super.users": "User:ANONYMOUS",
@@ -32,25 +30,15 @@ SETTINGS = {
 TWO_BROKERS = dict.fromkeys(
     ("default.replication.factor", "offsets.topic.replication.factor", "transaction.state.log.replication.factor"), "2"
 )
-FLAGS = ["-Xms64m", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 CAN_MOVE = "this node can move to Ottla"
 READY_FOR_KAFKA = "ready for Apache Kafka"
-# Ottla's panic, and what Kafka logs of a request or a metadata record that it cannot read.
-ALARMING = r".*(?:panicked|Error parsing request header|Error getting request for apiKey|Encountered .* fault).*"
 
 
-@dataclass
-class Case:
-    name: str
-    target: str
-    report: summary.Report
-
-    def check(self, what: str, good: object, why: object = "") -> None:
-        self.report.check(f"{self.name}: {what}", good, why)
-
-
-class Stage(nodes.Cluster):
+class Stage(CheckedCluster):
     """Use as a context manager. The nodes of `moved` begin as Ottla, and those of `absent` are only formatted."""
+
+    patience = Patience(PATIENCE, 0.2)
+    alarming = f"{CheckedCluster.alarming}|Error getting request for apiKey"
 
     def __init__(
         self,
@@ -63,19 +51,17 @@ class Stage(nodes.Cluster):
         absent: Collection[int] = (),
         **options: Any,
     ) -> None:
-        settings = {**SETTINGS, **(TWO_BROKERS if brokers == 2 else {}), **(settings or {})}
-        super().__init__(KAFKA, brokers, controllers, escaped(settings), flags=FLAGS, **options)  # type: ignore[no-untyped-call]
-        self.case, self.moved, self.failed_before = case, moved, len(case.report.failed)
-        self.members = [node for node in self.nodes if isinstance(node, nodes.Kafka)]
-        self.brokers = [node for node in self.members if "broker" in node.roles]
-        self.controllers = [node for node in self.members if "controller" in node.roles]
-        self.present = [node for node in self.members if node.id not in absent]
+        settings = {**nodes.CLUSTER_SETTINGS, **SETTINGS, **(TWO_BROKERS if brokers == 2 else {}), **(settings or {})}
+        super().__init__([KAFKA] * brokers, [KAFKA] * controllers, escaped(settings), **options)
+        self.case = case
+        self.moved = moved
+        self.present = [node for node in self.nodes if node.id not in absent]
         self.client = self.directory / "client.properties"
         self.client.write_text("".join(f"{key}={value}\n" for key, value in escaped(client or {}).items()))
         self.bin = self.directory / "bin"
         self.bin.mkdir()
         (self.bin / "ottla").symlink_to(nodes.ottla_binary())
-        self.install_kafka(self.members[0].java("kafka.Kafka"))
+        self.install_kafka(self.nodes[0].java("kafka.Kafka"))
 
     def install_kafka(self, command: list[str]) -> None:
         """For the nodes that start as Kafka from now on."""
@@ -87,29 +73,16 @@ class Stage(nodes.Cluster):
         for node in self.present:
             self.spawn(node, OTTLA if node.id in self.moved else KAFKA)
 
-    def wait_until_served(self, seconds: int = PATIENCE) -> None:
-        for node in self.present:
-            node.wait_until_served(seconds)
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        logs = {node.id: node.log.read_text(errors="replace") for node in self.nodes if node.log.exists()}
-        alarms = [f"node {id}: {line}" for id, log in logs.items() for line in re.findall(f"(?m)^{ALARMING}", log)]
-        self.case.check("no node panics, or gets what it cannot read", not alarms, "\n".join(alarms[:5]))
-        self.has_failed = len(self.case.report.failed) > self.failed_before
-        if (kind or self.has_failed) and os.environ.get("OTTLA_KEEP"):
-            print(f"  kept: {self.directory}", flush=True)
-        super().__exit__(kind)  # type: ignore[no-untyped-call]
-
     # ---- The steps of the page ----
 
-    def check(self, node: nodes.Kafka) -> None:
+    def check(self, node: Node) -> None:
         if self.case.target == OTTLA:
             ran = self.block("check", node)
             self.case.check(f"node {node.id} can move", ran.exit == 0 and ran.out.endswith(f"{CAN_MOVE}\n"), said(ran))
 
-    def move_broker(self, node: nodes.Kafka, kind: str) -> None:
+    def move_broker(self, node: Node, kind: str) -> None:
         self.stop([node])
-        self.start([node], kind)
+        self.start_as([node], kind)
         self.is_in_sync()
 
     def move_controllers(self, kind: str) -> float:
@@ -118,22 +91,22 @@ class Stage(nodes.Cluster):
         self.stop(self.controllers)
         if kind == KAFKA and self.controllers[0].name == OTTLA and not self.are_ready_for_kafka():
             print("  not every controller was ready for Kafka: they start and stop once more", flush=True)
-            self.start(self.controllers, OTTLA)
+            self.start_as(self.controllers, OTTLA)
             self.has_quorum()
             self.stop(self.controllers)
             if not self.are_ready_for_kafka():
                 raise Stuck(f"not every controller logs `{READY_FOR_KAFKA}`{self.tails()}")
-        self.start(self.controllers, kind)
+        self.start_as(self.controllers, kind)
         took = time.monotonic() - begin
         self.has_quorum()
         self.is_in_sync()
         return took
 
     def are_ready_for_kafka(self) -> bool:
-        return all(READY_FOR_KAFKA in logged(node) for node in self.controllers)
+        return all(READY_FOR_KAFKA in node.logged() for node in self.controllers)
 
-    def stop(self, stopping: Sequence[nodes.Kafka]) -> None:
-        def stop_one(node: nodes.Kafka) -> None:
+    def stop(self, stopping: Sequence[Node]) -> None:
+        def stop_one(node: Node) -> None:
             # The block waits until the process is gone, which it is only when its parent has waited for it.
             ran, _ = nodes.together(partial(self.block, "stop", node), partial(reap, node))
             code, _ = node.stop()
@@ -142,17 +115,16 @@ class Stage(nodes.Cluster):
 
         nodes.together(*(partial(stop_one, node) for node in stopping))
 
-    def start(self, starting: Sequence[nodes.Kafka], kind: str) -> None:
+    def start_as(self, starting: Sequence[Node], kind: str) -> None:
         for node in starting:
             self.spawn(node, kind)
         for node in starting:
             node.wait_until_served(PATIENCE)
 
-    def spawn(self, node: nodes.Kafka, kind: str) -> None:
+    def spawn(self, node: Node, kind: str) -> None:
         node.name = self.case.target if kind == OTTLA else KAFKA
-        node.log_from = node.log.stat().st_size if node.log.exists() else 0
         script = f"cd {shlex.quote(str(node.directory))}; exec {BLOCKS[f'start-{node.name}']}"
-        node.spawn(["bash", "-ec", script], self.environment())
+        node.run(["bash", "-ec", script], self.environment())
 
     def is_in_sync(self) -> None:
         self.until("not all replicas are in sync", lambda: self.block("in-sync"), r"\A\s*\Z")
@@ -165,7 +137,7 @@ class Stage(nodes.Cluster):
             "not all voters follow", lambda: self.block("quorum"), rf"(?m)^(?:{voter}){{{len(self.controllers)}}}"
         )
 
-    def block(self, name: str, node: nodes.Kafka | None = None) -> tools.Outcome:
+    def block(self, name: str, node: Node | None = None) -> tools.Outcome:
         variables = {"AT": " ".join(self.at()), "PID": str(node.pid) if node and node.process else ""}
         try:
             ran = subprocess.run(
@@ -187,7 +159,7 @@ class Stage(nodes.Cluster):
     # ---- What cases do besides ----
 
     def at(self) -> list[str]:
-        running = ",".join(str(node.bootstrap) for node in self.brokers if node.process)
+        running = ",".join(str(node.bootstrap) for node in self.running())
         return ["--bootstrap-server", running or self.bootstrap, "--command-config", str(self.client)]
 
     def attempt(self, command: str, stdin: str = "") -> tools.Outcome:
@@ -225,38 +197,18 @@ class Stage(nodes.Cluster):
 
     def until(self, what: str, run: Callable[[], tools.Outcome], pattern: str) -> re.Match[str]:
         """Repeats a command until it succeeds, and its output matches."""
-        deadline = time.monotonic() + PATIENCE
-        while True:
-            ran = run()
-            if ran.exit == 0 and (found := re.search(pattern, ran.out)):
-                return found
-            self.go_on_waiting(deadline, f"{what}: {said(ran)}")
+        outcomes: list[tools.Outcome] = []
 
-    def wait(self, what: str, condition: Callable[[], object]) -> None:
-        deadline = time.monotonic() + PATIENCE
-        while not condition():
-            self.go_on_waiting(deadline, what)
+        def matches() -> re.Match[str] | None:
+            outcomes[:] = [ran := run()]
+            return re.search(pattern, ran.out) if ran.exit == 0 else None
 
-    def go_on_waiting(self, deadline: float, what: str) -> None:
-        for node in self.nodes:
-            if node.process and node.process.poll() is not None:
-                raise Stuck(f"node {node.id} ({node.name}) ended with code {node.process.returncode}:\n{node.tail()}")
-        if time.monotonic() > deadline:
-            raise Stuck(f"after {PATIENCE} s, {what}{self.tails()}")
-        time.sleep(0.2)
-
-    def tails(self) -> str:
-        return "".join(f"\nnode {node.id} ({node.name}):\n{node.tail(5)}" for node in self.nodes)
+        return self.wait(f"{what}:", matches, lambda: said(outcomes[0]))
 
 
-def reap(node: nodes.Kafka) -> None:
+def reap(node: Node) -> None:
     assert node.process
     try:
         node.process.wait(PATIENCE)
     except subprocess.TimeoutExpired:
         raise Stuck(f"node {node.id} ({node.name}) did not stop within {PATIENCE} s:\n{node.tail()}") from None
-
-
-def logged(node: nodes.Kafka) -> str:
-    """Since its last start."""
-    return str(node.log.read_bytes()[node.log_from :].decode(errors="replace"))

@@ -8,10 +8,11 @@ import time
 from collections.abc import Iterator
 
 from .. import cache, nodes, older_kafka, tools
+from ..harness import FLAGS, KAFKA, OTTLA, PATIENCE, Case
 from ..secured import stores, with_cluster
 from ..secured.stage import PASSWORDS, Settings, add_scram, jaas, login, place, prefixed, said
 from . import load
-from .stage import FLAGS, KAFKA, OTTLA, PATIENCE, Case, Stage
+from .stage import Stage
 
 # Its metadata knows neither directories nor controllers.
 AGED_KAFKA = "3.6.2"
@@ -51,7 +52,7 @@ def dynamic(case: Case) -> None:
 def combined(case: Case) -> None:
     # Otherwise Kafka's last node can wait for minutes for a quorum that has gone.
     with Stage(case, 3, 0, {"controlled.shutdown.enable": "false"}) as stage, touring(stage) as tour:
-        for node in stage.members:
+        for node in stage.nodes:
             stage.check(node)
         for kind in (OTTLA, KAFKA):
             tour.move_controllers(kind)
@@ -67,11 +68,11 @@ def aged(case: Case) -> None:
     jars = cache.maven_jars("kafka-release", older_kafka.FOLDER / "pom.xml", f"-Dkafka.version={AGED_KAFKA}")
     old = ["java", *FLAGS, "-cp", f"{jars}/*"]
     stage = Stage(case, 3, 3, {"metadata.log.max.snapshot.interval.ms": "10000"})
-    for node in stage.members:
+    for node in stage.nodes:
         cache.command([*old, "kafka.tools.StorageTool", "format", "-t", nodes.CLUSTER_ID, "-c", node.properties])
     stage.install_kafka([*old, "kafka.Kafka"])
     with stage, touring(stage) as tour:
-        stage.install_kafka(stage.members[0].java("kafka.Kafka"))
+        stage.install_kafka(stage.nodes[0].java("kafka.Kafka"))
         stage.move_controllers(KAFKA)
         tour.roll(KAFKA)
         tour.look()
@@ -97,7 +98,7 @@ def secured(case: Case) -> None:
         "connections.max.reauth.ms": "20000",
     }
     stage = Stage(case, 3, 3, settings, login("admin"))
-    for node in stage.members:
+    for node in stage.nodes:
         node.format = add_scram(("admin", "broker"))
         if node in stage.brokers:
             node.settings["listeners"] = f"SECURE://{node.bootstrap}"
@@ -154,11 +155,11 @@ class Tour:
         with self.phase("Kafka's own rolling restart of controllers"):
             for node in self.stage.controllers:
                 self.stage.stop([node])
-                self.stage.start([node], KAFKA)
+                self.stage.start_as([node], KAFKA)
                 self.stage.has_quorum()
 
     def there_and_back(self) -> None:
-        for node in self.stage.members:
+        for node in self.stage.nodes:
             self.stage.check(node)
         with self.phase("brokers to ottla"):
             self.roll(OTTLA)

@@ -5,9 +5,10 @@ Requests are sent by Kafka's message classes, so that each goes to the broker th
 
 from pathlib import Path
 
-from .. import mixed, nodes, replies
+from .. import mixed, replies
+from ..harness import KAFKA, OTTLA, Case, Node
 from . import replicas
-from .stage import KAFKA, OTTLA, Case, Stage, logged
+from .stage import Stage
 
 SETTINGS = {
     **{key: str(value) for key, value in mixed.SETTINGS.items()},
@@ -73,7 +74,7 @@ CHANGES = [
 
 def run(case: Case) -> None:
     with mixed.client() as asking, Stage(case, 2, 1, SETTINGS) as stage:
-        ours, kafka, controller = stage.members
+        ours, kafka, controller = stage.nodes
         written: list[str] = []
         for topic, placed in TOPICS.items():
             stage.place(topic, placed)
@@ -83,18 +84,18 @@ def run(case: Case) -> None:
         stage.check(controller)
         stage.stop([ours])
         check_writes_nothing(stage, ours)
-        stage.start([ours], OTTLA)
+        stage.start_as([ours], OTTLA)
         stage.is_in_sync()
         exchange(stage, written, "moved")
         forward(stage, asking)
         mixed.work(asking, [(ours, kafka), (kafka, ours)], case.report, case.name)
 
-        granted = logged(controller).count(GRANTED)
+        granted = controller.logged().count(GRANTED)
         stage.stop([ours])
-        stage.wait("the controller grants no orderly stop", lambda: logged(controller).count(GRANTED) > granted)
+        stage.wait("the controller grants no orderly stop", lambda: controller.logged().count(GRANTED) > granted)
         stage.is_led("led", kafka.id, in_sync=1)
         case.check("a broker that stops hands its partitions over", stage.read("led") == written)
-        stage.start([ours], KAFKA)
+        stage.start_as([ours], KAFKA)
         stage.is_in_sync()
         exchange(stage, written, "back")
         replicas.compare(stage, TOPICS, copies=2)
@@ -111,7 +112,7 @@ def exchange(stage: Stage, written: list[str], phase: str) -> None:
         stage.case.check(f"{phase}: `{topic}` has all records", found == written, found)
 
 
-def check_writes_nothing(stage: Stage, node: nodes.Kafka) -> None:
+def check_writes_nothing(stage: Stage, node: Node) -> None:
     def files() -> dict[Path, tuple[int, int]]:
         return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in node.directory.rglob("*")}
 

@@ -5,7 +5,8 @@ from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 
-from .stage import PATIENCE_SECONDS, Body, Process, compact, same
+from ..harness import same
+from .stage import PATIENCE_SECONDS, Body, Process, compact
 
 TOPIC = "_schemas"
 Record = tuple[str, Any]

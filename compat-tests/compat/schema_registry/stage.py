@@ -4,10 +4,7 @@ import contextlib
 import json
 import os
 import ssl
-import subprocess
 import tempfile
-import time
-from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from http.client import HTTPConnection, HTTPMessage, HTTPSConnection
 from pathlib import Path
@@ -15,27 +12,14 @@ from types import TracebackType
 from typing import Any, Self
 from urllib.parse import quote, urlsplit
 
-from .. import nodes
+from .. import harness, nodes
+from ..harness import same
 
 PATIENCE_SECONDS = 120
 IS_FULL = os.environ.get("OTTLA_TEST_SIZE") == "full"
 MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 SETTINGS = {"offsets.topic.num.partitions": 1, "group.initial.rebalance.delay.ms": 0}
 Body = dict[str, Any]
-
-
-def until(holds: Callable[[], object], what: object) -> Any:
-    begin = time.monotonic()
-    while not (found := holds()):
-        waited = time.monotonic() - begin
-        assert waited < PATIENCE_SECONDS, f"waited in vain for {what}"
-        # Short at first: the figures measure starts by it.
-        time.sleep(min(0.05, 0.001 + waited / 20))
-    return found
-
-
-def same(found: object, wanted: object) -> None:
-    assert found == wanted, f"{found!r:.1500} instead of {wanted!r:.1500}"
 
 
 def has(found: Body, **wanted: object) -> None:
@@ -127,90 +111,13 @@ class Registry:
         return message
 
 
-class Process:
-    """`ottla` with these words, in a directory of its own. It has a ready file, and its data outlives a stop."""
-
-    def __init__(self, home: Path, words: list[str], variables: dict[str, str]) -> None:
-        self.home, self.words = home, words
-        self.variables = {"PATH": os.environ["PATH"], "TMPDIR": str(home), **variables}
-        self.running: subprocess.Popen[bytes] | None = None
-
-    def launch(self) -> Self:
-        (self.home / "ready").unlink(missing_ok=True)
-        with open(self.home / "log", "ab") as log:
-            command = [str(nodes.ottla_binary()), *self.words, "--ready-file", str(self.home / "ready")]
-            self.running = subprocess.Popen(
-                command, cwd=self.home, env=self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
-        return self
-
-    def start(self) -> Self:
-        return self.launch().ready()
-
-    def ready(self) -> Self:
-        running = self.running
-        assert running
-        until(lambda: (self.home / "ready").exists() or running.poll() is not None, "the ready file")
-        if running.poll() is not None:
-            raise AssertionError(f"it ended with {self.ended()}")
-        return self
-
-    def ended(self) -> int:
-        """The exit code of a process that ends by itself."""
-        assert self.running
-        code, self.running = self.running.wait(PATIENCE_SECONDS), None
-        return code
-
-    def stop(self) -> None:
-        running, self.running = self.running, None
-        if running:
-            running.terminate()
-            try:
-                same(running.wait(PATIENCE_SECONDS), 0)
-            finally:
-                running.kill()
-
-    def kill(self) -> None:
-        assert self.running
-        self.running.kill()
-        self.running.wait()
-        self.running = None
-
-    def file(self, name: str) -> str:
-        return (self.home / name).read_text().strip()
-
-    @property
-    def bootstrap(self) -> str:
-        return self.file("ready")
-
+class Process(harness.Process):
     @property
     def registry(self) -> Registry:
         return Registry(self.file("registry").split(",")[0])
 
     def control(self, name: str, /, **body: object) -> None:
         Registry(self.file("admin").split(",")[0]).call(f"POST /control/{name}", body)
-
-    def ottla(self, *words: str | Path) -> str:
-        done = subprocess.run(
-            [nodes.ottla_binary(), *words],
-            env=self.variables,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=PATIENCE_SECONDS,
-            check=False,
-        )
-        assert done.returncode == 0, done
-        return done.stdout
-
-    def tool(self, line: str) -> str:
-        name, *words = line.split()
-        return self.ottla(name, "--bootstrap-server", self.bootstrap, *words)
-
-    def log(self) -> str:
-        # A search of all folders would stumble over partitions that are being removed.
-        paths = sorted(path for name in ("log", "*/node-*/log") for path in self.home.glob(name) if path.is_file())
-        return "".join(path.read_text(errors="replace") for path in paths)
 
 
 class Stage:

@@ -2,7 +2,8 @@
 
 import json
 
-from .stage import Stage, avro, compact, has, json_schema, proto, reference, same
+from ..harness import same
+from .stage import Stage, avro, compact, has, json_schema, proto, reference
 
 A, B, C = avro(a="int"), avro(a="long"), avro(a="double")
 INCOMPATIBLE = avro(a="boolean")

@@ -5,8 +5,9 @@ import io
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient, SchemaRegistryError
 
 from .. import summary
+from ..harness import same
 from . import languages
-from .stage import avro, same
+from .stage import avro
 
 
 def test_serializers_write_and_read_each_type(stage):

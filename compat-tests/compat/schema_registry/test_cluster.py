@@ -7,8 +7,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPException
 
+from ..harness import same
+from ..waiting import until
 from . import records
-from .stage import IS_FULL, Registry, Stage, avro, has, same, until
+from .stage import IS_FULL, Registry, Stage, avro, has
 
 KILLS = 10 if IS_FULL else 2
 # Of each writer, between two kills.
@@ -39,8 +41,8 @@ def test_the_last_node_serves_ids(stage: Stage) -> None:
     for subject in ("first", ":.team:second", "third"):
         registries[0].register(subject, avro(subject.split(":")[-1]))
     described = until(
-        lambda: re.search(r"Leader: (\d).*Isr: \d,\d,\d", nodes.tool("kafka-topics --describe --topic _schemas")),
         "three replicas in sync",
+        lambda: re.search(r"Leader: (\d).*Isr: \d,\d,\d", nodes.tool("kafka-topics --describe --topic _schemas")),
     )
     # A follower learns with the next write at the latest that a record is committed.
     registries[0].register("fourth", avro())
@@ -74,7 +76,7 @@ def test_writers_go_on_through_kills_of_the_leader(stage):
 
     def all_go_on():
         goal = max(counts) + WRITES
-        until(lambda: min(counts) >= goal or any(writer.done() for writer in writers), f"writes after {counts}")
+        until(f"writes after {counts}", lambda: min(counts) >= goal or any(writer.done() for writer in writers))
 
     def leader_of_three():
         described = nodes.tool("kafka-topics --describe --topic _schemas")
@@ -86,7 +88,7 @@ def test_writers_go_on_through_kills_of_the_leader(stage):
         try:
             for _ in range(KILLS):
                 all_go_on()
-                leader = until(leader_of_three, "three replicas in sync")
+                leader = until("three replicas in sync", leader_of_three)
                 nodes.ottla("cluster", "kill", leader, "--dir", nodes.home / "cluster")
                 all_go_on()
                 nodes.ottla("cluster", "restart", leader, "--dir", nodes.home / "cluster")
@@ -94,7 +96,7 @@ def test_writers_go_on_through_kills_of_the_leader(stage):
             done.set()
         for writer in writers:
             writer.result()
-    until(leader_of_three, "three replicas in sync")
+    until("three replicas in sync", leader_of_three)
     for registry in registries:
         listed = registry.get("/schemas")
         same(len({found["id"] for found in listed}), len(listed))

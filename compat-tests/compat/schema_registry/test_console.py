@@ -1,8 +1,9 @@
 """kafka-avro-console-producer, its consumer, and their twins. `schema-clients` has them beside other clients."""
 
+from ..harness import same
 from . import console
 from .console import Properties, consume, printed, produce, refused
-from .stage import Stage, avro, compact, reference, same
+from .stage import Stage, avro, compact, reference
 from .test_security import PLAIN, certificates, secured
 
 STRINGS = "org.apache.kafka.common.serialization.String"

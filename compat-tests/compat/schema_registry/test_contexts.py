@@ -4,9 +4,10 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
+from ..harness import same
 from . import records
 from .records import key, schema_record
-from .stage import Stage, avro, has, reference, same
+from .stage import Stage, avro, has, reference
 
 PERSON, PAYMENT, REFUND = avro("Person", age="int"), avro("Payment", cents="int"), avro("Refund", cents="int")
 CONTEXT_KEY = '{"keytype":"CONTEXT","tenant":"default","context":".team","magic":0}'

@@ -4,8 +4,9 @@ import hashlib
 import re
 import uuid
 
+from ..harness import same
 from . import records
-from .stage import Body, Registry, Stage, avro, compact, has, proto, same
+from .stage import Body, Registry, Stage, avro, compact, has, proto
 
 EVENTS = "message Deposit { int64 cents = 1; } message Withdrawal { int64 cents = 1; }"
 MAP = "map<string, string> labels = 1;"

@@ -1,6 +1,7 @@
 """Compatibility levels and the rest of the configuration. The crate ottla-schema has the tests of each rule."""
 
-from .stage import avro, has, json_schema, proto, same
+from ..harness import same
+from .stage import avro, has, json_schema, proto
 
 
 def closed(**properties):

@@ -2,7 +2,8 @@
 
 import socket
 
-from .stage import avro, json_schema, proto, same
+from ..harness import same
+from .stage import avro, json_schema, proto
 
 
 def test_size(stage):

@@ -5,7 +5,9 @@ import subprocess
 import sys
 
 from .. import nodes
-from .stage import PATIENCE_SECONDS, Registry, avro, has, same, until
+from ..harness import same
+from ..waiting import until
+from .stage import PATIENCE_SECONDS, Registry, avro, has
 
 
 def test_variables_do_what_the_options_do(stage):
@@ -54,7 +56,7 @@ def test_a_port_of_its_own_waits_for_a_broker_without_the_option(stage):
         with contextlib.suppress(ConnectionError):
             return registry.http("GET /subjects")[0]
 
-    until(status, "the port")
+    until("the port", status)
     same(status(), 503)
     assert not (front.home / "ready").exists()
     broker.start()
@@ -63,5 +65,5 @@ def test_a_port_of_its_own_waits_for_a_broker_without_the_option(stage):
     registry.refuses(40901, "POST /subjects/a%2Fb/versions", avro(a="string"))
     broker.kill()
     broker.start()
-    until(lambda: status() == 200, "the broker's return")
+    until("the broker's return", lambda: status() == 200)
     same(registry.get("/subjects?deleted=True"), ["a/b"])

@@ -7,7 +7,8 @@ import json
 import struct
 import uuid
 
-from .stage import MEDIA_TYPE, Stage, avro, compact, has, json_schema, proto, reference, same
+from ..harness import same
+from .stage import MEDIA_TYPE, Stage, avro, compact, has, json_schema, proto, reference
 
 FIRST, SECOND = avro(item="string"), avro(item="string", count=("int", 1))
 

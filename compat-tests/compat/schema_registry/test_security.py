@@ -8,9 +8,10 @@ from http.client import HTTPException
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 from .. import cache, nodes
+from ..harness import same
 from ..secured import issuer
 from ..secured.stage import AUTHORIZER, jaas
-from .stage import Registry, avro, same
+from .stage import Registry, avro
 
 A, B = avro(a="int"), avro(a="long")
 NONE, READONLY = {"compatibility": "NONE"}, {"mode": "READONLY"}

@@ -4,9 +4,11 @@ import contextlib
 import socket
 import struct
 
+from ..harness import same
+from ..waiting import until
 from . import records
 from .records import key, schema_record
-from .stage import PATIENCE_SECONDS, avro, has, json_schema, reference, same, until
+from .stage import PATIENCE_SECONDS, avro, has, json_schema, reference
 
 A, B, C = avro(a="int"), avro(a="long"), avro(a="double")
 DAY_MS = 86_400_000
@@ -144,7 +146,7 @@ def test_nothing_is_written_beside_another_registry(stage):
         same(registry.register("s", A), 1)
         has(registry.get("/schemas/ids/2"), **B)
         same(records.read(node), before)
-    until(lambda: registry.http("POST /subjects/s/versions", C)[0] == 200, "a change after the member has left")
+    until("a change after the member has left", lambda: registry.http("POST /subjects/s/versions", C)[0] == 200)
 
 
 @contextlib.contextmanager
@@ -174,7 +176,7 @@ def member_of_a_group(node, group, protocol_type):
         connection.makefile("rb") as stream,
     ):
         joined = b""
-        until(has_joined, "JoinGroup")
+        until("JoinGroup", has_joined)
         generation, rest = joined[2:6], joined[6 + len(string("v0")) :]
         leader = rest[: 2 + struct.unpack(">h", rest[:2])[0]]
         same(ask(14, 1, string(group) + generation + leader + struct.pack(">i", 0))[:2], b"\0\0")

@@ -5,7 +5,9 @@ from confluent_kafka.schema_registry import SchemaRegistryClient, header_schema_
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from .stage import PATIENCE_SECONDS, Stage, avro, same, until
+from ..harness import same
+from ..waiting import until
+from .stage import PATIENCE_SECONDS, Stage, avro
 
 BROKERS = 3
 
@@ -17,7 +19,7 @@ def test_brokers_without_a_registry_port_validate(stage: Stage) -> None:
     validation = "--config confluent.value.schema.validation=true"
     nodes.tool(f"kafka-topics --create --topic orders --replica-assignment 1,2,3 {validation}")
     producer = Producer({"bootstrap.servers": nodes.bootstrap, "enable.idempotence": True})
-    until(lambda: producer.list_topics("orders", PATIENCE_SECONDS).topics["orders"].partitions, "the topic")
+    until("the topic", lambda: producer.list_topics("orders", PATIENCE_SECONDS).topics["orders"].partitions)
 
     def errors(value: bytes | None, context: SerializationContext | None = None) -> list[int | None]:
         """Sends one record to each broker."""

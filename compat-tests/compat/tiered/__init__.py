@@ -4,15 +4,11 @@ Each case has nodes and a store of its own. With the target `kafka` every node i
 which shows that a case is sound; what only Ottla promises is left out then.
 """
 
-import time
 from collections.abc import Callable
 
 from .. import summary
-from ..cluster import Stuck
-from ..transactions import programs
+from ..harness import KAFKA, Case, chosen, run_case
 from . import answers, clouds, failing, joining, quotas, starting, turns, wrong_store
-from .node import KAFKA
-from .stage import Case
 
 GATE: dict[str, Callable[[Case], None]] = {
     "refusals": starting.refusals,
@@ -35,20 +31,11 @@ ONLY_OTTLA = {"refusals", "one-setting", "wrong-store", "azure", "gcs"}
 
 
 def main(target: str, only: list[str] | None, is_full: bool) -> int:
-    names = only or list(CASES if is_full else GATE)
-    if unknown := [name for name in names if name not in CASES]:
-        raise SystemExit(f"--only {unknown[0]} is none of: {', '.join(CASES)}")
+    names = chosen(only or list(CASES if is_full else GATE), CASES)
     report = summary.Report("tiered")
     for name in names:
         if target == KAFKA and name in ONLY_OTTLA:
             report.skip(name, "Kafka does not promise this")
-            continue
-        case, begin = Case(name, target, report), time.monotonic()
-        print(name, flush=True)
-        try:
-            CASES[name](case)
-        # A node that does not start or stop raises RuntimeError.
-        except (Stuck, programs.Gone, programs.Refused, RuntimeError) as why:
-            case.check("it comes to its end", False, why)
-        print(f"  {time.monotonic() - begin:.0f} s", flush=True)
+        else:
+            run_case(Case(name, target, report), CASES[name])
     return report.close()

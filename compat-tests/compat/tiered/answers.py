@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from .. import cases, nodes, replies, tools
 from ..cluster import Stuck
-from .node import KAFKA
-from .stage import REQUEST_TIMED_OUT, Case, Stage, metadata_topic
+from ..harness import KAFKA, Case
+from .stage import REQUEST_TIMED_OUT, Stage, metadata_topic
 from .stores import DATA, AivenDirectory
 
 GROUP = 32

@@ -3,12 +3,12 @@
 import json
 import shutil
 
+from ..harness import OTTLA, Case
 from . import minio
 from .azurite import Azurite
 from .minio import Minio
-from .node import OTTLA
 from .server import BUCKET, PREFIX
-from .stage import MIB, TIERED, Case, Stage, metadata_topic
+from .stage import MIB, TIERED, Stage, metadata_topic
 from .stores import URL, Settings, Store
 
 
@@ -63,5 +63,5 @@ def use(case: Case, store: Store) -> None:
         for topic in topics:
             stage.delete(topic)
         stage.comes("deleted topics leave no object", lambda: not store.objects(), store.objects)
-        warnings = stage.nodes[0].warnings()
+        warnings = stage.nodes[0].store_warnings()
         case.check("nothing is said against the store", not warnings, warnings[:3])

@@ -7,10 +7,10 @@ import shutil
 import time
 from typing import Any
 
+from ..harness import KAFKA, OTTLA, Case, Node
 from . import minio
 from .minio import Minio
-from .node import KAFKA, OTTLA, Node
-from .stage import LATEST, LATEST_TIERED, MIB, REQUEST_TIMED_OUT, TIERED, Case, Stage, metadata_topic
+from .stage import LATEST, LATEST_TIERED, MIB, REQUEST_TIMED_OUT, TIERED, Stage, metadata_topic
 from .stores import AivenDirectory, Directory
 
 TOPIC = "long"
@@ -75,7 +75,7 @@ def kill_store(stage: Stage, store: Minio | Directory) -> None:
                 rises(stage, when, errors)
             rises(stage, when, "remotecopylagsegments", 2)
             rises(stage, when, "remotecopylagbytes", MIB)
-            stage.comes(f"{when}: the log says so", lambda: stage.leader(TOPIC).warnings())
+            stage.comes(f"{when}: the log says so", lambda: stage.leader(TOPIC).store_warnings())
         keeps_segments(stage, when, base)
         leader.kill()
         stage.write(TOPIC, 1)
@@ -88,7 +88,7 @@ def kill_store(stage: Stage, store: Minio | Directory) -> None:
     stage.tiered(TOPIC)
     if leader.name == OTTLA:
         stage.judge("consumers that began without the store")
-        stage.comes("the lag is 0 again", lambda: stage.leader(TOPIC).metric("remotecopylagbytes", TOPIC) == 0)
+        stage.comes("the lag is 0 again", lambda: stage.leader(TOPIC).topic_metric("remotecopylagbytes", TOPIC) == 0)
 
 
 def hold_store(stage: Stage, store: Minio | Directory) -> None:
@@ -119,7 +119,7 @@ def refuses_gently(stage: Stage, when: str, offset: int, timestamp: int) -> None
 
 def rises(stage: Stage, when: str, metric: str, least: int = 1) -> None:
     def value() -> float:
-        return stage.leader(TOPIC).metric(metric, TOPIC)
+        return stage.leader(TOPIC).topic_metric(metric, TOPIC)
 
     stage.comes(f"{when}: {metric} reaches {least}", lambda: value() >= least, value)
 
@@ -159,7 +159,7 @@ def rejoin(stage: Stage, who: str, is_wiped: bool) -> None:
     known = active_producers(stage)
     stage.case.check(f"{who} has the producers", known == producers and len(known) > 3, (producers, known))
     if node.name == OTTLA:
-        stage.case.check(f"{who} counts that", node.metric("buildremotelogauxstaterequests_total", TOPIC) > 0)
+        stage.case.check(f"{who} counts that", node.topic_metric("buildremotelogauxstaterequests_total", TOPIC) > 0)
     stage.write(TOPIC, 1)
     stage.read(f"{who} leads", TOPIC)
 

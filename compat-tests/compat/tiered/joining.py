@@ -1,7 +1,7 @@
 """A new replica begins from the store: at the end of what is tiered (KIP-1023), and in a cluster of both kinds."""
 
-from .node import KAFKA, Node
-from .stage import BROKER, LATEST_TIERED, MIB, TIERED, Case, Stage, metadata_topic
+from ..harness import KAFKA, Case, Node
+from .stage import BROKER, LATEST_TIERED, MIB, TIERED, Stage, metadata_topic
 from .stores import AivenDirectory, Directory
 
 NAME = "long"

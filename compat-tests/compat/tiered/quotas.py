@@ -1,7 +1,7 @@
 """The quotas of copies and of fetches hold them back, and are lifted while the broker runs."""
 
-from .node import KAFKA
-from .stage import BROKER, Case, Stage, metadata_topic
+from ..harness import KAFKA, Case
+from .stage import BROKER, Stage, metadata_topic
 from .stores import AivenDirectory, Directory
 
 NAME = "long"

@@ -6,16 +6,16 @@ import os
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
 from .. import nodes
 from ..cluster import Stuck
+from ..harness import PATIENCE
+from ..waiting import Patience
 
 BUCKET, PREFIX = "records", "of/a/cluster"
-PATIENCE = 180
 THERE = (http.client.OK, http.client.CREATED, http.client.NO_CONTENT, http.client.CONFLICT)
 
 
@@ -51,14 +51,15 @@ class Server:
                 stderr=output,
                 start_new_session=True,
             )
-        deadline = time.monotonic() + PATIENCE
-        while self.process.poll() is None and time.monotonic() < deadline:
-            with contextlib.suppress(OSError, http.client.HTTPException):
-                if self.make_bucket() in THERE:
-                    return
-            time.sleep(0.05)
-        self.kill()
-        raise Stuck(f"the store does not serve:\n{log.read_text(errors='replace')[-2000:]}")
+        has_answered = Patience(PATIENCE, 0.05).eventually(lambda: self.process.poll() is not None or self.has_bucket())
+        if not has_answered or self.process.poll() is not None:
+            self.kill()
+            raise Stuck(f"the store does not serve:\n{log.read_text(errors='replace')[-2000:]}")
+
+    def has_bucket(self) -> bool:
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            return self.make_bucket() in THERE
+        return False
 
     def kill(self) -> None:
         self.process.kill()

@@ -2,25 +2,16 @@
 
 import contextlib
 import json
-import os
-import re
-import shutil
-import tempfile
-import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
-from .. import clients, nodes, replies, summary
+from .. import clients, nodes, replies
 from ..cluster import Stuck
+from ..harness import KAFKA, PATIENCE, Case, CheckedCluster, Node
 from ..transactions import programs
 from . import segments, stores
-from .node import KAFKA, Node
 from .stores import Settings, Store
 
-# How long something that must come may take.
-PATIENCE = 180
 MIB = 2**20
 SETTINGS = {
     "auto.create.topics.enable": "false",
@@ -38,22 +29,11 @@ SETTINGS = {
 METADATA = "rlmm.config.remote.log.metadata.topic"
 # A segment leaves the disk as soon as it may.
 TIERED = {"remote.storage.enable": "true", "segment.bytes": MIB, "local.retention.bytes": 1, "retention.ms": -1}
-EARLIEST, LATEST, EARLIEST_LOCAL, LATEST_TIERED = -2, -1, -4, -5
+EARLIEST, LATEST, LATEST_TIERED = -2, -1, -5
 TOPIC, BROKER = 2, 4
 READ_COMMITTED = 1
 REQUEST_TIMED_OUT, TOPIC_ALREADY_EXISTS = 7, 36
 WITNESS = "witness"
-ALARMING = r"(?m)^.*(?:panicked|Error parsing request header|Encountered .* fault).*"
-
-
-@dataclass
-class Case:
-    name: str
-    target: str
-    report: summary.Report
-
-    def check(self, what: str, good: object, why: object = "") -> None:
-        self.report.check(f"{self.name}: {what}", good, why)
 
 
 def metadata_topic(replicas: int) -> Settings:
@@ -62,70 +42,26 @@ def metadata_topic(replicas: int) -> Settings:
     return {f"{METADATA}.{key}": str(value) for key, value in values.items()}
 
 
-class Stage:
+class Stage(CheckedCluster):
     """Use as a context manager. Each of `kinds` is a broker, and a controller too unless there is one `apart`."""
 
     def __init__(self, case: Case, store: Store, kinds: Sequence[str], settings: Settings, apart: str = "") -> None:
-        self.case, self.store, self.failed_before = case, store, len(case.report.failed)
-        self.directory = Path(tempfile.mkdtemp(prefix="ottla-compat-tiered-"))
-        settings = {**(nodes.CLUSTER_SETTINGS if len(kinds) == 3 else {}), **SETTINGS, **store.settings(), **settings}
-        self.nodes = [
-            Node(kind, id, self.directory / f"node-{id}", settings)
-            for id, kind in enumerate([*kinds, apart] if apart else kinds, 1)
-        ]
-        self.brokers = self.nodes[: len(kinds)]
-        for node in self.nodes:
-            if apart:
-                node.roles = ("broker",) if node in self.brokers else ("controller",)  # type: ignore[assignment]
-            voters = self.nodes[len(kinds) :] or self.nodes
-            node.voters = ",".join(f"{voter.id}@{voter.controller}" for voter in voters)
+        shared = nodes.CLUSTER_SETTINGS if len(kinds) == 3 else {}
+        super().__init__(kinds, [apart] if apart else [], {**shared, **SETTINGS, **store.settings(), **settings})
+        self.case = case
+        self.store = store
         self.stack = contextlib.ExitStack()
         self.client: programs.Client | None = None
 
-    def __enter__(self) -> Self:
-        try:
-            self.wire = self.stack.enter_context(replies.WireJvm())
-            self.start(*self.nodes)
-        except BaseException as error:
-            self.__exit__(type(error))
-            raise
-        return self
+    def prepare(self) -> None:
+        self.wire = self.stack.enter_context(replies.WireJvm())
+        super().prepare()  # type: ignore[no-untyped-call]
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self.stack.close()
-        for node in self.nodes:
-            node.kill()
-        alarms = [f"node {node.id}: {line}" for node in self.nodes for line in re.findall(ALARMING, node.said())]
-        self.case.check("no node panics, or gets what it cannot read", not alarms, "\n".join(alarms[:5]))
-        if (kind or len(self.case.report.failed) > self.failed_before) and os.environ.get("OTTLA_KEEP"):
-            print(f"  kept: {self.directory}", flush=True)
-        else:
-            shutil.rmtree(self.directory, ignore_errors=True)
-
-    def start(self, *starting: Node) -> None:
-        nodes.together(*(node.prepare for node in starting))
-        for node in starting:
-            node.launch()
-        for node in starting:
-            node.wait_until_served(PATIENCE)
-
-    def running(self) -> list[Node]:
-        return [node for node in self.brokers if node.process]
+        super().__exit__(kind)
 
     # ---- Waiting ----
-
-    def wait(self, what: str, condition: Callable[[], Any], shown: Callable[[], object] = str) -> Any:
-        """Returns the first result that is true. `what` is said if none comes."""
-        deadline = time.monotonic() + PATIENCE
-        while not (result := condition()):
-            for node in self.nodes:
-                if node.process and node.process.poll() is not None:
-                    raise Stuck(f"node {node.id} ({node.name}) ended with {node.process.returncode}:\n{node.tail()}")
-            if time.monotonic() > deadline:
-                tails = "".join(f"\nnode {node.id} ({node.name}):\n{node.tail(5)}" for node in self.nodes)
-                raise Stuck(f"after {PATIENCE} s, {what} {shown()}{tails}")
-            time.sleep(0.05)
-        return result
 
     def comes(self, what: str, condition: Callable[[], object], shown: Callable[[], object] = str) -> None:
         """A check that may take its time."""
@@ -139,7 +75,7 @@ class Stage:
             local = self.leader(topic).segments(topic)
             return local[0] if len(local) == 1 and self.offset(topic, LATEST_TIERED) == local[0] - 1 else 0
 
-        return int(self.wait(f"{topic} is not tiered:", base, lambda: self.leader(topic).segments(topic)))
+        return self.wait(f"{topic} is not tiered:", base, lambda: self.leader(topic).segments(topic))
 
     def let_retention_run(self) -> None:
         """Waits until it has run twice on every broker: what it would delete by then is gone."""
@@ -229,8 +165,7 @@ class Stage:
         def serving() -> Node | None:
             return next((node for node in self.running() if self.listed(node, topic, LATEST)["errorCode"] == 0), None)
 
-        leader: Node = self.wait(f"nobody leads {topic}", serving)
-        return leader
+        return self.wait(f"nobody leads {topic}", serving)
 
     def listed(self, node: Node, topic: str, timestamp: int, timeout_ms: int = 10_000) -> Any:
         topics = [{"name": topic, "partitions": [{"partitionIndex": 0, "timestamp": timestamp}]}]
@@ -264,9 +199,8 @@ class Stage:
         """A line of compat-tests/tiered/load.py."""
         if not self.client:
             log = self.stack.enter_context(open(self.directory / "clients.log", "a", buffering=1))  # noqa: SIM115
-            bootstrap = ",".join(str(node.bootstrap) for node in self.brokers)
             self.client = programs.Client(
-                "load", [clients.python("librdkafka")[0], stores.DATA / "load.py", bootstrap], log
+                "load", [clients.python("librdkafka")[0], stores.DATA / "load.py", self.bootstrap], log
             )
             self.stack.callback(self.client.kill)
         return json.loads(" ".join(self.client.ask(*words, seconds=3 * PATIENCE)))

@@ -1,10 +1,10 @@
 """One node with a directory as its store: the settings that start it, and those that do not."""
 
 from .. import process, replies, tools
+from ..harness import OTTLA, Case
 from ..nodes import ottla_binary
 from . import segments
-from .node import OTTLA
-from .stage import EARLIEST, TOPIC, Case, Stage
+from .stage import EARLIEST, TOPIC, Stage
 from .stores import AIVEN, URL, Directory, aiven_settings
 
 NAME = "long"
@@ -58,12 +58,12 @@ def one_setting(case: Case) -> None:
         start_without_store(stage)
         goes_on(stage, "after a start without the setting")
         stage.tiered(NAME)
-        case.check("nothing is said against the store", not node.warnings(), node.warnings()[:3])
+        case.check("nothing is said against the store", not node.store_warnings(), node.store_warnings()[:3])
 
         count = len(stage.objects(NAME)) / len(segments.SUFFIXES)
         stage.configure(TOPIC, NAME, {"retention.bytes": 1})
         stage.comes("retention empties the store", lambda: not store.objects(), store.objects)
-        stage.comes("deletions are counted", lambda: node.metric("remotedeleterequests_total", NAME) >= count)
+        stage.comes("deletions are counted", lambda: node.topic_metric("remotedeleterequests_total", NAME) >= count)
         for gauge in ("remotedeletelagbytes", "remotedeletelagsegments", "remotelogsizebytes"):
             is_at(stage, gauge, 0)
 
@@ -121,11 +121,13 @@ def has_metrics(stage: Stage) -> None:
     for name, value in exact.items():
         is_at(stage, name, value)
     for name, least in {"remotefetchbytes_total": sum(sizes), "remotefetchrequests_total": len(sizes)}.items():
-        stage.case.check(f"{name} is at least {least}", node.metric(name, NAME) >= least, node.metric(name, NAME))
+        stage.case.check(
+            f"{name} is at least {least}", node.topic_metric(name, NAME) >= least, node.topic_metric(name, NAME)
+        )
 
 
 def is_at(stage: Stage, metric: str, value: int) -> None:
     def found() -> float:
-        return stage.nodes[0].metric(metric, NAME)
+        return stage.nodes[0].topic_metric(metric, NAME)
 
     stage.comes(f"{metric} is {value}", lambda: found() == value, found)

@@ -3,9 +3,9 @@
 import json
 
 from .. import cache, first_use
+from ..harness import KAFKA, Case
 from . import segments, stores
-from .node import KAFKA
-from .stage import MIB, TOPIC, Case, Stage, metadata_topic
+from .stage import MIB, TOPIC, Stage, metadata_topic
 from .stores import AivenDirectory, Settings
 
 KEPT = "kept"

@@ -5,9 +5,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from ..harness import OTTLA, Case
 from . import segments
-from .node import OTTLA
-from .stage import EARLIEST, READ_COMMITTED, REQUEST_TIMED_OUT, Case, Stage, metadata_topic
+from .stage import EARLIEST, READ_COMMITTED, REQUEST_TIMED_OUT, Stage, metadata_topic
 from .stores import Directory
 
 NAME = "long"
@@ -58,7 +58,7 @@ def suffer(stage: Stage, damage: Damage, path: Path, next_path: Path) -> None:
     (node,), check = stage.nodes, stage.case.check
     # A node that has just started has nothing cached.
     node.stop()
-    own, warnings = path.read_bytes(), len(node.warnings())
+    own, warnings = path.read_bytes(), len(node.store_warnings())
     if (changed := damage.change(own, next_path.read_bytes())) is None:
         path.unlink()
     else:
@@ -73,8 +73,8 @@ def suffer(stage: Stage, damage: Damage, path: Path, next_path: Path) -> None:
         is_honest = found["errorCode"] == REQUEST_TIMED_OUT or (found["errorCode"], found["offset"]) == (0, 0)
         check(f"{damage.what}: a search by time is right, or times out", is_honest, found)
         check(f"{damage.what}: the topic keeps its start", stage.offset(NAME, EARLIEST) == 0)
-        stage.comes(f"{damage.what}: the log says so", lambda: len(node.warnings()) > warnings)
-        stage.comes(f"{damage.what}: a metric says so", lambda: node.metric("remotefetcherrors_total", NAME))
+        stage.comes(f"{damage.what}: the log says so", lambda: len(node.store_warnings()) > warnings)
+        stage.comes(f"{damage.what}: a metric says so", lambda: node.topic_metric("remotefetcherrors_total", NAME))
         mended = path.with_name("mended")
         mended.write_bytes(own)
         mended.rename(path)

@@ -1,0 +1,311 @@
+"""The brokers that suites share: a `Process` of a command line, a `Node` of a server.properties, and a `Cluster`.
+
+A suite adds its own steps in a subclass, or beside them. It starts, stops and watches no broker by itself.
+"""
+
+import contextlib
+import http.client
+import os
+import re
+import subprocess
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self, TypeVar
+
+from . import cache, mixed, nodes, summary
+from .cluster import Stuck
+from .transactions import programs
+from .waiting import Patience
+
+KAFKA, OTTLA = "kafka", "ottla"
+FLAGS = ["-Xms64m", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
+# A node gets no credentials, endpoints or proxies of the caller's.
+FOREIGN = re.compile(r"(?i)(KAFKA|AWS|AZURE|GOOGLE|IDENTITY|MSI)_.*|SERVICE_ACCOUNT|.*_PROXY")
+# The seconds that a cluster gets for something that must come.
+PATIENCE = 180
+Settings = dict[str, str]
+T = TypeVar("T")
+
+
+class Process:
+    """`ottla` with these words, in a directory of its own. It has a ready file, and its data outlives a stop."""
+
+    patience = Patience()
+
+    def __init__(self, home: Path, words: list[str], variables: Settings) -> None:
+        self.home, self.words = home, words
+        self.variables = {"PATH": os.environ["PATH"], "TMPDIR": str(home), **variables}
+        self.running: subprocess.Popen[bytes] | None = None
+
+    def launch(self) -> Self:
+        (self.home / "ready").unlink(missing_ok=True)
+        with open(self.home / "log", "ab") as log:
+            command = [str(nodes.ottla_binary()), *self.words, "--ready-file", str(self.home / "ready")]
+            self.running = subprocess.Popen(
+                command, cwd=self.home, env=self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+        return self
+
+    def start(self) -> Self:
+        return self.launch().ready()
+
+    def ready(self) -> Self:
+        running = self.running
+        assert running
+        self.patience.until("the ready file", lambda: (self.home / "ready").exists() or running.poll() is not None)
+        if running.poll() is not None:
+            raise AssertionError(f"it ended with {self.ended()}")
+        return self
+
+    def ended(self) -> int:
+        """The exit code of a process that ends by itself."""
+        assert self.running
+        code = self.running.wait(self.patience.seconds)
+        self.running = None
+        return code
+
+    def stop(self) -> None:
+        """The process must end at SIGTERM, with the code 0."""
+        if self.running:
+            self.running.terminate()
+            try:
+                same(self.ended(), 0)
+            finally:
+                self.kill()
+
+    def kill(self) -> None:
+        if self.running:
+            self.running.kill()
+            self.ended()
+
+    def file(self, name: str) -> str:
+        return (self.home / name).read_text().strip()
+
+    @property
+    def bootstrap(self) -> str:
+        return self.file("ready")
+
+    def ottla(self, *words: str | Path) -> str:
+        done = subprocess.run(
+            [nodes.ottla_binary(), *words],
+            env=self.variables,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def tool(self, line: str) -> str:
+        name, *words = line.split()
+        return self.ottla(name, "--bootstrap-server", self.bootstrap, *words)
+
+    def log(self) -> str:
+        # A search of all folders would stumble over partitions that are being removed.
+        paths = [self.home / "log", *sorted(self.home.glob("*/node-*/log"))]
+        return "".join(path.read_text(errors="replace") for path in paths if path.is_file())
+
+
+class Node(nodes.Kafka):
+    """Kafka or Ottla, as its `name` says at each start, on one directory and one server.properties."""
+
+    def __init__(self, name: str, id: int, directory: Path, settings: Settings) -> None:
+        directory.mkdir()
+        super().__init__(settings, directory, FLAGS, static_quorum=True, id=id)
+        self.name = name
+        self.variables: Settings = {}
+        self.bootstrap, self.controller, self.admin = (f"127.0.0.1:{port}" for port in nodes.free_ports(3))
+        self.ready_file = directory / "ready"
+
+    def prepare(self) -> None:
+        self.properties = self.write_properties(self.bootstrap, self.controller)
+        if not (self.data / "meta.properties").exists():
+            program = self.java("kafka.tools.StorageTool") if self.name == KAFKA else [nodes.ottla_binary()]
+            options = self.format or self.initial_voters()
+            cache.command([*program, "format", "-t", nodes.CLUSTER_ID, "-c", self.properties, *options])
+
+    def launch(self) -> None:
+        if self.name == KAFKA:
+            command = self.java("kafka.Kafka", self.properties)
+        else:
+            options = ["--ready-file", self.ready_file, "--admin-listener", self.admin]
+            command = [nodes.ottla_binary(), self.properties, *options]
+        inherited = {name: value for name, value in os.environ.items() if not FOREIGN.fullmatch(name)}
+        self.run(command, inherited | self.variables)
+
+    def run(self, command: Sequence[object], environment: Settings) -> None:
+        """A command that is not given the ready file serves when it logs so."""
+        self.log_from = self.log.stat().st_size if self.log.exists() else 0
+        self.ready_file.unlink(missing_ok=True)
+        self.has_ready_file = self.ready_file in command
+        self.spawn(command, environment)
+
+    def serves(self) -> bool:
+        return self.ready_file.exists() if self.has_ready_file else "Kafka Server started" in self.logged()
+
+    def logged(self) -> str:
+        """The log since the last start."""
+        return str(self.log.read_bytes()[self.log_from :].decode(errors="replace"))
+
+    def lines(self, pattern: str) -> list[str]:
+        """Searches the log of all starts."""
+        text = self.log.read_text(errors="replace") if self.log.exists() else ""
+        return [line for line in text.splitlines() if re.search(pattern, line)]
+
+    def store_warnings(self) -> list[str]:
+        return self.lines(r"(?i)\] WARN .*remote storage")
+
+    def segments(self, topic: str) -> list[int]:
+        """The base offsets of the local segments of partition 0."""
+        with contextlib.suppress(FileNotFoundError):
+            return sorted(int(name[:20]) for name in os.listdir(self.data / f"{topic}-0") if name.endswith(".log"))
+        return []
+
+    def local_start(self, topic: str) -> int:
+        return min(self.segments(topic), default=-1)
+
+    def epochs(self, topic: str) -> list[str]:
+        """Each leader epoch with its first offset."""
+        return (self.data / f"{topic}-0" / "leader-epoch-checkpoint").read_text().splitlines()[2:]
+
+    def get(self, path: str) -> tuple[int, str]:
+        """Asks Ottla's admin listener."""
+        with contextlib.closing(http.client.HTTPConnection(self.admin, timeout=PATIENCE)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+
+    def metric(self, series: str) -> float | None:
+        found = re.search(rf"(?m)^{re.escape(series)} (\S+)$", self.get("/metrics")[1])
+        return float(found[1]) if found else None
+
+    def topic_metric(self, name: str, topic: str) -> float:
+        """A series of BrokerTopicMetrics that is not there counts as 0."""
+        return self.metric(f'kafka_server_brokertopicmetrics_{name}{{topic="{topic}"}}') or 0
+
+
+class Cluster(nodes.Cluster):
+    """Use as a context manager. Each of `brokers` and `controllers` is KAFKA or OTTLA, and ids are counted from 1.
+
+    Without `controllers`, the brokers are the controllers too. `disks` is as in the base class.
+    """
+
+    patience = Patience(PATIENCE, 0.05)
+
+    def __init__(
+        self,
+        brokers: Sequence[str],
+        controllers: Sequence[str],
+        settings: Settings,
+        disks: dict[int, str] | None = None,
+        static_quorum: bool = True,
+        version: str | None = None,
+    ) -> None:
+        # The base class gets no nodes, because its nodes cannot change their program.
+        super().__init__("nodes", count=0, disks=disks)  # type: ignore[no-untyped-call]
+        kinds = enumerate([*brokers, *controllers], 1)
+        self.nodes: list[Node] = [Node(kind, id, self.directory / f"node-{id}", settings) for id, kind in kinds]
+        self.brokers = self.nodes[: len(brokers)]
+        self.controllers = self.nodes[len(brokers) :] or self.nodes
+        self.bootstrap = ",".join(str(node.bootstrap) for node in self.brokers)
+        for node in self.nodes:
+            if controllers:
+                node.roles = ("broker",) if node in self.brokers else ("controller",)  # type: ignore[assignment]
+            node.voters = ",".join(f"{voter.id}@{voter.controller}" for voter in self.controllers)
+            node.static_quorum = static_quorum
+            node.version = version
+            node.properties = node.write_properties(node.bootstrap, node.controller)
+
+    def node(self, id: int) -> Node:
+        return self.nodes[id - 1]
+
+    def start(self, *starting: Node) -> None:
+        nodes.together(*(node.prepare for node in starting))
+        for node in starting:
+            node.launch()
+        for node in starting:
+            node.wait_until_served(PATIENCE)
+
+    def wait_until_served(self, seconds: int = PATIENCE) -> None:
+        for node in self.nodes:
+            if node.process:
+                node.wait_until_served(seconds)
+
+    def running(self) -> list[Node]:
+        return [node for node in self.brokers if node.process]
+
+    def check_processes(self) -> None:
+        for node in self.nodes:
+            if node.process and node.process.poll() is not None:
+                raise Stuck(f"node {node.id} ({node.name}) ended with code {node.process.returncode}:\n{node.tail()}")
+
+    def wait(self, what: str, holds: Callable[[], T | None], shown: Callable[[], object] = str) -> T:
+        """As `until`, but a node that has ended fails it at once."""
+
+        def watched() -> T | None:
+            if not (result := holds()):
+                self.check_processes()
+            return result
+
+        return self.patience.until(what, watched, lambda: f"{shown()}{self.tails()}")
+
+    def tails(self) -> str:
+        return "".join(f"\nnode {node.id} ({node.name}):\n{node.tail(5)}" for node in self.nodes)
+
+
+@dataclass
+class Case:
+    name: str
+    target: str
+    report: summary.Report
+
+    def check(self, what: str, good: object, why: object = "") -> None:
+        self.report.check(f"{self.name}: {what}", good, why)
+
+
+class CheckedCluster(Cluster):
+    """The cluster of a case. At its end it checks the logs, and with OTTLA_KEEP a failed case keeps its files."""
+
+    # Ottla's panic, and what Kafka logs of a request or a metadata record that it cannot read.
+    alarming = r"panicked|Error parsing request header|Encountered .* fault"
+    case: Case
+
+    def __enter__(self) -> Self:
+        self.failed_before = len(self.case.report.failed)
+        super().__enter__()  # type: ignore[no-untyped-call]
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        for node in self.nodes:
+            node.kill()
+        alarms = [f"node {node.id}: {line}" for node in self.nodes for line in node.lines(self.alarming)]
+        self.case.check("no node panics, or gets what it cannot read", not alarms, "\n".join(alarms[:5]))
+        self.has_failed = len(self.case.report.failed) > self.failed_before
+        if (kind or self.has_failed) and os.environ.get("OTTLA_KEEP"):
+            print(f"  kept: {self.directory}", flush=True)
+        super().__exit__(kind)  # type: ignore[no-untyped-call]
+
+
+def chosen(names: list[str], cases: Mapping[str, object]) -> list[str]:
+    if unknown := [name for name in names if name not in cases]:
+        raise SystemExit(f"--only {unknown[0]} is none of: {', '.join(cases)}")
+    return names
+
+
+def run_case(case: Case, run: Callable[[Case], None]) -> None:
+    begin = time.monotonic()
+    print(case.name, flush=True)
+    try:
+        run(case)
+    # A node that does not start or stop raises RuntimeError.
+    except (Stuck, mixed.Unexpected, programs.Gone, programs.Refused, RuntimeError) as why:
+        case.check("it comes to its end", False, why)
+    print(f"  {time.monotonic() - begin:.0f} s", flush=True)
+
+
+def same(found: object, wanted: object) -> None:
+    assert found == wanted, f"{found!r:.1500} instead of {wanted!r:.1500}"

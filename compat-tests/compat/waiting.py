@@ -1,0 +1,42 @@
+"""The one way in which suites wait for a condition. A deadline only ends a hang, so it is generous."""
+
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import TypeVar
+
+from .cluster import Stuck
+
+T = TypeVar("T")
+
+
+class Overdue(Stuck, AssertionError):
+    """The deadline has passed. Some suites count a `Stuck` as a failed case, and others an `AssertionError`."""
+
+
+@dataclass(frozen=True)
+class Patience:
+    seconds: int = 120
+    pause_seconds_max: float = 0.02
+
+    def attempts(self) -> Iterator[None]:
+        """Yields at once, and after each pause until the deadline. The pauses begin short, as figures time starts."""
+        begin = time.monotonic()
+        yield
+        while (waited := time.monotonic() - begin) < self.seconds:
+            time.sleep(min(self.pause_seconds_max, self.pause_seconds_max / 50 + waited / 20))
+            yield
+
+    def eventually(self, holds: Callable[[], object]) -> bool:
+        return any(holds() for _ in self.attempts())
+
+    def until(self, what: str, holds: Callable[[], T | None], shown: Callable[[], object] = str) -> T:
+        """Returns the first result that is true. A failure names `what`, and adds the state that `shown` returns."""
+        for _ in self.attempts():
+            if result := holds():
+                return result
+        raise Overdue(f"after {self.seconds} s: {what} {shown()}".rstrip())
+
+
+eventually = Patience().eventually
+until = Patience().until
