@@ -56,7 +56,7 @@ def filled(stack: contextlib.ExitStack, binary: str | None, batch: bytes, count:
 def create_topic(node: nodes.Node) -> bytes:
     """Its id. A single node leads the topic when it answers."""
     topic = bytes([len(TOPIC) + 1]) + TOPIC.encode() + struct.pack(">ih", 1, 1) + b"\1\1\0"
-    with process.connect(node.bootstrap, loads.PATIENCE_SECONDS) as sock:
+    with process.connect(str(node.bootstrap), loads.PATIENCE_SECONDS) as sock:
         # CreateTopics v7.
         answer = process.call(sock, 19, 7, b"\0\2" + topic + struct.pack(">i", 60_000) + b"\0\0")
     topic_id, error = struct.unpack_from(">16sh", answer, 7 + len(TOPIC))

@@ -94,7 +94,7 @@ def checkout(folder: Path) -> Path:
 
 
 def commit(context: Path) -> str:
-    return str(cache.command(["git", "rev-parse", "HEAD"], cwd=context)).strip()
+    return cache.command(["git", "rev-parse", "HEAD"], cwd=context).strip()
 
 
 def as_program_for(arch: str, elf: bytes) -> bytes:

@@ -35,7 +35,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="ottla-compat-fixtures-") as scratch:
         write_recipes(Path(scratch))
         shutil.copy(PROJECT / "test_controls.py", scratch)
-        pytest = [python, "-m", "pytest", "-p", "ottla.fixtures", "-W", "error", "--junit-xml=cases.xml"]
+        pytest = [str(python), "-m", "pytest", "-p", "ottla.fixtures", "-W", "error", "--junit-xml=cases.xml"]
         done = subprocess.run(pytest, cwd=scratch, env=env, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
         if report.check("pytest runs the tests", done.returncode in (0, 1), done.stdout + done.stderr):
             for case in ElementTree.parse(Path(scratch, "cases.xml")).iter("testcase"):

@@ -195,6 +195,7 @@ class Cluster(nodes.Cluster):
     """
 
     patience = Patience(PATIENCE, 0.05)
+    nodes: list[Node]  # type: ignore[assignment]
 
     def __init__(
         self,
@@ -208,7 +209,7 @@ class Cluster(nodes.Cluster):
         # The base class gets no nodes, because its nodes cannot change their program.
         super().__init__("nodes", count=0, disks=disks)  # type: ignore[no-untyped-call]
         kinds = enumerate([*brokers, *controllers], 1)
-        self.nodes: list[Node] = [Node(kind, id, self.directory / f"node-{id}", settings) for id, kind in kinds]
+        self.nodes = [Node(kind, id, self.directory / f"node-{id}", settings) for id, kind in kinds]
         self.brokers = self.nodes[: len(brokers)]
         self.controllers = self.nodes[len(brokers) :] or self.nodes
         self.bootstrap = ",".join(str(node.bootstrap) for node in self.brokers)

@@ -30,7 +30,7 @@ EXPECTED = [
 def main(cases: int, seed: int, program: Path | None) -> int:
     report = summary.Report("protobuf-oracle")
     python = clients.virtual_environment("protobuf", FOLDER / "requirements.txt")
-    command = [
+    command: list[str | Path] = [
         python,
         "-B",
         FOLDER / "oracle.py",

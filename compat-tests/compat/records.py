@@ -32,7 +32,7 @@ class Client:
 
     def step(self, *words: str, given: str = "") -> str:
         python = clients.virtual_environment("librdkafka", FOLDER / "requirements.txt")
-        command = [python, FOLDER / "records.py", json.dumps(self.settings), *words]
+        command = [str(python), str(FOLDER / "records.py"), json.dumps(self.settings), *words]
         done = subprocess.run(command, input=given, capture_output=True, text=True, check=False)
         if done.returncode:
             raise RuntimeError(f"librdkafka failed to {' '.join(words)}: {done.stderr[-2000:]}")

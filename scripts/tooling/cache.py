@@ -57,7 +57,7 @@ def command(args: Sequence[object], tries: int = 1, **options: Any) -> str:
     for _ in range(tries):
         done = subprocess.run([str(a) for a in args], text=True, **options)
         if done.returncode == 0:
-            return done.stdout
+            return str(done.stdout)
     sys.stderr.write(done.stdout)
     raise SystemExit(f"failed with exit code {done.returncode}: {' '.join(map(str, args))[:300]}")
 

@@ -146,7 +146,7 @@ class Stage:
         """None of them sees another die."""
         self.cluster.check_processes()
         for id in ids:
-            self.cluster.node(id).process.send_signal(signal.SIGSTOP)
+            os.kill(self.cluster.node(id).pid, signal.SIGSTOP)
         for id in ids:
             self.cluster.node(id).kill()
 
@@ -159,13 +159,13 @@ class Stage:
     def snapshot(self, id: int) -> None:
         """Copies the disk of a running node at one moment."""
         node = self.cluster.node(id)
-        node.process.send_signal(signal.SIGSTOP)
+        os.kill(node.pid, signal.SIGSTOP)
         try:
             # The parent is told when all threads have stopped.
             os.waitid(os.P_PID, node.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
             shutil.copytree(node.data, node.directory / "copy")
         finally:
-            node.process.send_signal(signal.SIGCONT)
+            os.kill(node.pid, signal.SIGCONT)
 
     def back_up(self, id: int) -> None:
         """Copies the disk after a clean stop."""

@@ -13,7 +13,7 @@ CLIENTS = cache.COMPAT / "schema-clients"
 
 
 def python() -> Path:
-    return Path(clients.virtual_environment("schema-clients", CLIENTS / "python" / "requirements.txt"))
+    return clients.virtual_environment("schema-clients", CLIENTS / "python" / "requirements.txt")
 
 
 def main(only: str) -> NoReturn:
