@@ -1,9 +1,9 @@
 """What the registry costs. These are printed, and decide nothing."""
 
-import re
 import statistics
 import time
-from pathlib import Path
+
+from tooling import probe
 
 from . import records
 from .stage import IS_FULL, Process, Stage, avro, has
@@ -38,5 +38,4 @@ def show(stage: Stage) -> None:
 
 def resident_mib(node: Process) -> float:
     assert node.running
-    [kib] = re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{node.running.pid}/status").read_text())
-    return int(kib) / 1024
+    return probe.memory(node.running.pid).resident_mib
