@@ -17,6 +17,8 @@ const FOLDERS: &[(&str, &str)] = &[
     ("broker", "limits"),
     ("broker", "node"),
     ("broker", "security"),
+    ("broker", "server"),
+    ("broker", "server/handlers"),
     ("broker", "server/handlers/support"),
     ("broker", "share"),
     ("broker", "telemetry"),

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 /// From the top.
-const FLOORS: [&str; 15] = [
+const FLOORS: [&str; 16] = [
     "boot",
     "http",
     "server",
@@ -14,6 +14,7 @@ const FLOORS: [&str; 15] = [
     "coordinator",
     "replica",
     "controller",
+    "earlier_releases",
     "limits",
     "client",
     "telemetry",

@@ -3,7 +3,7 @@
 //! Floors, from the top; each uses those below it, never one above (a test reads the `use` lines): [`boot`] (puts a node together and
 //! ends it), [`http`] (the HTTP ports), [`server`] (sockets to handlers), [`share`] (share groups at leaders),
 //! [`node`] (what handlers share), [`remote`] (tiered storage), [`coordinator`] (coordinators), [`replica`]
-//! (partitions), [`controller`] (metadata and controller), [`limits`] (memory, connections, quotas), [`client`] (connections to other
+//! (partitions), [`controller`] (metadata and controller), [`earlier_releases`] (rolling upgrades), [`limits`] (memory, connections, quotas), [`client`] (connections to other
 //! nodes), [`telemetry`], [`errors`], [`time`] (the clock).
 //!
 //! Threads: the data runtime (tokio, multi-thread) serves connections and writes partitions; the control runtime (one
@@ -15,6 +15,7 @@ pub mod boot;
 pub mod client;
 pub mod controller;
 pub mod coordinator;
+pub mod earlier_releases;
 pub mod errors;
 pub mod http;
 pub mod limits;

@@ -5,14 +5,12 @@ use super::{Connection, fetched};
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
 use ottla_client::{Node, Session, text};
-use ottla_protocol::messages::{ApiVersionsResponse, DescribeClusterRequest, FetchRequest};
+use ottla_protocol::messages::{ApiKey, ApiVersionsResponse, DescribeClusterRequest, FetchRequest};
 use ottla_security::Credentials;
 use std::time::Duration;
 
 /// A controller without a leader answers DescribeCluster after five seconds.
 const TIME_MAX: Duration = Duration::from_secs(8);
-/// Only Apache Kafka's controllers have this API.
-const VOTE: i16 = 52;
 /// DescribeCluster's endpoint type.
 const CONTROLLERS: i8 = 2;
 
@@ -20,9 +18,9 @@ const ONE_ID: &str = "(INCONSISTENT_CLUSTER_ID): all nodes of a cluster are form
 const OTHER_PROTOCOL: &str = "is closed by the other side: it may be no controller listener, or one with another security protocol \
      (listener.security.protocol.map)";
 
-/// Whether a controller that has answered so is one of Apache Kafka.
+/// Whether the response is from a controller of Apache Kafka. Ottla's do not have Vote.
 pub fn is_kafka(versions: &ApiVersionsResponse) -> bool {
-    versions.api_keys.iter().any(|api| api.api_key == VOTE)
+    versions.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16)
 }
 
 /// The cause, in words that complete "Connection to host:port …".

@@ -12,6 +12,7 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
+use ottla_protocol::messages::ApiKey;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
@@ -20,7 +21,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
-const LIST_OFFSETS: i16 = 2;
 const LIST_OFFSETS_VERSION: i16 = 7;
 
 /// What does not change from one fetch to the next.
@@ -162,7 +162,7 @@ pub async fn log_range(
         let request = ListOffsetsRequest { replica_id: node_id, topics: vec![named], ..ListOffsetsRequest::default() };
         let mut body = BytesMut::new();
         request.encode(&mut body, LIST_OFFSETS_VERSION).map_err(io::Error::other)?;
-        let answer = connection.call(LIST_OFFSETS, LIST_OFFSETS_VERSION, &body, 1 << 16, limit).await?;
+        let answer = connection.call(ApiKey::ListOffsets as i16, LIST_OFFSETS_VERSION, &body, 1 << 16, limit).await?;
         match listed_offset(&answer).map_err(io::Error::other)? {
             (KafkaError::None, offset) => *end = offset,
             (error, _) => return Ok(Err(error)),

@@ -8,12 +8,12 @@ use kafka_protocol::protocol::Encodable;
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
 use ottla_controller::raft::checkpoint::SnapshotId;
+use ottla_protocol::messages::ApiKey;
 use ottla_protocol::messages::FetchRequest;
 use ottla_storage::log::OffsetAndEpoch;
 use std::io;
 use std::time::Duration;
 
-const FETCH: i16 = 1;
 /// Every broker since 4.0 has it: topic ids, the replica's state.
 const VERSION: i16 = 17;
 
@@ -36,7 +36,7 @@ pub async fn fetch_in(
     request.encode(&mut body, version).map_err(io::Error::other)?;
     // One batch may come above the limit, and whatever stands around the records.
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).saturating_mul(2) + (128 << 20);
-    let answer = connection.call(FETCH, version, &body, bytes_max, limit).await?;
+    let answer = connection.call(ApiKey::Fetch as i16, version, &body, bytes_max, limit).await?;
     Response::decode(&answer).map_err(io::Error::other)
 }
 

@@ -12,13 +12,12 @@ use ottla_controller::raft::following::{FetchedMetadata, WAIT_MS_MAX};
 use ottla_controller::raft::served_log::{ObserverFetch, ObserverFetchResult};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::fetch_snapshot_request::{PartitionSnapshot, TopicSnapshot};
-use ottla_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
+use ottla_protocol::messages::{ApiKey, BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
 use std::io;
 use std::time::Duration;
 
 /// Tells the leader which high watermark is known (KIP-1166). Kafka has it since 4.1, and Ottla always had.
 const FETCH_VERSION: i16 = 18;
-const FETCH_SNAPSHOT: i16 = 59;
 const FETCH_SNAPSHOT_VERSION: i16 = 1;
 /// `controller.quorum.fetch.max.bytes`' default; a single batch may be larger.
 const BYTES_MAX: i32 = 1 << 20;
@@ -123,7 +122,9 @@ pub async fn fetch_snapshot(
         request.topics = vec![topic];
         let mut body = BytesMut::new();
         request.encode(&mut body, FETCH_SNAPSHOT_VERSION).map_err(io::Error::other)?;
-        let answer = connection.call(FETCH_SNAPSHOT, FETCH_SNAPSHOT_VERSION, &body, ANSWER_BYTES_MAX, limit).await?;
+        let answer = connection
+            .call(ApiKey::FetchSnapshot as i16, FETCH_SNAPSHOT_VERSION, &body, ANSWER_BYTES_MAX, limit)
+            .await?;
         let (size, piece) = read_piece(&answer).map_err(io::Error::other)??;
         all.extend_from_slice(&piece);
         if all.len() >= size {

@@ -9,11 +9,11 @@ use ottla_base::errors::KafkaError;
 use ottla_base::wire::{Reader, Source, WireError};
 use ottla_controller::voters::VoterVersions;
 use ottla_metadata::features::KRAFT_VERSION;
+use ottla_protocol::api::API_VERSIONS;
 use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use std::io;
 use std::time::Duration;
 
-const API_VERSIONS: i16 = 18;
 /// From this version on features are told whose lowest level is 0.
 const NEWEST: i16 = 4;
 /// The one before, for nodes that do not know it.

@@ -30,35 +30,38 @@ const ANSWER_BYTES_MAX: usize = 100 << 20;
 /// Connections that are kept for the next request.
 const IDLE_MAX: usize = 8;
 /// The first version of ApiVersions with tagged fields.
-const GREETING_VERSION: i16 = 3;
+const API_VERSIONS_VERSION: i16 = 3;
 
 /// Who is at the other end.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Kind {
+pub enum ControllerKind {
     /// Apache Kafka, with the APIs that it has.
     Kafka(Arc<[ApiVersion]>),
     /// Ottla. `has_same_authorizer`: it would allow a client exactly what this node allows.
     Ottla { has_same_authorizer: bool },
-    /// A release of Ottla that knows no [`OwnFields`]. It is asked by [`PEER`] only.
+    /// An Ottla that knows no [`OwnFields`] and is asked by [`PEER`] only ([`crate::earlier_releases`]).
     EarlierOttla,
 }
+
+#[doc(hidden)]
+pub use ControllerKind as Kind;
 
 /// A connection to a controller.
 #[derive(Debug)]
 pub(super) struct Link {
-    pub kind: Kind,
+    pub kind: ControllerKind,
     pub connection: Connection,
     address: (String, u16),
     /// It has served before. The controller may have closed it since, or ended.
-    is_kept: bool,
+    is_reused: bool,
 }
 
 impl Link {
     /// The body of the response, and what an Ottla has added to it. Only an Ottla gets `own`.
     pub async fn call(&mut self, body: &Body, own: &OwnFields, deadline: Instant) -> io::Result<(Bytes, OwnFields)> {
-        let own = Some(own).filter(|_| matches!(self.kind, Kind::Ottla { .. }));
-        let (response, told) = call(&mut self.connection, body, own, deadline).await?;
-        Ok((response, told.unwrap_or_default()))
+        let own = Some(own).filter(|_| matches!(self.kind, ControllerKind::Ottla { .. }));
+        let (response, response_fields) = call(&mut self.connection, body, own, deadline).await?;
+        Ok((response, response_fields.unwrap_or_default()))
     }
 }
 
@@ -71,9 +74,9 @@ async fn call(
     let tagged = own.and_then(|own| own_tag::with(*api_key, *version, Side::Request, bytes, &own.encode()));
     let bytes = tagged.as_deref().unwrap_or(bytes);
     let response = connection.call(*api_key, *version, bytes, ANSWER_BYTES_MAX, left_until(deadline)).await?;
-    let told = own_tag::find(*api_key, *version, Side::Response, &response).map(OwnFields::decode);
-    let told = told.transpose().map_err(io::Error::other)?;
-    Ok((response, told))
+    let response_fields = own_tag::find(*api_key, *version, Side::Response, &response).map(OwnFields::decode);
+    let response_fields = response_fields.transpose().map_err(io::Error::other)?;
+    Ok((response, response_fields))
 }
 
 /// See the module.
@@ -85,7 +88,7 @@ pub struct Channel {
     dialer: Arc<Dialer>,
     idle: Mutex<HashMap<(String, u16), Vec<Link>>>,
     /// Of the controller that was greeted last.
-    latest: Mutex<Option<Kind>>,
+    latest: Mutex<Option<ControllerKind>>,
 }
 
 impl Channel {
@@ -100,16 +103,16 @@ impl Channel {
     }
 
     /// The kind of the controller that was greeted last.
-    pub(super) fn kind(&self) -> Option<Kind> {
+    pub(super) fn kind(&self) -> Option<ControllerKind> {
         self.latest.lock().clone()
     }
 
     /// Asks an Ottla by [`PEER`]. After an error, the question may have been received or not.
     pub async fn ask(&self, host: &str, port: u16, question: &Question, deadline: Instant) -> io::Result<Answer> {
         loop {
-            let mut link = self.link(host, port, deadline).await?;
+            let mut link = self.acquire(host, port, deadline).await?;
             let answer = self.ask_on(&mut link, question, deadline).await;
-            if self.settle(link, answer.as_ref().err()) {
+            if self.release(link, answer.as_ref().err()) {
                 return answer;
             }
         }
@@ -121,57 +124,61 @@ impl Channel {
         Answer::decode(&answer).map_err(io::Error::other)
     }
 
-    /// A connection that was kept, or a new one. It is to be given to [`Channel::settle`].
-    pub(super) async fn link(&self, host: &str, port: u16, deadline: Instant) -> io::Result<Link> {
+    /// A connection that was kept, or a new one. It is to be given to [`Channel::release`].
+    pub(super) async fn acquire(&self, host: &str, port: u16, deadline: Instant) -> io::Result<Link> {
         let address = (host.to_owned(), port);
         if let Some(kept) = self.idle.lock().get_mut(&address).and_then(Vec::pop) {
             return Ok(kept);
         }
         let mut connection = self.dialer.open(host, port, "broker", CONNECT_TIMEOUT.min(left_until(deadline))).await?;
-        let kind = self.greet(&mut connection, deadline).await.inspect_err(|error| self.failed(&address, error))?;
+        let kind = self.identify(&mut connection, deadline).await.inspect_err(|error| self.failed(&address, error))?;
         let is_new = self.latest.lock().replace(kind.clone()).as_ref() != Some(&kind);
         match kind {
-            Kind::Kafka(_) if is_new => tracing::info!("The controller at {host}:{port} is one of Apache Kafka"),
-            Kind::Ottla { has_same_authorizer: false } if is_new && self.authorizer.is_some() => tracing::warn!(
-                "The controller at {host}:{port} has other values of authorizer.class.name, super.users or \
+            ControllerKind::Kafka(_) if is_new => {
+                tracing::info!("The controller at {host}:{port} is one of Apache Kafka")
+            }
+            ControllerKind::Ottla { has_same_authorizer: false } if is_new && self.authorizer.is_some() => {
+                tracing::warn!(
+                    "The controller at {host}:{port} has other values of authorizer.class.name, super.users or \
                  allow.everyone.if.no.acl.found. This broker goes by its own; in Apache Kafka the controller's would count"
-            ),
+                )
+            }
             _ => {}
         }
-        Ok(Link { kind, connection, address, is_kept: false })
+        Ok(Link { kind, connection, address, is_reused: false })
     }
 
-    async fn greet(&self, connection: &mut Connection, deadline: Instant) -> io::Result<Kind> {
+    async fn identify(&self, connection: &mut Connection, deadline: Instant) -> io::Result<ControllerKind> {
         let request = ApiVersionsRequest {
             client_software_name: text("ottla"),
             client_software_version: text(env!("CARGO_PKG_VERSION")),
             ..Default::default()
         };
-        let body = translation::body(&request, GREETING_VERSION)?;
+        let body = translation::body(&request, API_VERSIONS_VERSION)?;
         let own = OwnFields { authorizer: self.authorizer.clone(), ..Default::default() };
-        let (response, told) = call(connection, &body, Some(&own), deadline).await?;
+        let (response, response_fields) = call(connection, &body, Some(&own), deadline).await?;
         let response: ApiVersionsResponse = translation::read(&body, response)?;
-        Ok(match told {
+        Ok(match response_fields {
             _ if response.error_code != 0 => return Err(io::ErrorKind::InvalidData.into()),
-            Some(told) => Kind::Ottla { has_same_authorizer: told.has_same_authorizer },
-            None if diagnosis::is_kafka(&response) => Kind::Kafka(response.api_keys.into()),
-            None => Kind::EarlierOttla,
+            Some(response_fields) => ControllerKind::Ottla { has_same_authorizer: response_fields.has_same_authorizer },
+            None if diagnosis::is_kafka(&response) => ControllerKind::Kafka(response.api_keys.into()),
+            None => ControllerKind::EarlierOttla,
         })
     }
 
     /// Keeps a connection that has served, and drops one that has failed. False if the request is to be sent again,
     /// because the connection had ended before.
-    pub(super) fn settle(&self, link: Link, error: Option<&io::Error>) -> bool {
+    pub(super) fn release(&self, link: Link, error: Option<&io::Error>) -> bool {
         let Some(error) = error else {
             self.dialer.served(&link.address.0, link.address.1);
             let mut idle = self.idle.lock();
             let kept = idle.entry(link.address.clone()).or_default();
             if kept.len() < IDLE_MAX {
-                kept.push(Link { is_kept: true, ..link });
+                kept.push(Link { is_reused: true, ..link });
             }
             return true;
         };
-        if link.is_kept {
+        if link.is_reused {
             // The others are as old. `Other` is a login that was due and has failed, so nothing was asked.
             self.idle.lock().remove(&link.address);
             return !is_hang_up(error) && error.kind() != io::ErrorKind::Other;

@@ -4,12 +4,12 @@
 //! does not answer, or has been replaced. The request may then have been carried out already, as with Kafka's brokers.
 
 use super::cache::MetadataCache;
-use super::channel::{Channel, Kind};
+use super::channel::{Channel, ControllerKind};
 use super::envelope::{Body, Sender};
-use super::errand::{Errand, Outcome};
 use super::inbox::ControllerInbox;
 use super::metadata_log::MetadataLogReader;
 use super::observers::Observers;
+use super::request::{ControllerRequest, Outcome};
 use crate::client::{Dialer, is_hang_up};
 use crate::time::{self, Instant};
 use bytes::Bytes;
@@ -27,9 +27,9 @@ use tokio::sync::{Semaphore, watch};
 const APPLY_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// How long a description of the quorum may take.
-const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const DESCRIBE_QUORUM_TIMEOUT_MS: i32 = 5_000;
 /// How long a change of the voters may take, the search for the leader included.
-const CHANGE_VOTERS_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const CHANGE_VOTERS_TIMEOUT_MS: i32 = 15_000;
 /// How long to wait for news of another active controller before the same one is asked again.
 const RETRY: Duration = Duration::from_millis(20);
 /// The longest pause between attempts at a controller that closes the connection instead of answering.
@@ -134,7 +134,7 @@ impl ControllerHandle {
     /// The APIs of the controller that was reached last, if that is one of Apache Kafka.
     pub fn apis_of_kafka(&self) -> Option<Arc<[ApiVersion]>> {
         match self.channel.kind() {
-            Some(Kind::Kafka(apis)) if self.own.is_none() => Some(apis),
+            Some(ControllerKind::Kafka(apis)) if self.own.is_none() => Some(apis),
             _ => None,
         }
     }
@@ -157,7 +157,7 @@ impl ControllerHandle {
 
     /// Asks and waits for the decision to be committed. REQUEST_TIMED_OUT when that takes longer than `timeout_ms`.
     pub async fn request(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
-        self.decided(Errand::Decide(&request, None), limit_of(timeout_ms)).await.0
+        self.decided(ControllerRequest::Decide(&request, None), limit_of(timeout_ms)).await.0
     }
 
     /// As [`ControllerHandle::request`], and waits a limited time for this node to apply the decision, so that a client
@@ -173,7 +173,7 @@ impl ControllerHandle {
         request: Request,
         timeout_ms: i32,
     ) -> Result<Response, ApiError> {
-        let (result, offset) = self.decided(Errand::Decide(&request, sender), limit_of(timeout_ms)).await;
+        let (result, offset) = self.decided(ControllerRequest::Decide(&request, sender), limit_of(timeout_ms)).await;
         self.apply_briefly(offset).await;
         result
     }
@@ -189,7 +189,7 @@ impl ControllerHandle {
     /// As [`ControllerHandle::request`], with the offset of the metadata that the answer depends on.
     pub async fn decide(&self, request: Request, timeout_ms: i32) -> Decided {
         let deadline = Instant::now() + limit_of(timeout_ms);
-        match self.decided(Errand::Decide(&request, None), limit_of(timeout_ms)).await {
+        match self.decided(ControllerRequest::Decide(&request, None), limit_of(timeout_ms)).await {
             (result, Some(offset)) => (result, offset),
             (result, None) => match self.last_decided(deadline.duration_since(Instant::now())).await {
                 Ok(offset) => (result, offset),
@@ -200,7 +200,7 @@ impl ControllerHandle {
 
     /// The offset up to which a node needs the metadata to know all that has been decided, also for clients of other nodes.
     pub async fn last_decided(&self, limit: Duration) -> Result<i64, ApiError> {
-        let (decided, offset) = self.decided(Errand::LastCommitted, limit).await;
+        let (decided, offset) = self.decided(ControllerRequest::LastCommitted, limit).await;
         decided.map(|_| offset.unwrap_or(-1))
     }
 
@@ -213,7 +213,7 @@ impl ControllerHandle {
         is_for_kafka_only: bool,
         limit: Duration,
     ) -> Option<Result<Bytes, KafkaError>> {
-        match self.ask(Errand::Forward { sender, body, is_for_kafka_only }, limit).await {
+        match self.ask(ControllerRequest::Forward { sender, body, is_for_kafka_only }, limit).await {
             Some(Outcome::Forwarded(Ok(response), offset)) => {
                 self.apply_briefly(offset).await;
                 Some(Ok(response))
@@ -226,7 +226,10 @@ impl ControllerHandle {
 
     /// Asks the active controller to change the voters.
     pub async fn change_voters(&self, request: VoterRequest) -> Result<(), ApiError> {
-        match self.ask(Errand::Ask(&Question::ChangeVoters(request)), CHANGE_VOTERS_TIMEOUT).await {
+        match self
+            .ask(ControllerRequest::Peer(&Question::ChangeVoters(request)), limit_of(CHANGE_VOTERS_TIMEOUT_MS))
+            .await
+        {
             Some(Outcome::Answered(Answer::VotersChanged(result))) => result,
             Some(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
             None => Err(ApiError::bare(KafkaError::RequestTimedOut)),
@@ -235,7 +238,7 @@ impl ControllerHandle {
 
     /// The state of the quorum; `None` when no controller answers in time.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
-        match self.ask(Errand::Ask(&Question::DescribeQuorum), DESCRIBE_TIMEOUT).await {
+        match self.ask(ControllerRequest::Peer(&Question::DescribeQuorum), limit_of(DESCRIBE_QUORUM_TIMEOUT_MS)).await {
             Some(Outcome::Answered(Answer::Quorum(quorum))) => Some(quorum),
             _ => None,
         }
@@ -255,8 +258,12 @@ impl ControllerHandle {
     }
 
     /// The decision, and its offset if the controller tells it.
-    async fn decided(&self, errand: Errand<'_>, limit: Duration) -> (Result<Response, ApiError>, Option<i64>) {
-        match self.ask(errand, limit).await {
+    async fn decided(
+        &self,
+        request: ControllerRequest<'_>,
+        limit: Duration,
+    ) -> (Result<Response, ApiError>, Option<i64>) {
+        match self.ask(request, limit).await {
             Some(Outcome::Decided(result, offset)) => (result, offset),
             Some(_) => (Err(ApiError::bare(KafkaError::UnknownServerError)), Some(-1)),
             None => (Err(ApiError::bare(KafkaError::RequestTimedOut)), Some(-1)),
@@ -264,29 +271,29 @@ impl ControllerHandle {
     }
 
     /// Looks for the active controller until it answers; `None` when that takes longer than `limit`.
-    async fn ask(&self, errand: Errand<'_>, limit: Duration) -> Option<Outcome> {
+    async fn ask(&self, request: ControllerRequest<'_>, limit: Duration) -> Option<Outcome> {
         // Kafka's controller also drops a request whose time is over before it begins.
         if limit.is_zero() {
             return None;
         }
         let deadline = Instant::now() + limit;
         // Boxed, or each handler that may ask would be as large as a whole exchange.
-        time::timeout_at(deadline, Box::pin(self.ask_until(errand, deadline))).await.ok()
+        time::timeout_at(deadline, Box::pin(self.ask_until(request, deadline))).await.ok()
     }
 
-    async fn ask_until(&self, errand: Errand<'_>, deadline: Instant) -> Outcome {
+    async fn ask_until(&self, request: ControllerRequest<'_>, deadline: Instant) -> Outcome {
         let mut leader = self.leader.clone();
         let mut pause = RETRY;
         loop {
             let active = leader.borrow_and_update().clone();
             let outcome = tokio::select! {
                 biased;
-                outcome = self.ask_at(&active, errand, deadline) => outcome,
+                outcome = self.ask_at(&active, request, deadline) => outcome,
                 () = replaced(leader.clone(), active.id) => Ok(None),
             };
             pause = if outcome.as_ref().is_err_and(is_hang_up) { (2 * pause).min(RETRY_MAX) } else { RETRY };
             match outcome {
-                Ok(Some(outcome)) if !outcome.is_of_inactive() => return outcome,
+                Ok(Some(outcome)) if !outcome.is_not_controller() => return outcome,
                 Ok(_) => {}
                 Err(error) => tracing::debug!(%error, "controller {} does not answer", active.id),
             }
@@ -298,19 +305,21 @@ impl ControllerHandle {
     async fn ask_at(
         &self,
         active: &QuorumLeader,
-        errand: Errand<'_>,
+        request: ControllerRequest<'_>,
         deadline: Instant,
     ) -> io::Result<Option<Outcome>> {
         if let Some(own) = self.own.as_ref().filter(|_| active.id == self.node_id) {
-            let Some(question) = errand.question() else { return Ok(Some(Outcome::NotForwarded)) };
+            let Some(question) = request.question() else { return Ok(Some(Outcome::NotForwarded)) };
             return Ok(own.inbox.answer(question).await.map(Outcome::of));
         }
         let Some((_, host, port)) = active.endpoints.first() else { return Ok(None) };
-        let _turn = match errand {
-            Errand::Forward { .. } | Errand::Decide(_, Some(_)) => self.for_clients.acquire().await.ok(),
+        let _turn = match request {
+            ControllerRequest::Forward { .. } | ControllerRequest::Decide(_, Some(_)) => {
+                self.for_clients.acquire().await.ok()
+            }
             _ => None,
         };
-        errand.run(&self.channel, (host, *port), active.epoch, deadline).await.map(Some)
+        request.send(&self.channel, (host, *port), active.epoch, deadline).await.map(Some)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`],
 //!   [`deleted_topics`].
-//! - Below `handle`: `errand` (how each kind of controller is asked), `translation` and [`envelope`] (Kafka's messages),
+//! - Below `handle`: `request` (how each kind of controller is asked), `translation` and [`envelope`] (Kafka's messages),
 //!   [`channel`] (connections).
 //! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
 //!   them), [`syncer`], [`leader_discovery`], [`metadata_log`] and [`observers`] (its log, and who follows it),
@@ -21,7 +21,6 @@ mod config;
 pub mod deleted_topics;
 pub mod disk_retry;
 pub mod envelope;
-mod errand;
 mod event_loop;
 pub mod failure_detection;
 pub mod handle;
@@ -34,6 +33,7 @@ pub mod observers;
 pub mod peers;
 pub mod performance;
 pub mod producer_ids;
+mod request;
 pub mod syncer;
 pub mod thread;
 mod translation;

@@ -16,7 +16,7 @@ use ottla_protocol::messages::{self as m, BrokerId, TopicName};
 use std::io;
 
 /// Whether a broker asks this for its own sake, and needs only CLUSTER_ACTION for it.
-pub(super) fn is_of_broker(request: &Request) -> bool {
+pub(super) fn is_brokers_own(request: &Request) -> bool {
     use Request::*;
     matches!(
         request,
@@ -29,11 +29,11 @@ pub(super) fn is_of_broker(request: &Request) -> bool {
 }
 
 /// Kafka's request, and what it has no field for. `None` for what no broker of Kafka would put together.
-/// `of_kafka` has the controller's APIs if it is one of Kafka's.
+/// `kafka_apis` has the controller's APIs if it is one of Kafka's.
 pub(super) fn encode(
     request: &Request,
     timeout_ms: i32,
-    of_kafka: &[ApiVersion],
+    kafka_apis: &[ApiVersion],
 ) -> Option<io::Result<(Body, OwnFields)>> {
     let mut own = OwnFields::default();
     let encoded = match request {
@@ -43,7 +43,7 @@ pub(super) fn encode(
             own.short_log_dirs.clone_from(&asked.short_log_dirs);
             own.log_reports.clone_from(&asked.log_reports);
             let lacks_2 = |api: &ApiVersion| api.api_key == m::BrokerHeartbeatRequest::API_KEY && api.max_version < 2;
-            match of_kafka.iter().any(lacks_2) {
+            match kafka_apis.iter().any(lacks_2) {
                 true => body(&m::BrokerHeartbeatRequest { cordoned_log_dirs: None, ..heartbeat(asked) }, 1),
                 false => body(&heartbeat(asked), 2),
             }
@@ -86,7 +86,7 @@ pub(super) fn decode(
     request: &Request,
     asked: &Body,
     response: Bytes,
-    told: &OwnFields,
+    response_fields: &OwnFields,
 ) -> io::Result<Result<Response, ApiError>> {
     let (code, decision) = match request {
         Request::RegisterBroker(_) => {
@@ -97,7 +97,7 @@ pub(super) fn decode(
             let m::BrokerHeartbeatResponse { error_code, is_caught_up, is_fenced, should_shut_down, .. } =
                 read(asked, response)?;
             let in_controlled_shutdown = heartbeat.want_shut_down && !should_shut_down;
-            let compares_logs = told.compares_logs;
+            let compares_logs = response_fields.compares_logs;
             let reply = BrokerHeartbeatReply {
                 is_caught_up,
                 is_fenced,
@@ -135,7 +135,8 @@ pub(super) fn decode(
         }
         // The two responses have the same fields.
         Request::IncrementalAlterConfigs(_) | Request::AlterConfigs(_) => {
-            let as_incremental = Body { api_key: 44, version: 1, bytes: Bytes::new() };
+            let as_incremental =
+                Body { api_key: m::ApiKey::IncrementalAlterConfigs as i16, version: 1, bytes: Bytes::new() };
             let it: m::IncrementalAlterConfigsResponse = read(&as_incremental, response)?;
             let results = it.responses.iter().map(|it| {
                 let resource = ConfigResource::new(it.resource_type, it.resource_name.as_str());

@@ -6,7 +6,6 @@
 //! [`share_states`], [`persister`] (the way to it), [`re2`] (patterns that clients send), [`producing`] (a broker's own records for
 //! any topic).
 
-mod api_support;
 mod brokers;
 mod end_offsets;
 pub mod groups;
@@ -20,7 +19,7 @@ pub mod share_states;
 pub mod transactions;
 mod verification;
 
-pub use api_support::{ApiSupport, Unsupported};
+pub use crate::earlier_releases::{ApiSupport, Unsupported};
 pub use brokers::Brokers;
 pub use groups::GroupCoordinators;
 pub use schemas::Schemas;

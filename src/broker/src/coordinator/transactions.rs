@@ -1,11 +1,11 @@
 //! The transaction coordinator on this node, and what it needs of the rest: producer ids, partitions, other brokers.
 
-use super::api_support::{ApiSupport, Unsupported};
 use super::brokers::Brokers;
 use super::shards::{Kind, LogUse, Shards, Submitted};
 use super::{GroupCoordinators, VERIFIER_CLIENT_ID};
 use crate::controller::ControllerHandle;
 use crate::controller::producer_ids::ProducerIds;
+use crate::earlier_releases::{ApiSupport, Unsupported};
 use crate::replica::ReplicaManager;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::KafkaError;

@@ -1,5 +1,7 @@
 //! `--as-version`: the older release of Kafka to whose APIs and versions a node keeps toward clients.
 
+#[doc(hidden)]
+pub use crate::earlier_releases::is_of_earlier_broker;
 use ottla_metadata::features::KAFKA_VERSION;
 use ottla_protocol::generated::releases::RELEASES;
 pub use ottla_protocol::generated::releases::Release;
@@ -28,30 +30,9 @@ pub fn finalized(release: &Release, feature: &str) -> i16 {
     release.finalized.iter().find(|(name, _)| *name == feature).map_or(0, |(_, level)| *level)
 }
 
-/// Whether brokers of earlier releases call under this client id. They do not announce themselves, and their followers
-/// fetch in a fixed version. The list is final, because later releases announce themselves.
-pub fn is_of_earlier_broker(client_id: &str) -> bool {
-    let is_number = |text: &str| text.parse::<i32>().is_ok();
-    let task = client_id.strip_prefix("broker-").and_then(|rest| rest.split_once('-'));
-    let tasks = ["fetcher-0", "txn-marker-sender", "versions", "end-offsets", "admin-listener"];
-    task.is_some_and(|(id, task)| is_number(id) && tasks.contains(&task))
-        || ["dlq-client-", "Persister-client-"].iter().any(|start| client_id.strip_prefix(start).is_some_and(is_number))
-        || client_id == "ottla-add-partitions-to-txn"
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_application_is_no_earlier_broker_for_a_similar_name() {
-        for id in ["broker-1-fetcher-0", "broker-12-admin-listener", "dlq-client-3", "Persister-client-1"] {
-            assert!(is_of_earlier_broker(id), "{id}");
-        }
-        for id in ["", "broker-", "broker-1-orders", "broker-test-fetcher-0", "dlq-client-orders", "rdkafka"] {
-            assert!(!is_of_earlier_broker(id), "{id}");
-        }
-    }
 
     #[test]
     fn a_release_is_named_with_or_without_its_patch() {

@@ -23,6 +23,9 @@
 use crate::controller::peers::{FRAME_MAX, FromPeer};
 use crate::limits::budget::{Budget, Reservation};
 use crate::server::context::{ConnectionInfo, RequestContext};
+use crate::server::dispatch::WORK_FACTOR;
+#[doc(hidden)]
+pub use crate::server::dispatch::memory_to_handle;
 use crate::server::input::{FREE_BYTES, FrameSize, Input};
 use crate::server::login::{Login, Taken};
 use crate::server::output::{Output, Part};
@@ -50,10 +53,6 @@ use tracing::debug;
 const MAX_IN_FLIGHT: usize = 32;
 /// With as much to write, nothing more is started.
 const WRITE_GATHER: usize = 64 * 1024;
-/// What a handler makes of a decoded request (its own form of it, the controller's, the response, its encoding) is at most so
-/// many times as large as the audit's bound. Deleting topics takes the most: 0.7 kB for a name that the audit counts as 64 bytes,
-/// with a margin for what lies unused between allocations.
-const WORK_FACTOR: usize = 8;
 /// What a request may keep of its reservation for free while it waits for others (see [`InFlight::waits`]).
 const FREE_WAITING_BYTES: usize = 64 * 1024;
 /// From this size on, a frame that waits is not kept for the sake of its client id.
@@ -107,14 +106,6 @@ pub enum Closed {
     /// A handler asked for it (acks=0 and an error, for one).
     #[error("{0}")]
     Handler(&'static str),
-}
-
-/// What handling a request takes whose decoded form takes `decoded_bytes`. `None` when that is more than the node has: hundreds of
-/// thousands of elements, which no client sends.
-pub fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> Option<usize> {
-    let node = &info.node;
-    let bytes = WORK_FACTOR.saturating_mul(decoded_bytes);
-    (bytes <= node.budget.limit().max(2 * node.config.socket_request_max_bytes)).then_some(bytes)
 }
 
 /// Which budget a request is charged to: those of brokers have their own.

@@ -1,7 +1,14 @@
 //! What a request knows about where it came from. One value per request; dispatch authorises, throttles
 //! and, in tests, injects on it.
 
+mod api;
+
+use super::faults::{FaultTarget, Tap};
+use super::output::FrameBuilder;
+use super::own_fields::Exchange;
+use super::reply::Reply;
 use crate::controller::envelope::Sender;
+use crate::earlier_releases::is_of_earlier_broker;
 use crate::limits::connection_limits::Activity;
 use crate::limits::quotas::Client;
 use crate::limits::unauthenticated::Unauthenticated;
@@ -11,6 +18,7 @@ use crate::replica::replica::{ProduceToken, Replica};
 use crate::security::authorization::{Audit, Caller};
 use crate::security::listeners::Guard;
 use crate::telemetry::metrics::ErrorCounts;
+use crate::time::Instant;
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_base::clock::Now;
@@ -25,12 +33,9 @@ use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
-use super::output::FrameBuilder;
-use super::own_fields::Exchange;
-use super::registry::{self, ENVELOPE_KEY, Reply};
-use super::request_time::Spent;
-use super::tap::{FaultTarget, Tap};
+pub use api::*;
 
 /// What all requests of one connection share.
 #[derive(Debug)]
@@ -39,6 +44,8 @@ pub struct ConnectionInfo {
     pub number: usize,
     /// The node that serves it.
     pub node: Arc<Node>,
+    /// The table of APIs, for the handlers that need it. The owner of the connection sets it.
+    pub apis: &'static [Api],
     /// Name of the listener that accepted it.
     pub listener: Arc<str>,
     /// It is a controller listener: only what controllers serve is answered.
@@ -85,6 +92,7 @@ impl ConnectionInfo {
         ConnectionInfo {
             number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
             node: Arc::clone(node),
+            apis: &[],
             listener,
             is_controller: false,
             is_own: false,
@@ -105,7 +113,7 @@ impl ConnectionInfo {
 
     /// The older release that this request's client is to find. Nodes keep all versions among themselves.
     pub fn as_version(&self, header: &RequestHeader) -> Option<&'static Release> {
-        self.node.as_version.filter(|_| !self.is_of_node() && !as_version::is_of_earlier_broker(header.client_id()))
+        self.node.as_version.filter(|_| !self.is_of_node() && !is_of_earlier_broker(header.client_id()))
     }
 
     /// Whether a node of the cluster is at the other end, and no client.
@@ -212,6 +220,49 @@ impl Cork {
     }
 }
 
+/// Time that a request took on the data workers. Kafka's is that of its request threads and its network threads; what is written
+/// is not counted here.
+#[derive(Debug, Default)]
+pub struct Spent(Mutex<Spending>);
+
+#[derive(Debug, Default)]
+struct Spending {
+    before: Duration,
+    since: Option<Instant>,
+    is_settled: bool,
+}
+
+impl Spent {
+    /// Counts the request as what it has taken until now, and as nothing from here on; for how many milliseconds the client is to
+    /// wait. For who has to know before the answer is made.
+    pub fn settle(&self, context: &RequestContext) -> i32 {
+        let spent = {
+            let mut spending = self.0.lock();
+            if std::mem::replace(&mut spending.is_settled, true) {
+                return 0;
+            }
+            spending.before + spending.since.map_or(Duration::ZERO, |since| since.elapsed())
+        };
+        context.node().quotas.request.record(context.client(), spent.as_nanos() as f64 * (100.0 / 1e9))
+    }
+
+    /// Runs a part of the request, and adds the time that it takes.
+    pub(super) fn measure<R>(&self, f: impl FnOnce() -> R) -> R {
+        let started = Instant::now();
+        self.0.lock().since = Some(started);
+        let result = f();
+        let mut spending = self.0.lock();
+        spending.before += started.elapsed();
+        spending.since = None;
+        result
+    }
+
+    /// Does not count the request (replication).
+    pub fn exempt(&self) {
+        self.0.lock().is_settled = true;
+    }
+}
+
 /// One request's context.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
@@ -273,14 +324,14 @@ impl RequestContext {
     /// The one place where a right is asked. The error is the one of the resource's type, and is logged; or
     /// that of a fault ([`RequestContext::injected`]).
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
-        self.ask(operation, resource, Audit::Refusal)?;
+        self.check_permission(operation, resource, Audit::Refusal)?;
         self.injected(FaultTarget::Resource(resource))
     }
 
     /// The error that a test wants for what the handler is about to work on. For where no right is asked.
     #[inline]
     pub fn injected(&self, target: FaultTarget<'_>) -> Result<(), KafkaError> {
-        self.tap.as_ref().map_or(Ok(()), |tap| tap.check(self, target))
+        self.tap.as_ref().map_or(Ok(()), |tap| tap.check(self.node(), &self.header, self.connection.peer, target))
     }
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
@@ -321,18 +372,19 @@ impl RequestContext {
 
     /// The same where a denial is no refusal: there is another way, or the resource is merely left out.
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.ask(operation, resource, Audit::Quiet).is_ok()
+        self.check_permission(operation, resource, Audit::Quiet).is_ok()
     }
 
-    fn ask(&self, operation: Operation, resource: Resource<'_>, audit: Audit) -> Result<(), KafkaError> {
+    fn check_permission(&self, operation: Operation, resource: Resource<'_>, audit: Audit) -> Result<(), KafkaError> {
         let key = self.header.api_key;
-        debug_assert!(
-            registry::names_right(key, operation, resource.parts().0),
-            "{key} asks for {operation} on {resource:?}"
-        );
         if self.connection.is_own {
             return Ok(());
         }
+        let declares = |api: &Api| api.key == key && api.permissions().contains(&(operation, resource.parts().0));
+        debug_assert!(
+            key == PEER || self.connection.apis.iter().any(declares),
+            "{key} checks {operation} on {resource:?}"
+        );
         let caller = self.caller().ok_or(KafkaError::IllegalSaslState)?;
         self.node()
             .security
@@ -406,9 +458,7 @@ impl RequestContext {
             None => Reply::Close("response is above 2 GiB"),
         }
     }
-}
 
-impl RequestContext {
     /// Encodes a response frame that consists of more than what `encode` writes itself.
     pub fn reply_in_parts(&self, encode: impl FnOnce(&mut FrameBuilder, i16) -> Result<(), String>) -> Reply {
         let mut start = BytesMut::with_capacity(256);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::AsyncReadExt;
 
-use super::registry::PRODUCE_KEY;
+use super::context::PRODUCE_KEY;
 
 /// What one read takes when no large frame is under way. A request with one full batch of a producer's default size, 16 KiB,
 /// fits, so that it takes one read.

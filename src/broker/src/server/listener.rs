@@ -3,8 +3,8 @@
 //! Owner: one task per listener on the control runtime, which never writes partition data, so no disk holds it up; each accepted
 //! socket is handed to the data runtime, within the limits of `connection_limits`.
 
-use super::admission;
 use super::context::ConnectionInfo;
+use super::{admission, registry};
 use crate::controller::failure_detection;
 use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
@@ -129,6 +129,7 @@ pub async fn accept_loop(
         };
         let Some(guard) = node.security.of_listener(&name) else { continue };
         let info = Arc::new(ConnectionInfo {
+            apis: registry::APIS,
             is_controller,
             unauthenticated: (guard.tls.is_some() || guard.sasl.is_some()).then(|| unauthenticated_pool.enter()),
             ..ConnectionInfo::new(&node, Arc::clone(&name), peer, guard, Arc::clone(&slot.activity))

@@ -7,8 +7,8 @@
 //! - A connection keeps its principal and its mechanism. After its session's end it can only log in again (KIP-368).
 //! - A failure ends the connection. There is no second try on it.
 
-use super::context::{ConnectionInfo, RequestContext};
-use super::registry::{API_VERSIONS_KEY, Reply};
+use super::context::{API_VERSIONS_KEY, ConnectionInfo, RequestContext};
+use super::reply::Reply;
 use crate::security::authorization::Caller;
 use crate::time::Instant;
 use bytes::{BufMut, Bytes};

@@ -1,9 +1,11 @@
 //! The network side of a node: from a socket to a handler and back.
 //!
-//! In reading order: [`listeners`] come and go, [`listener`] accepts, `admission` and `login` find out who it is,
-//! [`input`] is what has come, [`connection`] orders it, [`output`] is what it writes, [`registry`] finds the API, [`context`] is
-//! what a request knows, [`handlers`] answer, [`request_time`] is what it took. [`tap`] is where the test controls and
-//! the web UI see requests, `admin_client` sends the node's own, and [`schema_registry`] reaches the registry's leader.
+//! From the top; no file uses one above it:
+//! - [`listeners`] open and close, [`listener`] accepts, `admission` and `login` authenticate.
+//! - [`connection`] orders the requests between [`input`] and [`output`]. [`request_time`] measures them, and [`tap`] shows
+//!   them to the test controls and the web UI. `admin_client` sends the node's own requests.
+//! - [`registry`] is the table of APIs, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
+//! - `dispatch` starts a request, here or at the controller. [`context`] is what a request knows, and an API's entry.
 //!
 //! Runs on the data runtime (tokio, multi-thread), except `listener`, which runs on the control runtime.
 
@@ -11,7 +13,8 @@ pub(crate) mod admin_client;
 mod admission;
 pub mod connection;
 pub mod context;
-mod forwarding;
+mod dispatch;
+mod faults;
 pub mod handlers;
 mod input;
 pub mod listener;
@@ -20,6 +23,7 @@ mod login;
 pub mod output;
 mod own_fields;
 pub mod registry;
+mod reply;
 pub mod request_time;
 pub mod schema_registry;
 pub mod tap;

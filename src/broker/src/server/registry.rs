@@ -1,141 +1,24 @@
 //! The one table of APIs. Dispatch, ApiVersions, the compatibility page and the golden tests derive from it.
 //!
-//! Deliberately absent: an API that is not in this table is not advertised and closes the connection, as in Kafka.
+//! The table stands above the handlers, and none imports it: ApiVersions and Envelope read [`ConnectionInfo::apis`].
+//! An API that is not in the table is not advertised and closes the connection, as in Kafka.
 
-use super::context::{ConnectionInfo, RequestContext};
-use super::output::Part;
-use super::own_fields::Exchange;
-use super::request_time::Spent;
-use super::{forwarding, handlers};
-use crate::node::as_version::{self, Release};
-use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::protocol::{Decodable, Encodable};
-use ottla_base::errors::ApiError;
-use ottla_metadata::acl::{Operation, Resource, ResourceType};
-use ottla_protocol::api::{Listener, PEER};
+use super::context::ConnectionInfo;
+#[doc(hidden)]
+pub use super::context::Permissions as Rights;
+pub use super::context::{API_VERSIONS_KEY, AWAITED_KEYS, Api, ENVELOPE_KEY, FETCH_KEY, PRODUCE_KEY, WAITING_KEYS};
+pub use super::dispatch::{Found, lacks, refused, typed};
+pub use super::reply::{HandlerFuture, Reply};
+use super::{dispatch, handlers};
+use bytes::{BufMut, BytesMut};
+use kafka_protocol::protocol::Encodable;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, ResourceType};
+use ottla_protocol::api::PEER;
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::header::RequestHeader;
 use ottla_protocol::messages::ApiVersionsResponse;
 use ottla_protocol::messages::api_versions_response::ApiVersion;
-use std::future::Future;
-use std::pin::Pin;
-use std::sync::Arc;
-
-/// Key of Produce.
-pub const PRODUCE_KEY: i16 = 0;
-/// Key of Fetch.
-pub const FETCH_KEY: i16 = 1;
-/// Key of ApiVersions.
-pub const API_VERSIONS_KEY: i16 = 18;
-/// Key of Envelope.
-pub const ENVELOPE_KEY: i16 = 58;
-
-/// APIs that may wait for minutes for what others do: Fetch, JoinGroup, SyncGroup, ShareFetch. While they do, nothing of theirs holds a
-/// slice of the request's frame.
-pub const WAITING_KEYS: [i16; 4] = [FETCH_KEY, 11, 14, 78];
-
-/// APIs that a Produce may wait for: Fetch, AddPartitionsToTxn, WriteTxnMarkers.
-pub const AWAITED_KEYS: [i16; 3] = [FETCH_KEY, 24, 27];
-
-/// How a request ends.
-#[derive(Debug)]
-pub enum Reply {
-    /// A whole response frame, size included.
-    Frame(Bytes),
-    /// The same in pieces.
-    Parts(Vec<Part>),
-    /// No response (acks=0).
-    Nothing,
-    /// The connection is closed, with the reason for the debug log.
-    Close(&'static str),
-}
-
-/// A request in progress. Whatever must happen in request order happens in its first poll.
-pub type HandlerFuture = Pin<Box<dyn Future<Output = Reply> + Send>>;
-
-/// One API: its versions and what handles it.
-#[derive(Clone, Copy)]
-pub struct Api {
-    /// The API key.
-    pub key: i16,
-    /// Kafka's name.
-    pub name: &'static str,
-    /// Lowest version that is handled.
-    pub min: i16,
-    /// Highest version that is handled and advertised.
-    pub max: i16,
-    /// Lowest version that is advertised; differs from `min` for Produce only (KAFKA-18659).
-    pub advertised_min: i16,
-    pub rights: Rights,
-    /// Called by [`Api::start`] only.
-    pub handle: fn(RequestContext, Bytes) -> HandlerFuture,
-}
-
-/// What an API asks of its caller.
-#[derive(Clone, Copy, Debug)]
-pub enum Rights {
-    /// Nothing.
-    Everybody,
-    /// This right on the cluster. Who lacks it is answered by the function, and the handler does not run.
-    Cluster(Operation, fn(&RequestContext, Bytes, ApiError) -> Reply),
-    /// The handler asks for these, resource by resource, and for no others.
-    Asked(&'static [(Operation, ResourceType)]),
-}
-
-impl std::fmt::Debug for Api {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} ({}) {}..={}", self.name, self.key, self.min, self.max)
-    }
-}
-
-impl Api {
-    /// Starts a request, here or at the controller.
-    pub fn start(&self, mut context: RequestContext, body: Bytes) -> HandlerFuture {
-        if let Some(timeout_ms) = forwarding::timeout_ms(&context, self.key, &body) {
-            return Box::pin(forwarding::forward(*self, context, body, timeout_ms));
-        }
-        let own = context.connection.is_controller.then(|| Exchange::of(&context.header, &body)).flatten();
-        let Some(own) = own.map(Arc::new) else { return self.start_here(context, body) };
-        // What nodes ask each other is not limited.
-        context.spent.as_deref().into_iter().for_each(Spent::exempt);
-        context.own = Some(Arc::clone(&own));
-        let (header, answer) = (context.header.clone(), self.start_here(context, body));
-        Box::pin(async move { own.finish(&header, answer.await) })
-    }
-
-    /// Starts a request on this node.
-    pub(super) fn start_here(&self, context: RequestContext, body: Bytes) -> HandlerFuture {
-        if let Rights::Cluster(operation, refuse) = self.rights
-            && let Err(error) = context.authorize(operation, Resource::Cluster)
-        {
-            return Box::pin(std::future::ready(refuse(&context, body, lacks(self.name, operation, error))));
-        }
-        if handlers::listings::KEYS.contains(&self.key) {
-            return Box::pin(handlers::listings::answer(self.handle, context, body));
-        }
-        (self.handle)(context, body)
-    }
-
-    fn named_rights(&self) -> Vec<(Operation, ResourceType)> {
-        match self.rights {
-            Rights::Everybody => Vec::new(),
-            Rights::Cluster(operation, _) => vec![(operation, ResourceType::Cluster)],
-            Rights::Asked(rights) => rights.to_vec(),
-        }
-    }
-
-    /// The lowest and the highest version that clients are told of. `None` if the older `release` has none of ours.
-    pub fn advertised(&self, release: Option<&Release>) -> Option<(i16, i16)> {
-        let Some(release) = release else { return Some((self.advertised_min, self.max)) };
-        let (min, max) = as_version::versions(release, self.key).filter(|(_, max)| *max >= self.min)?;
-        Some((min.max(self.advertised_min), max.min(self.max)))
-    }
-
-    /// Whether requests on such a listener are answered; otherwise it is not advertised there, and closes the connection.
-    pub fn is_served_on(&self, listener: Listener) -> bool {
-        ottla_protocol::api::Api::of(self.key).is_some_and(|kafka| kafka.is_on(listener))
-    }
-}
 
 /// Every API that is implemented, by key.
 pub static APIS: &[Api] = &[
@@ -227,51 +110,23 @@ pub static APIS: &[Api] = &[
     handlers::unregister_controller::API,
 ];
 
-/// What is said to whom lacks a right on the cluster.
-pub fn lacks(api: &str, operation: Operation, error: ottla_base::errors::KafkaError) -> ApiError {
-    ApiError::new(error, format!("Request {api} needs {operation} permission."))
-}
-
-/// Whether the table says that an API asks for a right.
+/// Whether the table says that an API needs a permission.
+#[doc(hidden)]
 pub fn names_right(key: i16, operation: Operation, resource_type: ResourceType) -> bool {
-    APIS.iter()
-        .chain([&handlers::peer::API, &handlers::schema_call::API])
-        .any(|api| api.key == key && api.named_rights().contains(&(operation, resource_type)))
-}
-
-/// What dispatch makes of a header.
-#[derive(Debug)]
-pub enum Found {
-    /// Handled by this API.
-    Api(&'static Api),
-    /// ApiVersions in a version that is not known: answered in version 0 (KIP-511).
-    ApiVersionsFallback,
-    /// The connection is closed, with Kafka's reason.
-    Refused(String),
+    let mut all = APIS.iter().chain([&handlers::peer::API, &handlers::schema_call::API]);
+    all.any(|api| api.key == key && api.permissions().contains(&(operation, resource_type)))
 }
 
 pub fn by_key(key: i16) -> Option<&'static Api> {
-    APIS.binary_search_by_key(&key, |api| api.key).ok().map(|i| &APIS[i])
+    dispatch::by_key(APIS, key)
 }
 
 /// Finds the API of a request.
 pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
-    if header.api_key == PEER {
-        return Found::Api(if connection.is_controller { &handlers::peer::API } else { &handlers::schema_call::API });
-    }
-    let api = by_key(header.api_key);
-    match api.and_then(|api| Some((api, api.advertised(connection.as_version(header))?.1))) {
-        Some((api, _)) if !api.is_served_on(connection.listener_type()) => Found::Refused(format!(
-            "Received request for disabled api with key {} ({}) and version {}",
-            api.key, api.name, header.api_version
-        )),
-        Some((api, max)) if (api.min..=max).contains(&header.api_version) => Found::Api(api),
-        Some((api, _)) if api.key == API_VERSIONS_KEY => Found::ApiVersionsFallback,
-        Some((api, _)) => Found::Refused(format!(
-            "Received request for api with key {} ({}) and unsupported version {}",
-            api.key, api.name, header.api_version
-        )),
-        None => Found::Refused(format!("Received request api key {} which is not enabled", header.api_key)),
+    match header.api_key {
+        PEER if connection.is_controller => Found::Api(&handlers::peer::API),
+        PEER => Found::Api(&handlers::schema_call::API),
+        _ => dispatch::find(APIS, header, connection),
     }
 }
 
@@ -280,7 +135,8 @@ pub fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo
     let (min_version, max_version) =
         handlers::api_versions::API.advertised(connection.as_version(header)).unwrap_or_default();
     let api_keys = vec![ApiVersion { api_key: API_VERSIONS_KEY, min_version, max_version }];
-    let response = ApiVersionsResponse { error_code: 35, api_keys, ..Default::default() };
+    let response =
+        ApiVersionsResponse { error_code: KafkaError::UnsupportedVersion.code(), api_keys, ..Default::default() };
     let mut out = BytesMut::with_capacity(32);
     out.put_i32(0);
     out.put_i32(header.correlation_id);
@@ -290,47 +146,11 @@ pub fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo
     }
 }
 
-/// Decodes a request with kafka-protocol, runs `handle`, encodes what it returns.
-pub fn typed<Req, Resp, Fut>(
-    context: RequestContext,
-    mut body: Bytes,
-    handle: fn(RequestContext, Req) -> Fut,
-) -> HandlerFuture
-where
-    Req: Decodable + Send + 'static,
-    Resp: Encodable + Send,
-    Fut: Future<Output = Resp> + Send + 'static,
-{
-    let request = match Req::decode(&mut body, context.version()) {
-        Ok(request) => request,
-        Err(error) => {
-            tracing::debug!(api = context.header.api_key, version = context.version(), %error, "request cannot be decoded");
-            return Box::pin(std::future::ready(Reply::Close("request cannot be decoded")));
-        }
-    };
-    Box::pin(async move {
-        let response = handle(context.clone(), request).await;
-        context.reply(&response)
-    })
-}
-
-/// Decodes a request that is refused as a whole, and encodes what `refusal` makes of it.
-pub fn refused<Req: Decodable, Resp: Encodable>(
-    context: &RequestContext,
-    mut body: Bytes,
-    refusal: impl FnOnce(Req) -> Resp,
-) -> Reply {
-    match Req::decode(&mut body, context.version()) {
-        Ok(request) => context.reply(&refusal(request)),
-        Err(_) => Reply::Close("request cannot be decoded"),
-    }
-}
-
 /// The table of docs/reference/apis.md: every API of Kafka, where it is served, and what of it is served here.
 #[cfg(test)]
 fn compatibility_table() -> String {
     use ottla_metadata::features::KAFKA_VERSION;
-    use ottla_protocol::api::APIS as KAFKA;
+    use ottla_protocol::api::{APIS as KAFKA, Listener};
     use std::fmt::Write;
     let mut page = format!(
         "| key | API | Kafka {KAFKA_VERSION} | on | Ottla | on | permissions that it needs |\n|---|---|---|---|---|---|---|\n"
@@ -350,7 +170,8 @@ fn compatibility_table() -> String {
             Some(api) => format!("{}–{}", api.min, api.max),
             None => "–".to_owned(),
         };
-        let rights = api.into_iter().flat_map(Api::named_rights).map(|(operation, on)| format!("{operation:?} {on:?}"));
+        let permissions =
+            api.into_iter().flat_map(Api::permissions).map(|(operation, on)| format!("{operation:?} {on:?}"));
         // Writing to a String cannot fail.
         let _ = writeln!(
             page,
@@ -361,7 +182,7 @@ fn compatibility_table() -> String {
             kafka.max_version,
             letters(&|listener| kafka.is_on(listener)),
             letters(&|listener| api.is_some_and(|api| api.is_served_on(listener))),
-            rights.collect::<Vec<_>>().join(", "),
+            permissions.collect::<Vec<_>>().join(", "),
         );
     }
     page
@@ -375,6 +196,7 @@ pub fn assert_sorted() {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_protocol::api::Listener;
 
     /// `OTTLA_REGENERATE=1 cargo test -p ottla-broker compatibility` writes the table anew.
     #[test]

@@ -11,7 +11,7 @@ use crate::security::listeners::Guard;
 use crate::server::context::{ConnectionInfo, RequestContext};
 use crate::server::output::Part;
 use crate::server::registry::{self, Reply};
-use crate::server::request_time::body_position;
+use crate::server::reply::body_position;
 use crate::time;
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
@@ -75,7 +75,7 @@ async fn call(node: &Arc<Node>, api_key: i16, api_version: i16, body: Bytes) -> 
     let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
     let (listener, peer) = (node.config.inter_broker_listener.as_str().into(), (Ipv4Addr::LOCALHOST, 0).into());
     let connection = ConnectionInfo::new(node, listener, peer, Arc::new(guard), Activity::new());
-    let connection = Arc::new(ConnectionInfo { is_own: true, ..connection });
+    let connection = Arc::new(ConnectionInfo { apis: registry::APIS, is_own: true, ..connection });
     let client_id = Some(StrBytes::from_string(format!("broker-{}-admin-listener", node.id)));
     let header = RequestHeader { api_key, api_version, correlation_id: 0, client_id };
     let mut frame =

@@ -14,7 +14,7 @@ use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use ottla_storage::log::Producer;
 
-typed_api!("AddOffsetsToTxn", 25, 0..=4, AddOffsetsToTxnRequest, handle; Write TransactionalId, Read Group);
+typed_api!("AddOffsetsToTxn", 0..=4, AddOffsetsToTxnRequest, handle; Write TransactionalId, Read Group);
 
 async fn handle(context: RequestContext, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     let (node, group) = (context.node(), request.group_id.as_str());

@@ -25,7 +25,7 @@ use ottla_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResp
 use ottla_storage::log::Producer;
 use std::sync::Arc;
 
-typed_api!("AddPartitionsToTxn", 24, 0..=5, AddPartitionsToTxnRequest, handle; Write TransactionalId, Write Topic, ClusterAction Cluster);
+typed_api!("AddPartitionsToTxn", 0..=5, AddPartitionsToTxnRequest, handle; Write TransactionalId, Write Topic, ClusterAction Cluster);
 
 const FIRST_VERSION_OF_BROKERS: i16 = 4;
 

@@ -11,12 +11,13 @@
 
 use super::typed_api;
 use super::{change_voters, text};
-use crate::server::context::RequestContext;
+use crate::controller::handle::CHANGE_VOTERS_TIMEOUT_MS;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_controller::voters::AddVoter;
 use ottla_controller::wire::VoterRequest;
 use ottla_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
-typed_api!("AddRaftVoter", 80, 0..=1, AddRaftVoterRequest, handle; Alter Cluster else add_raft_voter);
+typed_api!("AddRaftVoter", 0..=1, AddRaftVoterRequest, handle, Forwarding::Within(CHANGE_VOTERS_TIMEOUT_MS); Alter Cluster else add_raft_voter);
 
 async fn handle(context: RequestContext, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let asked = AddVoter {

@@ -1,12 +1,12 @@
 //! AllocateProducerIds (key 67), version 0: a block of producer ids for a broker of another process (KIP-730).
 
 use super::{decide_for_broker, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ProducerId};
 
-typed_api!("AllocateProducerIds", 67, 0..=0, AllocateProducerIdsRequest, handle; ClusterAction Cluster else allocate_producer_ids);
+typed_api!("AllocateProducerIds", 0..=0, AllocateProducerIdsRequest, handle, Forwarding::HandledByBroker; ClusterAction Cluster else allocate_producer_ids);
 
 const TIMEOUT_MS: i32 = 10_000;
 

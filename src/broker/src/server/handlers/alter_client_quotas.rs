@@ -8,7 +8,7 @@
 //! - 1: flexible.
 
 use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::client_quotas::{Entity, IP};
 use ottla_metadata::requests::{AlterClientQuotas, ClientQuotaAlteration, Request, Response};
@@ -17,7 +17,7 @@ use ottla_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasRespon
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-typed_api!("AlterClientQuotas", 49, 0..=1, AlterClientQuotasRequest, handle; AlterConfigs Cluster else alter_client_quotas);
+typed_api!("AlterClientQuotas", 0..=1, AlterClientQuotasRequest, handle, Forwarding::Within(TIMEOUT_MS); AlterConfigs Cluster else alter_client_quotas);
 
 /// The request has no timeout of its own.
 const TIMEOUT_MS: i32 = 60_000;

@@ -8,12 +8,12 @@
 
 use super::altering_configs::{Alteration, Form, RequestedChange, alter};
 use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use ottla_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
-typed_api!("AlterConfigs", 33, 0..=2, AlterConfigsRequest, handle; AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster);
+typed_api!("AlterConfigs", 0..=2, AlterConfigsRequest, handle, Forwarding::HandledByBroker; AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster);
 
 async fn handle(context: RequestContext, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let alterations: Vec<Alteration> = request

@@ -10,7 +10,7 @@ use ottla_metadata::requests::{AlterPartition, AlterPartitionData, Request, Resp
 use ottla_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use ottla_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
 
-typed_api!("AlterPartition", 56, 2..=3, AlterPartitionRequest, handle; ClusterAction Cluster else alter_partition);
+typed_api!("AlterPartition", 2..=3, AlterPartitionRequest, handle; ClusterAction Cluster else alter_partition);
 
 const TIMEOUT_MS: i32 = 10_000;
 

@@ -5,8 +5,10 @@
 //! Versions
 //! - 1: whether the replication factor may change (KIP-860).
 
+use super::refusals;
 use super::{text, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
+use crate::server::dispatch::{peek, refused};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{AlterPartitionReassignments, Request, Response};
 use ottla_protocol::messages::alter_partition_reassignments_response::{
@@ -14,7 +16,14 @@ use ottla_protocol::messages::alter_partition_reassignments_response::{
 };
 use ottla_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 
-typed_api!("AlterPartitionReassignments", 45, 0..=1, AlterPartitionReassignmentsRequest, handle; Alter Cluster else alter_partition_reassignments);
+typed_api!("AlterPartitionReassignments", 0..=1, AlterPartitionReassignmentsRequest, handle, FORWARDING; Alter Cluster else alter_partition_reassignments);
+
+const FORWARDING: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, body| Some(peek::<AlterPartitionReassignmentsRequest>(context, body)?.timeout_ms),
+    refuse: |context, body, error| {
+        refused(context, body, |request| refusals::alter_partition_reassignments(context, request, error))
+    },
+};
 
 async fn handle(
     context: RequestContext,

@@ -18,7 +18,7 @@ use ottla_protocol::messages::alter_replica_log_dirs_response::{
 use ottla_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 use std::collections::BTreeMap;
 
-typed_api!("AlterReplicaLogDirs", 34, 1..=2, AlterReplicaLogDirsRequest, handle; Alter Cluster else alter_replica_log_dirs);
+typed_api!("AlterReplicaLogDirs", 1..=2, AlterReplicaLogDirsRequest, handle; Alter Cluster else alter_replica_log_dirs);
 
 async fn handle(context: RequestContext, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     // Logs are opened, and their owners waited for.

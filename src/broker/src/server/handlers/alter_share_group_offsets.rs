@@ -16,7 +16,7 @@ use ottla_protocol::messages::alter_share_group_offsets_response::{
 use ottla_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use std::collections::BTreeMap;
 
-typed_api!("AlterShareGroupOffsets", 91, 0..=0, AlterShareGroupOffsetsRequest, handle; Read Group, Read Topic);
+typed_api!("AlterShareGroupOffsets", 0..=0, AlterShareGroupOffsetsRequest, handle; Read Group, Read Topic);
 
 /// What a partition takes until it is answered, with the text of an error.
 const PARTITION_BYTES: usize = 256;

@@ -5,14 +5,14 @@
 //! - Salted passwords and keys are in no log line.
 
 use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{AlterUserScramCredentials, Request, Response, ScramUpsertion};
 use ottla_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use ottla_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use std::collections::BTreeSet;
 
-typed_api!("AlterUserScramCredentials", 51, 0..=0, AlterUserScramCredentialsRequest, handle; Alter Cluster else alter_user_scram_credentials);
+typed_api!("AlterUserScramCredentials", 0..=0, AlterUserScramCredentialsRequest, handle, Forwarding::Within(TIMEOUT_MS); Alter Cluster else alter_user_scram_credentials);
 
 /// The request has no timeout of its own.
 const TIMEOUT_MS: i32 = 60_000;

@@ -15,15 +15,13 @@
 use super::{text, typed_api};
 use crate::node::as_version;
 use crate::server::context::RequestContext;
-use crate::server::forwarding::FORWARDABLE_KEYS;
-use crate::server::registry;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::VersionRange;
 use ottla_metadata::features::{KRAFT_VERSION, supported_features};
 use ottla_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
-typed_api!("ApiVersions", 18, 0..=5, ApiVersionsRequest, handle; everybody);
+typed_api!("ApiVersions", 0..=5, ApiVersionsRequest, handle; everybody);
 
 async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let (node, version) = (context.node(), context.version());
@@ -49,17 +47,16 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
         own.told.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
     }
     let of_kafka = node.controller.apis_of_kafka();
-    let api_keys = registry::APIS
-        .iter()
-        .filter(|api| api.is_served_on(listener))
-        .filter_map(|api| Some((api.key, api.advertised(release)?)))
-        .map(|(api_key, (min_version, max_version))| ApiVersion { api_key, min_version, max_version })
-        .filter_map(|api| match &of_kafka {
-            Some(theirs) if FORWARDABLE_KEYS.contains(&api.api_key) => common_versions(&api, theirs),
-            _ => Some(api),
-        })
-        .collect();
-    let mut response = ApiVersionsResponse { api_keys, ..Default::default() };
+    let served = context.connection.apis.iter().filter(|api| api.is_served_on(listener));
+    let advertised = served.filter_map(|api| {
+        let (min_version, max_version) = api.advertised(release)?;
+        let ours = ApiVersion { api_key: api.key, min_version, max_version };
+        match &of_kafka {
+            Some(theirs) if api.is_forwardable() => common_versions(&ours, theirs),
+            _ => Some(ours),
+        }
+    });
+    let mut response = ApiVersionsResponse { api_keys: advertised.collect(), ..Default::default() };
     if version >= 3 {
         let image = node.metadata.image();
         let of_release =

@@ -7,7 +7,7 @@ use ottla_metadata::requests::{AssignReplicasToDirs, Request, Response};
 use ottla_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
 use ottla_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 
-typed_api!("AssignReplicasToDirs", 73, 0..=0, AssignReplicasToDirsRequest, handle; ClusterAction Cluster else assign_replicas_to_dirs);
+typed_api!("AssignReplicasToDirs", 0..=0, AssignReplicasToDirsRequest, handle; ClusterAction Cluster else assign_replicas_to_dirs);
 
 const TIMEOUT_MS: i32 = 10_000;
 

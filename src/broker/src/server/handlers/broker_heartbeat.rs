@@ -9,7 +9,7 @@ use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::{BrokerHeartbeat, Request, Response};
 use ottla_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
-typed_api!("BrokerHeartbeat", 63, 0..=2, BrokerHeartbeatRequest, handle; ClusterAction Cluster else broker_heartbeat);
+typed_api!("BrokerHeartbeat", 0..=2, BrokerHeartbeatRequest, handle; ClusterAction Cluster else broker_heartbeat);
 
 /// A broker sends the next one after two seconds.
 const TIMEOUT_MS: i32 = 4_000;

@@ -12,7 +12,7 @@ use ottla_metadata::requests::{RegisterBroker, Request, Response};
 use ottla_metadata::{Endpoint, VersionRange};
 use ottla_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
-typed_api!("BrokerRegistration", 62, 0..=4, BrokerRegistrationRequest, handle; ClusterAction Cluster else broker_registration);
+typed_api!("BrokerRegistration", 0..=4, BrokerRegistrationRequest, handle; ClusterAction Cluster else broker_registration);
 
 const TIMEOUT_MS: i32 = 10_000;
 

@@ -14,7 +14,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use ottla_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
-typed_api!("ConsumerGroupDescribe", 69, 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
+typed_api!("ConsumerGroupDescribe", 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> DescribedGroups {
     let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));

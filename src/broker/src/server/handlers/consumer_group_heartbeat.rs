@@ -7,7 +7,7 @@
 //! Versions
 //! - 1: patterns; the member makes its own id.
 
-use super::{check_api_support, text, typed_api};
+use super::{text, typed_api};
 use crate::coordinator::re2;
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
@@ -20,7 +20,7 @@ use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, To
 use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
 
-typed_api!("ConsumerGroupHeartbeat", 68, 0..=1, ConsumerGroupHeartbeatRequest, handle; Read Group, Describe Topic);
+typed_api!("ConsumerGroupHeartbeat", 0..=1, ConsumerGroupHeartbeatRequest, handle; Read Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
     let mut response = ConsumerGroupHeartbeatResponse::default();
@@ -59,7 +59,7 @@ async fn ask(
     }
     if request.member_epoch == 0 {
         // Some releases have this API, but only to refuse it.
-        check_api_support(node, super::consumer_group_describe::API.key, "group.protocol=consumer").await?;
+        node.api_support.require(super::consumer_group_describe::API.key, "group.protocol=consumer").await?;
     }
     let owned = |text: Option<StrBytes>| text.map(|text| text.to_string());
     let topic_regex = owned(request.subscribed_topic_regex);

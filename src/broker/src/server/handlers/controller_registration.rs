@@ -6,7 +6,7 @@ use ottla_metadata::requests::{RegisterController, Request};
 use ottla_metadata::{Endpoint, VersionRange};
 use ottla_protocol::messages::{ControllerRegistrationRequest, ControllerRegistrationResponse};
 
-typed_api!("ControllerRegistration", 70, 0..=0, ControllerRegistrationRequest, handle; ClusterAction Cluster else controller_registration);
+typed_api!("ControllerRegistration", 0..=0, ControllerRegistrationRequest, handle; ClusterAction Cluster else controller_registration);
 
 const TIMEOUT_MS: i32 = 10_000;
 

@@ -4,17 +4,17 @@
 //! - Decided by the controller; in force on this node before the answer. Without an authorizer: SECURITY_DISABLED.
 
 use super::{refusals, text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::{Request, Response};
 use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use ottla_protocol::messages::create_acls_response::AclCreationResult;
 use ottla_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 
-typed_api!("CreateAcls", 30, 1..=3, CreateAclsRequest, handle; Alter Cluster else create_acls);
+typed_api!("CreateAcls", 1..=3, CreateAclsRequest, handle, Forwarding::Within(TIMEOUT_MS); Alter Cluster else create_acls);
 
 /// The requests have no timeout of their own.
-const TIMEOUT_MS: i32 = 60_000;
+pub(super) const TIMEOUT_MS: i32 = 60_000;
 
 /// Has the controller change ACLs.
 pub(super) async fn change(context: &RequestContext, request: Request) -> Result<Response, ApiError> {

@@ -4,8 +4,10 @@
 //! - Decided by the controller; the answer waits until this node leads what it was given.
 
 use super::mutations::Mutations;
+use super::refusals;
 use super::{take_denied, text, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
+use crate::server::dispatch::{peek, refused};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::duplicates;
 use ottla_metadata::acl::{Operation, Resource};
@@ -13,7 +15,14 @@ use ottla_metadata::requests::{CreatePartitions, CreatePartitionsTopic, Request,
 use ottla_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use ottla_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
-typed_api!("CreatePartitions", 37, 0..=3, CreatePartitionsRequest, handle; Alter Topic);
+typed_api!("CreatePartitions", 0..=3, CreatePartitionsRequest, handle, FORWARDING; Alter Topic);
+
+const FORWARDING: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, body| Some(peek::<CreatePartitionsRequest>(context, body)?.timeout_ms),
+    refuse: |context, body, error| {
+        refused(context, body, |request| refusals::create_partitions(request, error.error.code()))
+    },
+};
 
 /// From this version on clients are told that they exceed their quota.
 const STRICT_SINCE: i16 = 3;

@@ -9,8 +9,9 @@
 use super::mutations::Mutations;
 use super::{refusals, take_denied, text, topic_name, typed_api};
 use crate::node::configs::topic_entries;
-use crate::server::context::RequestContext;
-use crate::server::tap::FaultTarget;
+use crate::server::context::{Forwarding, RequestContext};
+use crate::server::dispatch::{peek, refused};
+use crate::server::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_controller::duplicates;
@@ -20,7 +21,12 @@ use ottla_protocol::messages::create_topics_response::{CreatableTopicConfigs, Cr
 use ottla_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use std::collections::BTreeMap;
 
-typed_api!("CreateTopics", 19, 2..=7, CreateTopicsRequest, handle; Create Cluster, Create Topic, DescribeConfigs Topic);
+typed_api!("CreateTopics", 2..=7, CreateTopicsRequest, handle, FORWARDING; Create Cluster, Create Topic, DescribeConfigs Topic);
+
+const FORWARDING: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, body| Some(peek::<CreateTopicsRequest>(context, body)?.timeout_ms),
+    refuse: |context, body, error| refused(context, body, |request| refusals::create_topics(&request, &error)),
+};
 
 /// From this version on clients are told that they exceed their quota.
 const STRICT_SINCE: i16 = 6;

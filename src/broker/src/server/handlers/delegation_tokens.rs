@@ -9,7 +9,8 @@
 //! - 3: tokens for other owners (KIP-373).
 
 use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
+use crate::server::dispatch::peek;
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::config::SecurityProtocol;
@@ -27,13 +28,27 @@ use ottla_protocol::messages::{
 use ottla_record::generated::metadata::DelegationTokenRecord;
 use std::collections::BTreeSet;
 
-typed_api!(CREATE: "CreateDelegationToken", 38, 1..=3, CreateDelegationTokenRequest, create; CreateTokens User);
-typed_api!(RENEW: "RenewDelegationToken", 39, 1..=2, RenewDelegationTokenRequest, renew; everybody);
-typed_api!(EXPIRE: "ExpireDelegationToken", 40, 1..=2, ExpireDelegationTokenRequest, expire; everybody);
-typed_api!(DESCRIBE: "DescribeDelegationToken", 41, 1..=3, DescribeDelegationTokenRequest, describe; Describe DelegationToken, DescribeTokens User);
+typed_api!(CREATE: "CreateDelegationToken", 1..=3, CreateDelegationTokenRequest, create, FORWARD_CREATE; CreateTokens User);
+typed_api!(RENEW: "RenewDelegationToken", 1..=2, RenewDelegationTokenRequest, renew, FORWARD_RENEW; everybody);
+typed_api!(EXPIRE: "ExpireDelegationToken", 1..=2, ExpireDelegationTokenRequest, expire, FORWARD_EXPIRE; everybody);
+typed_api!(DESCRIBE: "DescribeDelegationToken", 1..=3, DescribeDelegationTokenRequest, describe; Describe DelegationToken, DescribeTokens User);
 
 /// The requests have no timeout of their own.
 const TIMEOUT_MS: i32 = 60_000;
+
+// A request that fails the broker's checks is not forwarded: the handler refuses it.
+const FORWARD_CREATE: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, body| check_creation(context, &peek(context, body)?).is_ok().then_some(TIMEOUT_MS),
+    refuse: |context, _, it| context.reply(&CreateDelegationTokenResponse::default().with_error_code(it.error.code())),
+};
+const FORWARD_RENEW: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, _| requester(context).is_ok().then_some(TIMEOUT_MS),
+    refuse: |context, _, it| context.reply(&RenewDelegationTokenResponse::default().with_error_code(it.error.code())),
+};
+const FORWARD_EXPIRE: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, _| requester(context).is_ok().then_some(TIMEOUT_MS),
+    refuse: |context, _, it| context.reply(&ExpireDelegationTokenResponse::default().with_error_code(it.error.code())),
+};
 
 /// Who asks, if it may deal with tokens.
 pub fn requester(context: &RequestContext) -> Result<&Principal, KafkaError> {

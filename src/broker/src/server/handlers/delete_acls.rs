@@ -4,14 +4,14 @@
 //! - Decided by the controller; in force on this node before the answer. Without an authorizer: SECURITY_DISABLED.
 
 use super::{create_acls, refusals, text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::{Request, Response};
 use ottla_metadata::acl::{Acl, Filter};
 use ottla_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use ottla_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 
-typed_api!("DeleteAcls", 31, 1..=3, DeleteAclsRequest, handle; Alter Cluster else delete_acls);
+typed_api!("DeleteAcls", 1..=3, DeleteAclsRequest, handle, Forwarding::Within(create_acls::TIMEOUT_MS); Alter Cluster else delete_acls);
 
 async fn handle(context: RequestContext, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let filters = request.filters.iter().map(|it| {

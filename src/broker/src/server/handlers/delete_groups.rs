@@ -14,7 +14,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::delete_groups_response::DeletableGroupResult;
 use ottla_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
-typed_api!("DeleteGroups", 42, 0..=3, DeleteGroupsRequest, handle; Delete Group);
+typed_api!("DeleteGroups", 0..=3, DeleteGroupsRequest, handle; Delete Group);
 
 async fn handle(context: RequestContext, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut response = DeleteGroupsResponse::default();

@@ -21,7 +21,7 @@ use ottla_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use std::sync::Arc;
 use std::time::Duration;
 
-typed_api!("DeleteRecords", 21, 0..=2, DeleteRecordsRequest, handle; Delete Topic);
+typed_api!("DeleteRecords", 0..=2, DeleteRecordsRequest, handle; Delete Topic);
 
 async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let mut response = DeleteRecordsResponse::default();

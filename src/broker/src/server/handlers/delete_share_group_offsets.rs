@@ -14,7 +14,7 @@ use ottla_protocol::messages::delete_share_group_offsets_response::DeleteShareGr
 use ottla_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use std::collections::BTreeSet;
 
-typed_api!("DeleteShareGroupOffsets", 92, 0..=0, DeleteShareGroupOffsetsRequest, handle; Delete Group, Read Topic);
+typed_api!("DeleteShareGroupOffsets", 0..=0, DeleteShareGroupOffsetsRequest, handle; Delete Group, Read Topic);
 
 async fn handle(context: RequestContext, request: DeleteShareGroupOffsetsRequest) -> DeleteShareGroupOffsetsResponse {
     let response = DeleteShareGroupOffsetsResponse::default();

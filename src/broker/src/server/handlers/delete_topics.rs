@@ -9,11 +9,13 @@
 //! - 5: error text. 6: by topic id.
 
 use super::mutations::Mutations;
+use super::refusals;
 use super::with_own_text;
 use super::{text, topic_name, typed_api};
 use crate::remote::metadata_refusal;
-use crate::server::context::RequestContext;
-use crate::server::tap::FaultTarget;
+use crate::server::context::{Forwarding, RequestContext};
+use crate::server::dispatch::{peek, refused};
+use crate::server::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID};
 use ottla_metadata::acl::{Operation, Resource};
@@ -21,7 +23,14 @@ use ottla_metadata::requests::{DeleteTopics, Request, Response};
 use ottla_protocol::messages::delete_topics_response::DeletableTopicResult;
 use ottla_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 
-typed_api!("DeleteTopics", 20, 1..=6, DeleteTopicsRequest, handle; Delete Cluster, Delete Topic, Describe Topic);
+typed_api!("DeleteTopics", 1..=6, DeleteTopicsRequest, handle, FORWARDING; Delete Cluster, Delete Topic, Describe Topic);
+
+const FORWARDING: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, body| Some(peek::<DeleteTopicsRequest>(context, body)?.timeout_ms),
+    refuse: |context, body, error| {
+        refused(context, body, |request| refusals::delete_topics(request, error.error.code()))
+    },
+};
 
 /// From this version on clients are told that they exceed their quota.
 const STRICT_SINCE: i16 = 5;

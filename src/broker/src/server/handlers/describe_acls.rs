@@ -11,7 +11,7 @@ use ottla_protocol::messages::describe_acls_response::{AclDescription, DescribeA
 use ottla_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use std::collections::BTreeMap;
 
-typed_api!("DescribeAcls", 29, 1..=3, DescribeAclsRequest, handle; Describe Cluster else describe_acls);
+typed_api!("DescribeAcls", 1..=3, DescribeAclsRequest, handle; Describe Cluster else describe_acls);
 
 async fn handle(context: RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
     if context.node().security.authorization.is_none() {

@@ -16,7 +16,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use ottla_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
-typed_api!("DescribeCluster", 60, 0..=2, DescribeClusterRequest, handle; Describe Cluster, Alter Cluster);
+typed_api!("DescribeCluster", 0..=2, DescribeClusterRequest, handle; Describe Cluster, Alter Cluster);
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
@@ -39,7 +39,7 @@ async fn handle(context: RequestContext, request: DescribeClusterRequest) -> Des
     {
         return refusal(
             error,
-            crate::server::registry::lacks("DescribeCluster", Operation::Alter, error).message.unwrap_or_default(),
+            crate::server::dispatch::lacks("DescribeCluster", Operation::Alter, error).message.unwrap_or_default(),
         );
     }
     let endpoint_type = if context.version() >= 1 { request.endpoint_type } else { BROKERS };

@@ -23,7 +23,7 @@ use ottla_protocol::messages::describe_configs_response::{
 };
 use ottla_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
-typed_api!("DescribeConfigs", 32, 1..=4, DescribeConfigsRequest, handle; DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster);
+typed_api!("DescribeConfigs", 1..=4, DescribeConfigsRequest, handle; DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster);
 
 async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let version = context.version();

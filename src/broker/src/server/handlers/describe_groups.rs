@@ -11,7 +11,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use ottla_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 
-typed_api!("DescribeGroups", 15, 0..=6, DescribeGroupsRequest, handle; Describe Group);
+typed_api!("DescribeGroups", 0..=6, DescribeGroupsRequest, handle; Describe Group);
 
 async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let version = context.version();

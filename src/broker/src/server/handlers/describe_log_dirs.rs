@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-typed_api!("DescribeLogDirs", 35, 1..=5, DescribeLogDirsRequest, handle; Describe Cluster else describe_log_dirs);
+typed_api!("DescribeLogDirs", 1..=5, DescribeLogDirsRequest, handle; Describe Cluster else describe_log_dirs);
 
 async fn handle(context: RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     // Asking a volume for its room may wait for the volume.

@@ -7,14 +7,15 @@
 //! - 1: timestamps of fetches. 2: directory ids, endpoints of voters.
 
 use super::{text, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use crate::controller::handle::DESCRIBE_QUORUM_TIMEOUT_MS;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, ZERO_UUID};
 use ottla_controller::wire::QuorumReplica;
 use ottla_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use ottla_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 
-typed_api!("DescribeQuorum", 55, 0..=2, DescribeQuorumRequest, handle; Describe Cluster else describe_quorum);
+typed_api!("DescribeQuorum", 0..=2, DescribeQuorumRequest, handle, Forwarding::Within(DESCRIBE_QUORUM_TIMEOUT_MS); Describe Cluster else describe_quorum);
 
 async fn handle(context: RequestContext, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let version = context.version();

@@ -21,7 +21,7 @@ use ottla_protocol::messages::describe_share_group_offsets_response::{
 };
 use ottla_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 
-typed_api!("DescribeShareGroupOffsets", 90, 0..=1, DescribeShareGroupOffsetsRequest, handle; Describe Group, Describe Topic);
+typed_api!("DescribeShareGroupOffsets", 0..=1, DescribeShareGroupOffsetsRequest, handle; Describe Group, Describe Topic);
 
 /// What a partition takes until it is answered, with the text of an error.
 const PARTITION_BYTES: usize = 256;

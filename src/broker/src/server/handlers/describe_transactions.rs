@@ -10,7 +10,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use ottla_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId};
 
-typed_api!("DescribeTransactions", 65, 0..=0, DescribeTransactionsRequest, handle; Describe TransactionalId, Describe Topic);
+typed_api!("DescribeTransactions", 0..=0, DescribeTransactionsRequest, handle; Describe TransactionalId, Describe Topic);
 
 async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let mut response = DescribeTransactionsResponse::default();

@@ -17,7 +17,7 @@ use ottla_protocol::messages::describe_user_scram_credentials_response::{
 };
 use ottla_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 
-typed_api!("DescribeUserScramCredentials", 50, 0..=0, DescribeUserScramCredentialsRequest, handle; Describe Cluster else describe_user_scram_credentials);
+typed_api!("DescribeUserScramCredentials", 0..=0, DescribeUserScramCredentialsRequest, handle; Describe Cluster else describe_user_scram_credentials);
 
 async fn handle(
     context: RequestContext,

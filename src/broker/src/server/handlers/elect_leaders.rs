@@ -6,14 +6,21 @@
 //! Versions
 //! - 0 knows preferred elections only. 1: unclean elections, an error of the whole.
 
+use super::refusals;
 use super::{text, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
+use crate::server::dispatch::{peek, refused};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{ElectLeaders, Request, Response};
 use ottla_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use ottla_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-typed_api!("ElectLeaders", 43, 0..=2, ElectLeadersRequest, handle; Alter Cluster else elect_leaders);
+typed_api!("ElectLeaders", 0..=2, ElectLeadersRequest, handle, FORWARDING; Alter Cluster else elect_leaders);
+
+const FORWARDING: Forwarding = Forwarding::PerRequest {
+    timeout_ms: |context, body| Some(peek::<ElectLeadersRequest>(context, body)?.timeout_ms),
+    refuse: |context, body, error| refused(context, body, |request| refusals::elect_leaders(context, request, error)),
+};
 
 async fn handle(context: RequestContext, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let topic_partitions: Option<Vec<(String, Vec<i32>)>> = request

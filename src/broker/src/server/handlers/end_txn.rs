@@ -13,7 +13,7 @@ use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 use ottla_storage::log::Producer;
 
-typed_api!("EndTxn", 26, 0..=5, EndTxnRequest, handle; Write TransactionalId);
+typed_api!("EndTxn", 0..=5, EndTxnRequest, handle; Write TransactionalId);
 
 async fn handle(context: RequestContext, request: EndTxnRequest) -> EndTxnResponse {
     let operation = Operation::End {

@@ -10,10 +10,9 @@
 use super::typed_api;
 use crate::limits::budget::Reservation;
 use crate::security::authorization::Caller;
-use crate::server::connection::memory_to_handle;
 use crate::server::context::RequestContext;
-use crate::server::forwarding::FORWARDABLE_KEYS;
-use crate::server::registry::{self, Found, Reply};
+use crate::server::dispatch::{self, Found, memory_to_handle};
+use crate::server::reply::Reply;
 use crate::time;
 use bytes::{Bytes, BytesMut};
 use ottla_base::errors::KafkaError;
@@ -26,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-typed_api!("Envelope", 58, 0..=0, EnvelopeRequest, handle; ClusterAction Cluster else envelope);
+typed_api!("Envelope", 0..=0, EnvelopeRequest, handle; ClusterAction Cluster else envelope);
 
 /// How long a request waits for the memory that it takes when decoded.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -71,8 +70,8 @@ fn caller(request: &EnvelopeRequest) -> Result<Caller, KafkaError> {
 
 async fn answer(context: &RequestContext, caller: Caller, frame: Bytes) -> Result<Bytes, KafkaError> {
     let (header, body_at) = parse_header(&frame).map_err(|_| KafkaError::InvalidRequest)?;
-    let api = match registry::find(&header, &context.connection) {
-        Found::Api(api) if FORWARDABLE_KEYS.contains(&api.key) => api,
+    let api = match dispatch::find(context.connection.apis, &header, &context.connection) {
+        Found::Api(api) if api.is_forwardable() => api,
         _ => return Err(KafkaError::InvalidRequest),
     };
     let body = ottla_protocol::repair::audit(header.api_key, header.api_version, frame.slice(body_at..))

@@ -25,11 +25,11 @@ mod respond;
 pub(super) mod served;
 mod wait;
 
-use super::rights;
+use super::permissions;
 use crate::node::Node;
 use crate::replica::Replica;
-use crate::server::context::RequestContext;
-use crate::server::registry::{Api, HandlerFuture, Reply};
+use crate::server::context::{Api, FETCH_KEY, Forwarding, RequestContext};
+use crate::server::reply::{HandlerFuture, Reply};
 use crate::time;
 use bytes::Bytes;
 use encode::{Partition, Response, Topic};
@@ -51,12 +51,13 @@ use wait::{Waited, wait, wait_for_store};
 
 /// Registry entry.
 pub const API: Api = Api {
-    key: 1,
+    key: FETCH_KEY,
     name: "Fetch",
     min: 4,
     max: 18,
     advertised_min: 4,
-    rights: rights!(Read Topic, ClusterAction Cluster),
+    rights: permissions!(Read Topic, ClusterAction Cluster),
+    forwarding: Forwarding::Never,
     handle,
 };
 

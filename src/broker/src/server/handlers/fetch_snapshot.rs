@@ -15,7 +15,7 @@ use ottla_protocol::messages::fetch_snapshot_request::PartitionSnapshot as Asked
 use ottla_protocol::messages::fetch_snapshot_response::{NodeEndpoint, PartitionSnapshot, TopicSnapshot};
 use ottla_protocol::messages::{BrokerId, FetchSnapshotRequest, FetchSnapshotResponse};
 
-typed_api!("FetchSnapshot", 59, 0..=1, FetchSnapshotRequest, handle; ClusterAction Cluster else fetch_snapshot);
+typed_api!("FetchSnapshot", 0..=1, FetchSnapshotRequest, handle; ClusterAction Cluster else fetch_snapshot);
 
 /// The most that one answer holds.
 const BYTES_MAX: u64 = 8 << 20;

@@ -17,7 +17,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::find_coordinator_response::Coordinator;
 use ottla_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 
-typed_api!("FindCoordinator", 10, 0..=6, FindCoordinatorRequest, handle; Describe Group, Describe TransactionalId, ClusterAction Cluster);
+typed_api!("FindCoordinator", 0..=6, FindCoordinatorRequest, handle; Describe Group, Describe TransactionalId, ClusterAction Cluster);
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;

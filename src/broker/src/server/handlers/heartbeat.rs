@@ -12,7 +12,7 @@ use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
-typed_api!("Heartbeat", 12, 0..=4, HeartbeatRequest, handle; Read Group);
+typed_api!("Heartbeat", 0..=4, HeartbeatRequest, handle; Read Group);
 
 async fn handle(context: RequestContext, request: HeartbeatRequest) -> HeartbeatResponse {
     let group_id = request.group_id.to_string();

@@ -11,12 +11,12 @@
 
 use super::altering_configs::{Alteration, Form, RequestedChange, alter};
 use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use ottla_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 
-typed_api!("IncrementalAlterConfigs", 44, 0..=1, IncrementalAlterConfigsRequest, handle; AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster, ClusterAction Cluster);
+typed_api!("IncrementalAlterConfigs", 0..=1, IncrementalAlterConfigsRequest, handle, Forwarding::HandledByBroker; AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster, ClusterAction Cluster);
 
 async fn handle(context: RequestContext, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let alterations: Vec<Alteration> = request

@@ -9,7 +9,7 @@
 
 use super::{producer_code, typed_api};
 use crate::server::context::RequestContext;
-use crate::server::tap::FaultTarget;
+use crate::server::faults::FaultTarget;
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::transaction::api::{Answer, Operation};
@@ -17,7 +17,7 @@ use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use ottla_storage::log::Producer;
 
-typed_api!("InitProducerId", 22, 0..=5, InitProducerIdRequest, handle; Write TransactionalId, IdempotentWrite Cluster, Write Topic);
+typed_api!("InitProducerId", 0..=5, InitProducerIdRequest, handle; Write TransactionalId, IdempotentWrite Cluster, Write Topic);
 
 async fn handle(context: RequestContext, request: InitProducerIdRequest) -> InitProducerIdResponse {
     let result = init(&context, &request).await;

@@ -14,7 +14,7 @@ use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::join_group_response::JoinGroupResponseMember;
 use ottla_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
-typed_api!("JoinGroup", 11, 0..=9, JoinGroupRequest, handle; Read Group);
+typed_api!("JoinGroup", 0..=9, JoinGroupRequest, handle; Read Group);
 
 async fn handle(context: RequestContext, request: JoinGroupRequest) -> JoinGroupResponse {
     let version = context.version();

@@ -11,7 +11,7 @@ use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::leave_group_response::MemberResponse;
 use ottla_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
-typed_api!("LeaveGroup", 13, 0..=5, LeaveGroupRequest, handle; Read Group);
+typed_api!("LeaveGroup", 0..=5, LeaveGroupRequest, handle; Read Group);
 
 async fn handle(context: RequestContext, request: LeaveGroupRequest) -> LeaveGroupResponse {
     let version = context.version();

@@ -11,7 +11,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_groups_response::ListedGroup;
 use ottla_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 
-typed_api!("ListGroups", 16, 0..=5, ListGroupsRequest, handle; Describe Cluster, Describe Group);
+typed_api!("ListGroups", 0..=5, ListGroupsRequest, handle; Describe Cluster, Describe Group);
 
 async fn handle(context: RequestContext, request: ListGroupsRequest) -> ListGroupsResponse {
     let version = context.version();

@@ -13,7 +13,7 @@
 use super::typed_api;
 use crate::remote::Search;
 use crate::server::context::RequestContext;
-use crate::server::tap::FaultTarget;
+use crate::server::faults::FaultTarget;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
@@ -26,7 +26,7 @@ use ottla_storage::log::TimestampAndOffset;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-typed_api!("ListOffsets", 2, 1..=11, ListOffsetsRequest, handle; Describe Topic);
+typed_api!("ListOffsets", 1..=11, ListOffsetsRequest, handle; Describe Topic);
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -4,14 +4,14 @@
 //! - Partitions whose registration has adding or removing replicas; with a list of topics, those among them.
 
 use super::{broker_ids, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_metadata::image::TopicImage;
 use ottla_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use ottla_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
-typed_api!("ListPartitionReassignments", 46, 0..=0, ListPartitionReassignmentsRequest, handle; Describe Cluster else list_partition_reassignments);
+typed_api!("ListPartitionReassignments", 0..=0, ListPartitionReassignmentsRequest, handle, Forwarding::HandledByBroker; Describe Cluster else list_partition_reassignments);
 
 async fn handle(
     context: RequestContext,

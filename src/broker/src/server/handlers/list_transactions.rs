@@ -16,7 +16,7 @@ use ottla_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse
 use std::collections::BTreeSet;
 use tokio::sync::Semaphore;
 
-typed_api!("ListTransactions", 66, 0..=2, ListTransactionsRequest, handle; Describe TransactionalId);
+typed_api!("ListTransactions", 0..=2, ListTransactionsRequest, handle; Describe TransactionalId);
 
 static TURN: Semaphore = Semaphore::const_new(1);
 

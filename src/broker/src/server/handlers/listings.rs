@@ -7,18 +7,38 @@
 use super::support::response_budget::{BUDGET_CHECK_INTERVAL, BUDGET_WAIT, RESPONSE_BYTES_MIN};
 use crate::server::context::RequestContext;
 use crate::server::output::Part;
-use crate::server::registry::{HandlerFuture, Reply};
+use crate::server::reply::{HandlerFuture, Reply};
 use crate::time::{self, Instant};
 use bytes::Bytes;
+use ottla_protocol::messages::ApiKey;
 use std::time::Duration;
 
 /// Who has waited so long in the row does not wait at its head too: clients give up after 30 s, and would queue again.
 const IN_ROW_MAX: Duration = Duration::from_secs(20);
 
-/// Metadata, ListGroups, DescribeAcls, DescribeLogDirs, DescribeDelegationToken, ListPartitionReassignments,
-/// DescribeClientQuotas, DescribeUserScramCredentials, ListTransactions, ListConfigResources, ReadShareGroupState.
-/// Carrying one of them out twice does no harm.
-pub const KEYS: [i16; 11] = [3, 16, 29, 35, 41, 46, 48, 50, 66, 74, 84];
+/// The APIs with such responses. Carrying one of them out twice does no harm.
+pub const KEYS: [i16; 11] = [
+    ApiKey::Metadata as i16,
+    ApiKey::ListGroups as i16,
+    ApiKey::DescribeAcls as i16,
+    ApiKey::DescribeLogDirs as i16,
+    ApiKey::DescribeDelegationToken as i16,
+    ApiKey::ListPartitionReassignments as i16,
+    ApiKey::DescribeClientQuotas as i16,
+    ApiKey::DescribeUserScramCredentials as i16,
+    ApiKey::ListTransactions as i16,
+    ApiKey::ListConfigResources as i16,
+    ApiKey::ReadShareGroupState as i16,
+];
+
+/// Starts a handler, within the bound if its API is one of [`KEYS`].
+pub(super) fn start(
+    handle: fn(RequestContext, Bytes) -> HandlerFuture,
+    context: RequestContext,
+    body: Bytes,
+) -> HandlerFuture {
+    if KEYS.contains(&context.header.api_key) { Box::pin(answer(handle, context, body)) } else { handle(context, body) }
+}
 
 pub async fn answer(handle: fn(RequestContext, Bytes) -> HandlerFuture, context: RequestContext, body: Bytes) -> Reply {
     let budget = &context.node().budget;

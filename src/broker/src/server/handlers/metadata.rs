@@ -38,7 +38,7 @@ use std::time::Duration;
 /// and shows only the second answer.
 const RECREATION_DELAY: Duration = Duration::from_millis(250);
 
-typed_api!("Metadata", 3, 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);
+typed_api!("Metadata", 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);
 
 async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataResponse {
     // A client that lost its leader asks right away, and comes back only after its backoff if it hears nothing new.

@@ -92,7 +92,7 @@ pub mod update_raft_voter;
 pub mod write_txn_markers;
 
 use support::authorization::{OPERATIONS_NOT_ASKED, as_member, cluster_operations, owner_of_config, take_denied};
-use support::cluster::{any_controller, change_voters, check_api_support, decide_for_broker, wait_for_latest_metadata};
+use support::cluster::{any_controller, change_voters, decide_for_broker, wait_for_latest_metadata};
 use support::fields::{INVALID_REQUEST_TEXT, broker_ids, producer_code, text, topic_name, with_own_text};
-use support::macros::{rights, typed_api};
+use support::macros::{permissions, typed_api};
 use support::response_budget::{RESPONSE_TOO_LARGE, ResponseBudget};

@@ -7,7 +7,7 @@
 
 use super::typed_api;
 use crate::server::context::RequestContext;
-use crate::server::tap::FaultTarget;
+use crate::server::faults::FaultTarget;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
@@ -16,7 +16,7 @@ use ottla_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 
-typed_api!("OffsetCommit", 8, 2..=10, OffsetCommitRequest, handle; Read Group, Read Topic);
+typed_api!("OffsetCommit", 2..=10, OffsetCommitRequest, handle; Read Group, Read Topic);
 
 async fn handle(context: RequestContext, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let ask = async |asked: api::OffsetCommitRequest| {

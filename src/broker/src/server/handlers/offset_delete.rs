@@ -12,7 +12,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use ottla_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
-typed_api!("OffsetDelete", 47, 0..=0, OffsetDeleteRequest, handle; Delete Group, Read Topic);
+typed_api!("OffsetDelete", 0..=0, OffsetDeleteRequest, handle; Delete Group, Read Topic);
 
 async fn handle(context: RequestContext, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let group_id = request.group_id.to_string();

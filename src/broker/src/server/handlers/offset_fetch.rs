@@ -22,7 +22,7 @@ use ottla_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 
-typed_api!("OffsetFetch", 9, 1..=10, OffsetFetchRequest, handle; Describe Group, Describe Topic);
+typed_api!("OffsetFetch", 1..=10, OffsetFetchRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let version = context.version();

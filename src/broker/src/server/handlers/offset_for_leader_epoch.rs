@@ -12,7 +12,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use ottla_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-typed_api!("OffsetForLeaderEpoch", 23, 2..=4, OffsetForLeaderEpochRequest, handle; ClusterAction Cluster, Describe Topic);
+typed_api!("OffsetForLeaderEpoch", 2..=4, OffsetForLeaderEpochRequest, handle; ClusterAction Cluster, Describe Topic);
 
 async fn handle(context: RequestContext, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let mut response = OffsetForLeaderEpochResponse::default();

@@ -6,17 +6,24 @@
 //! - Questions are answered by this node's controller, the active one or not: who asks looks for the active one.
 
 use crate::controller::peers::FromPeer;
-use crate::server::context::RequestContext;
-use crate::server::registry::{Api, HandlerFuture, Reply, Rights};
+use crate::server::context::{Api, Forwarding, Permissions, RequestContext};
+use crate::server::reply::{HandlerFuture, Reply};
 use bytes::Bytes;
 use ottla_controller::wire::Answer;
 use ottla_metadata::acl::Operation;
 use ottla_protocol::api::PEER;
 
 /// Not in the registry: what is there is advertised.
-pub static API: Api = Api { key: PEER, name: "Peer", min: 0, max: 0, advertised_min: 0, rights: RIGHTS, handle };
-
-const RIGHTS: Rights = Rights::Cluster(Operation::ClusterAction, |_, _, _| Reply::Close("it needs CLUSTER_ACTION"));
+pub static API: Api = Api {
+    key: PEER,
+    name: "Peer",
+    min: 0,
+    max: 0,
+    advertised_min: 0,
+    rights: Permissions::Cluster(Operation::ClusterAction, |_, _, _| Reply::Close("it needs CLUSTER_ACTION")),
+    forwarding: Forwarding::Never,
+    handle,
+};
 
 fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     let Some(controller) = context.node().controller.own().map(|own| own.inbox.clone()) else {

@@ -17,15 +17,15 @@ mod schemas;
 mod transactional;
 
 use self::transactional::Verdict;
-use super::{rights, take_denied, text, wait_for_latest_metadata};
+use super::{permissions, take_denied, text, wait_for_latest_metadata};
 use crate::errors;
 use crate::node::Node;
 use crate::replica::local::TopicReplicas;
 use crate::replica::replica::{ProduceToken, Replica};
 use crate::replica::validation::validate;
-use crate::server::context::RequestContext;
-use crate::server::registry::{Api, HandlerFuture, Reply};
-use crate::server::tap::FaultTarget;
+use crate::server::context::{Api, Forwarding, PRODUCE_KEY, RequestContext};
+use crate::server::faults::FaultTarget;
+use crate::server::reply::{HandlerFuture, Reply};
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
 use bytes::Bytes;
@@ -54,12 +54,13 @@ use tokio::sync::oneshot;
 
 /// Registry entry.
 pub const API: Api = Api {
-    key: 0,
+    key: PRODUCE_KEY,
     name: "Produce",
     min: 3,
     max: 13,
     advertised_min: 0,
-    rights: rights!(Write TransactionalId, Write Topic),
+    rights: permissions!(Write TransactionalId, Write Topic),
+    forwarding: Forwarding::Never,
     handle,
 };
 

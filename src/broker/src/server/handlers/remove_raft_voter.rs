@@ -8,12 +8,13 @@
 //! - A broker passes it on to the leader; a controller that does not lead answers NOT_LEADER_OR_FOLLOWER.
 
 use super::{change_voters, text, typed_api};
-use crate::server::context::RequestContext;
+use crate::controller::handle::CHANGE_VOTERS_TIMEOUT_MS;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_controller::voters::RemoveVoter;
 use ottla_controller::wire::VoterRequest;
 use ottla_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
-typed_api!("RemoveRaftVoter", 81, 0..=0, RemoveRaftVoterRequest, handle; Alter Cluster else remove_raft_voter);
+typed_api!("RemoveRaftVoter", 0..=0, RemoveRaftVoterRequest, handle, Forwarding::Within(CHANGE_VOTERS_TIMEOUT_MS); Alter Cluster else remove_raft_voter);
 
 async fn handle(context: RequestContext, request: RemoveRaftVoterRequest) -> RemoveRaftVoterResponse {
     let asked = RemoveVoter {

@@ -12,9 +12,9 @@ use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 
-typed_api!(HANDSHAKE: "SaslHandshake", 17, 0..=1, SaslHandshakeRequest, handshake; everybody);
+typed_api!(HANDSHAKE: "SaslHandshake", 0..=1, SaslHandshakeRequest, handshake; everybody);
 
-typed_api!(AUTHENTICATE: "SaslAuthenticate", 36, 0..=2, SaslAuthenticateRequest, authenticate; everybody);
+typed_api!(AUTHENTICATE: "SaslAuthenticate", 0..=2, SaslAuthenticateRequest, authenticate; everybody);
 
 async fn handshake(_: RequestContext, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
     let mut response = SaslHandshakeResponse::default();

@@ -5,9 +5,9 @@
 //!   call on has asked for the rights of its user.
 //! - A broker's call goes no further. That of `ottla schema-registry` goes on to the leader.
 
-use super::rights;
-use crate::server::context::RequestContext;
-use crate::server::registry::{Api, HandlerFuture, Reply};
+use super::permissions;
+use crate::server::context::{Api, Forwarding, RequestContext};
+use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::schema_registry::calls;
 use bytes::Bytes;
 use ottla_metadata::acl::{Operation, Resource};
@@ -23,7 +23,8 @@ pub static API: Api = Api {
     min: 0,
     max: 0,
     advertised_min: 0,
-    rights: rights!(ClusterAction Cluster, Read Topic, Write Topic),
+    rights: permissions!(ClusterAction Cluster, Read Topic, Write Topic),
+    forwarding: Forwarding::Never,
     handle,
 };
 

@@ -23,7 +23,7 @@ use ottla_replication::share_partition::sessions::{CLOSE_EPOCH, MemberKey, Parti
 use ottla_replication::share_partition::{Acknowledgement, Settings, Span, are_well_formed};
 use std::sync::Arc;
 
-typed_api!("ShareAcknowledge", 79, 1..=2, ShareAcknowledgeRequest, handle; Read Group, Read Topic);
+typed_api!("ShareAcknowledge", 1..=2, ShareAcknowledgeRequest, handle; Read Group, Read Topic);
 
 /// What a request says of each partition. Of one that is named twice, the last counts.
 pub(super) type Said = IndexMap<PartitionId, Vec<Acknowledgement>>;

@@ -10,10 +10,10 @@
 mod encode;
 mod gather;
 
-use super::rights;
+use super::permissions;
 use super::share_acknowledge::{Said, acknowledgement, begin, leader, sender};
-use crate::server::context::RequestContext;
-use crate::server::registry::{Api, HandlerFuture, Reply};
+use crate::server::context::{Api, Forwarding, RequestContext};
+use crate::server::reply::{HandlerFuture, Reply};
 use crate::share::partitions;
 use crate::time::{self, Instant};
 use bytes::Bytes;
@@ -28,12 +28,13 @@ use std::time::Duration;
 
 /// Registry entry.
 pub const API: Api = Api {
-    key: 78,
+    key: ShareFetchRequest::API_KEY,
     name: "ShareFetch",
     min: 1,
     max: 2,
     advertised_min: 1,
-    rights: rights!(Read Group, Read Topic),
+    rights: permissions!(Read Group, Read Topic),
+    forwarding: Forwarding::Never,
     handle,
 };
 

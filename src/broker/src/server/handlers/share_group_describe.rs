@@ -13,7 +13,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
 use ottla_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
-typed_api!("ShareGroupDescribe", 77, 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
+typed_api!("ShareGroupDescribe", 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> DescribedGroups {
     let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));

@@ -20,7 +20,7 @@ use ottla_protocol::messages::share_group_heartbeat_response::{Assignment, Topic
 use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::sync::Arc;
 
-typed_api!("ShareGroupHeartbeat", 76, 1..=1, ShareGroupHeartbeatRequest, handle; Read Group, Describe Topic);
+typed_api!("ShareGroupHeartbeat", 1..=1, ShareGroupHeartbeatRequest, handle; Read Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
     let mut response = ShareGroupHeartbeatResponse::default();

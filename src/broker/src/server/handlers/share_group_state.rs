@@ -22,11 +22,11 @@ use ottla_protocol::messages::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-typed_api!(INITIALIZE: "InitializeShareGroupState", 83, 0..=0, InitializeShareGroupStateRequest, initialize; ClusterAction Cluster);
-typed_api!(READ: "ReadShareGroupState", 84, 0..=0, ReadShareGroupStateRequest, read; ClusterAction Cluster);
-typed_api!(WRITE: "WriteShareGroupState", 85, 0..=1, WriteShareGroupStateRequest, write; ClusterAction Cluster);
-typed_api!(DELETE: "DeleteShareGroupState", 86, 0..=0, DeleteShareGroupStateRequest, delete; ClusterAction Cluster);
-typed_api!(SUMMARY: "ReadShareGroupStateSummary", 87, 0..=1, ReadShareGroupStateSummaryRequest, summary; ClusterAction Cluster);
+typed_api!(INITIALIZE: "InitializeShareGroupState", 0..=0, InitializeShareGroupStateRequest, initialize; ClusterAction Cluster);
+typed_api!(READ: "ReadShareGroupState", 0..=0, ReadShareGroupStateRequest, read; ClusterAction Cluster);
+typed_api!(WRITE: "WriteShareGroupState", 0..=1, WriteShareGroupStateRequest, write; ClusterAction Cluster);
+typed_api!(DELETE: "DeleteShareGroupState", 0..=0, DeleteShareGroupStateRequest, delete; ClusterAction Cluster);
+typed_api!(SUMMARY: "ReadShareGroupStateSummary", 0..=1, ReadShareGroupStateSummaryRequest, summary; ClusterAction Cluster);
 
 /// So many wait side by side. A request names each in a few bytes, and an answer may take a megabyte.
 const AT_ONCE: usize = 64;

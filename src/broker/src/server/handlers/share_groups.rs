@@ -1,7 +1,7 @@
 //! What the APIs of share groups have in common: the steps between the group coordinator and the share coordinator
 //! (`GroupCoordinatorService`).
 
-use super::{check_api_support, with_own_text};
+use super::with_own_text;
 use crate::coordinator::persister;
 use crate::node::Node;
 use crate::server::context::RequestContext;
@@ -34,7 +34,7 @@ pub(super) fn admit(context: &RequestContext, right: Right, group_id: &str) -> R
 /// Before a group may be made.
 pub(super) async fn check_cluster(node: &Node) -> Result<(), ApiError> {
     // Some releases have ShareGroupHeartbeat, but only to refuse it.
-    check_api_support(node, super::share_group_describe::API.key, "A share group").await
+    node.api_support.require(super::share_group_describe::API.key, "A share group").await
 }
 
 /// Kafka fills in the text of the code in the answers on offsets.

@@ -20,7 +20,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::streams_group_describe_response::{self as told, DescribedGroup};
 use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
-typed_api!("StreamsGroupDescribe", 89, 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
+typed_api!("StreamsGroupDescribe", 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 /// `TopologyDescriptionStatus`.
 const NOT_STORED: i8 = 1;

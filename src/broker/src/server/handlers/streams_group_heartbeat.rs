@@ -8,7 +8,7 @@
 //! - 1: the acceptable recovery lag; a member is told of client tags that it lacks.
 
 use super::mutations::{EXCEEDED, Mutations};
-use super::{check_api_support, text, typed_api};
+use super::{text, typed_api};
 use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -30,7 +30,7 @@ use ottla_protocol::messages::{
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-typed_api!("StreamsGroupHeartbeat", 88, 0..=1, StreamsGroupHeartbeatRequest, handle; Read Group, Describe Topic, Create Cluster, Create Topic);
+typed_api!("StreamsGroupHeartbeat", 0..=1, StreamsGroupHeartbeatRequest, handle; Read Group, Describe Topic, Create Cluster, Create Topic);
 
 /// How long the controller is asked to make topics.
 const CREATE_MS: i32 = 30_000;
@@ -67,7 +67,7 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
     context.authorize(Operation::Read, Resource::Group(&group_id)).map_err(ApiError::bare)?;
     if let Some(topology) = &heartbeat.topology {
         check_topics(context, topology)?;
-        check_api_support(node, API.key, "group.protocol=streams").await?;
+        node.api_support.require(API.key, "group.protocol=streams").await?;
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
     match node.groups.request(&group_id, request).await.map_err(ApiError::bare)? {

@@ -11,7 +11,7 @@ use ottla_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest as Update, StreamsGroupTopologyDescriptionUpdateResponse as Answer,
 };
 
-typed_api!("StreamsGroupTopologyDescriptionUpdate", 93, 0..=0, Update, handle; Read Group);
+typed_api!("StreamsGroupTopologyDescriptionUpdate", 0..=0, Update, handle; Read Group);
 
 async fn handle(context: RequestContext, request: Update) -> Answer {
     let mut answer = Answer { error_code: KafkaError::UnsupportedVersion.code(), ..Answer::default() };

@@ -12,7 +12,7 @@ use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 
-typed_api!("SyncGroup", 14, 0..=5, SyncGroupRequest, handle; Read Group);
+typed_api!("SyncGroup", 0..=5, SyncGroupRequest, handle; Read Group);
 
 async fn handle(context: RequestContext, request: SyncGroupRequest) -> SyncGroupResponse {
     let version = context.version();

@@ -24,7 +24,7 @@ use ottla_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use ottla_record::batch::NO_SEQUENCE;
 use ottla_storage::log::Producer;
 
-typed_api!("TxnOffsetCommit", 28, 0..=6, TxnOffsetCommitRequest, handle; Write TransactionalId, Read Group, Read Topic);
+typed_api!("TxnOffsetCommit", 0..=6, TxnOffsetCommitRequest, handle; Write TransactionalId, Read Group, Read Topic);
 
 async fn handle(context: RequestContext, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     if request.topics.is_empty() {

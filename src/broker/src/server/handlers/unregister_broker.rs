@@ -1,11 +1,11 @@
 //! UnregisterBroker (key 64), version 0: a broker that will not come back leaves the metadata.
 
 use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_metadata::requests::Request;
 use ottla_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-typed_api!("UnregisterBroker", 64, 0..=0, UnregisterBrokerRequest, handle; Alter Cluster else unregister_broker);
+typed_api!("UnregisterBroker", 0..=0, UnregisterBrokerRequest, handle, Forwarding::Within(TIMEOUT_MS); Alter Cluster else unregister_broker);
 
 /// Kafka sets the request no deadline either; this one is generous.
 pub(super) const TIMEOUT_MS: i32 = 30_000;

@@ -5,15 +5,14 @@
 
 use super::unregister_broker::TIMEOUT_MS;
 use super::{text, typed_api};
+use crate::earlier_releases::check_controllers_can_unregister;
 use crate::node::Node;
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::ApiError;
-use ottla_controller::check_controller_unregistration;
-use ottla_metadata::features::{METADATA_VERSION, MetadataVersion};
 use ottla_metadata::requests::Request;
 use ottla_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
-typed_api!("UnregisterController", 94, 0..=0, UnregisterControllerRequest, handle; Alter Cluster else unregister_controller);
+typed_api!("UnregisterController", 0..=0, UnregisterControllerRequest, handle, Forwarding::Within(TIMEOUT_MS); Alter Cluster else unregister_controller);
 
 async fn handle(context: RequestContext, request: UnregisterControllerRequest) -> UnregisterControllerResponse {
     let mut response = UnregisterControllerResponse::default();
@@ -25,15 +24,6 @@ async fn handle(context: RequestContext, request: UnregisterControllerRequest) -
 }
 
 async fn unregister(node: &Node, controller_id: i32) -> Result<(), ApiError> {
-    // A controller of an earlier release cannot read the question, and would be asked until the time is over.
-    let oldest = node
-        .metadata
-        .image()
-        .controllers()
-        .filter_map(|c| c.supported_features.get(METADATA_VERSION))
-        .map(|range| range.max)
-        .min();
-    let level = node.metadata.image().metadata_version().unwrap_or(MetadataVersion::MINIMUM);
-    check_controller_unregistration(oldest.map_or(level, |oldest| level.max(MetadataVersion(oldest))))?;
+    check_controllers_can_unregister(&node.metadata.image())?;
     node.controller.request_and_apply(Request::UnregisterController { controller_id }, TIMEOUT_MS).await.map(drop)
 }

@@ -8,13 +8,13 @@
 //! - 2: no result for each feature. Below, a success lists them, with the text `NONE`.
 
 use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::{FeatureUpdate, Request, UpdateFeatures, UpgradeType};
 use ottla_protocol::messages::update_features_response::UpdatableFeatureResult;
 use ottla_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-typed_api!("UpdateFeatures", 57, 0..=2, UpdateFeaturesRequest, handle; Alter Cluster else update_features);
+typed_api!("UpdateFeatures", 0..=2, UpdateFeaturesRequest, handle, Forwarding::Within(TIMEOUT_MS); Alter Cluster else update_features);
 
 /// The request's own timeout is not looked at, as in Kafka.
 const TIMEOUT_MS: i32 = 60_000;

@@ -13,7 +13,7 @@ use ottla_controller::voters::UpdateVoter;
 use ottla_protocol::messages::update_raft_voter_response::CurrentLeader;
 use ottla_protocol::messages::{BrokerId, UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 
-typed_api!("UpdateRaftVoter", 82, 0..=0, UpdateRaftVoterRequest, handle; ClusterAction Cluster else update_raft_voter);
+typed_api!("UpdateRaftVoter", 0..=0, UpdateRaftVoterRequest, handle; ClusterAction Cluster else update_raft_voter);
 
 async fn handle(context: RequestContext, request: UpdateRaftVoterRequest) -> UpdateRaftVoterResponse {
     let range = &request.k_raft_version_feature;

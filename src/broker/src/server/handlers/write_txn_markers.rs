@@ -17,7 +17,7 @@ use ottla_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use ottla_storage::log::Producer;
 use std::collections::BTreeMap;
 
-typed_api!("WriteTxnMarkers", 27, 1..=2, WriteTxnMarkersRequest, handle; Alter Cluster, ClusterAction Cluster);
+typed_api!("WriteTxnMarkers", 1..=2, WriteTxnMarkersRequest, handle; Alter Cluster, ClusterAction Cluster);
 
 /// So many are written side by side. A request names each in four bytes.
 const AT_ONCE: usize = 1024;

@@ -9,16 +9,17 @@
 //!   answer for the context's ids with the default context's schemas.
 
 use crate::node::Node;
-use crate::server::admin_client::offsets;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
 use ottla_protocol::api::PEER;
+use ottla_protocol::messages::ListGroupsRequest;
 use ottla_registry::TOPIC;
 use ottla_registry::call::{Call, REPLY_BYTES_MAX, Reply, Sender};
 use ottla_registry::errors::{Code, Error};
 use ottla_registry::request::{Request, Route};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// Longer than the controller takes to replace a frozen leader.
 pub const TIME_MAX: Duration = Duration::from_secs(15);
@@ -26,6 +27,8 @@ pub const TIME_MAX: Duration = Duration::from_secs(15);
 const PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
 /// How long a call by id waits for a leader before the node reads its own replica.
 const LOCAL_READ_DELAY: Duration = Duration::from_secs(1);
+/// A frozen broker is fenced only later.
+const LIST_GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The protocol type of the group in which Confluent's registries, and Karapace's, elect their writer.
 const OTHER_REGISTRIES: &str = "sr";
 
@@ -194,15 +197,42 @@ async fn broker_without_contexts(node: &Node) -> Option<i32> {
 }
 
 async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, String> {
-    let brokers = node.metadata.image().alive_brokers().map(|broker| broker.id).collect();
-    let (groups, is_complete) = offsets::groups(node, brokers).await;
-    match groups.iter().find(|it| it.protocol == OTHER_REGISTRIES && !["Empty", "Dead"].contains(&it.state.as_str())) {
-        Some(group) => Ok(Some(format!(
-            "Another schema registry runs on this cluster, as the group {:?}. Nothing is changed here until it has stopped",
-            group.name
-        ))),
-        None => is_complete.map(|()| None).map_err(|error| format!("groups cannot be listed: {}", error.name())),
+    let mut listings = JoinSet::new();
+    for broker in node.metadata.image().alive_brokers() {
+        listings.spawn(registry_group(Arc::clone(node), broker.id));
     }
+    let mut groups = Vec::new();
+    let mut failure = None;
+    while let Some(listed) = listings.join_next().await {
+        match listed.unwrap_or(Err(KafkaError::UnknownServerError)) {
+            Ok(group) => groups.extend(group),
+            Err(error) => failure = Some(error),
+        }
+    }
+    match (groups.into_iter().min(), failure) {
+        (Some(group), _) => Ok(Some(format!(
+            "Another schema registry runs on this cluster, as the group {group:?}. Nothing is changed here until it has stopped"
+        ))),
+        (None, Some(error)) => Err(format!("groups cannot be listed: {}", error.name())),
+        (None, None) => Ok(None),
+    }
+}
+
+/// Returns the first running group of another registry that `broker` coordinates.
+async fn registry_group(node: Arc<Node>, broker: i32) -> Result<Option<String>, KafkaError> {
+    let is_running = |protocol: &str, state: &str| protocol == OTHER_REGISTRIES && !["Empty", "Dead"].contains(&state);
+    if broker == node.id {
+        let groups = node.groups.list(Vec::new(), Vec::new()).await?.into_iter().flatten();
+        return Ok(groups.filter(|it| is_running(&it.protocol_type, it.group_state)).map(|it| it.group_id).min());
+    }
+    let request = ListGroupsRequest::default();
+    let response = time::timeout(LIST_GROUPS_TIMEOUT, Box::pin(node.admin_brokers.ask(broker, &request, 5..=5))).await;
+    let response = response.unwrap_or(Err(KafkaError::RequestTimedOut))?;
+    if response.error_code != 0 {
+        return Err(KafkaError::from_code(response.error_code).unwrap_or(KafkaError::UnknownServerError));
+    }
+    let running = response.groups.iter().filter(|it| is_running(&it.protocol_type, &it.group_state));
+    Ok(running.map(|it| it.group_id.to_string()).min())
 }
 
 async fn pass_on(node: &Node, leader: i32, call: &Call) -> Attempt {

@@ -17,7 +17,7 @@ use super::respond::encoded;
 use crate::controller::metadata_log::MetadataLogView;
 use crate::server::context::RequestContext;
 use crate::server::output::Part;
-use crate::server::registry::Reply;
+use crate::server::reply::Reply;
 use crate::time;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;

@@ -9,7 +9,7 @@ use crate::errors;
 use crate::remote::Source;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
-use crate::server::tap::FaultTarget;
+use crate::server::faults::FaultTarget;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;

@@ -5,7 +5,7 @@ use super::read::{Found, Read, Reads};
 use super::{Opened, Params};
 use crate::server::context::RequestContext;
 use crate::server::output::Part;
-use crate::server::registry::Reply;
+use crate::server::reply::Reply;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
 use ottla_replication::fetch_session::{FetchPartition, PartitionOutcome, SessionReply};

@@ -1,7 +1,5 @@
 //! What several handlers ask of the other brokers, the controller and the metadata.
 
-use crate::coordinator::Unsupported;
-use crate::node::Node;
 use crate::server::context::RequestContext;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::wire::{Answer, Question, VoterRequest};
@@ -12,17 +10,6 @@ use std::time::Duration;
 
 /// `retry.backoff.ms` of Kafka's clients, by default.
 const RETRY_BACKOFF_MS: u64 = 100;
-
-/// Refuses `what` while a broker of the cluster lacks an API.
-pub async fn check_api_support(node: &Node, api_key: i16, what: &str) -> Result<(), ApiError> {
-    Box::pin(node.api_support.check(api_key)).await.map_err(|why| match why {
-        Unsupported::Lacking(broker) => ApiError::new(
-            KafkaError::UnsupportedVersion,
-            format!("{what} is refused until broker {broker} runs a release that has it."),
-        ),
-        Unsupported::Unknown => ApiError::bare(KafkaError::CoordinatorNotAvailable),
-    })
-}
 
 /// The broker that a response names as the controller, or -1 (`KRaftMetadataCache.getRandomAliveBrokerId`). Every
 /// broker forwards to the controller, so any live one on the client's listener will do. It is chosen at random, so that

@@ -1,40 +1,46 @@
 //! The macros with which a handler's file declares its entry of `server::registry`.
 
-/// The rights that an API needs: `everybody`, or `Read Group, Read Topic`, or `Alter Cluster else refusal`, where
+/// The permissions that an API needs: `everybody`, or `Read Group, Read Topic`, or `Alter Cluster else refusal`, where
 /// `refusal` is a function of `handlers/refusals.rs`.
-macro_rules! rights {
+macro_rules! permissions {
     (everybody) => {
-        $crate::server::registry::Rights::Everybody
+        $crate::server::context::Permissions::Everybody
     };
     ($operation:ident Cluster else $refusal:ident) => {
-        $crate::server::registry::Rights::Cluster(ottla_metadata::acl::Operation::$operation, |context, body, error| {
-            $crate::server::registry::refused(context, body, |request| super::refusals::$refusal(context, request, error))
+        $crate::server::context::Permissions::Cluster(ottla_metadata::acl::Operation::$operation, |context, body, error| {
+            $crate::server::dispatch::refused(context, body, |request| super::refusals::$refusal(context, request, error))
         })
     };
     ($($operation:ident $resource:ident),+) => {
-        $crate::server::registry::Rights::Asked(&[
+        $crate::server::context::Permissions::Asked(&[
             $((ottla_metadata::acl::Operation::$operation, ottla_metadata::acl::ResourceType::$resource)),+
         ])
     };
 }
-pub(crate) use rights;
+pub(crate) use permissions;
 
-/// Declares the registry entry of an API whose request and response are plain types. Its [`rights`] stand behind the
-/// semicolon.
+/// Declares the entry of an API whose request and response are plain types: name, versions, request, handler, its
+/// `Forwarding` unless that is `Never`, and after the semicolon its [`permissions`]. The key is that of the request.
 macro_rules! typed_api {
     ($name:literal, $($rest:tt)*) => {
         typed_api!(API: $name, $($rest)*);
     };
-    ($entry:ident: $name:literal, $key:literal, $min:literal ..= $max:literal, $request:ty, $handle:path; $($rights:tt)+) => {
+    ($entry:ident: $name:literal, $min:literal ..= $max:literal, $request:ty, $handle:path; $($needs:tt)+) => {
+        typed_api!($entry: $name, $min..=$max, $request, $handle, $crate::server::context::Forwarding::Never; $($needs)+);
+    };
+    ($entry:ident: $name:literal, $min:literal ..= $max:literal, $request:ty, $handle:path, $forwarding:expr; $($needs:tt)+) => {
         /// Registry entry.
-        pub const $entry: $crate::server::registry::Api = $crate::server::registry::Api {
-            key: $key,
+        pub const $entry: $crate::server::context::Api = $crate::server::context::Api {
+            key: <$request as kafka_protocol::protocol::Request>::KEY,
             name: $name,
             min: $min,
             max: $max,
             advertised_min: $min,
-            rights: super::rights!($($rights)+),
-            handle: |context, body| $crate::server::registry::typed::<$request, _, _>(context, body, $handle),
+            rights: super::permissions!($($needs)+),
+            forwarding: $forwarding,
+            handle: |context, body| {
+                super::listings::start(|context, body| $crate::server::dispatch::typed::<$request, _, _>(context, body, $handle), context, body)
+            },
         };
     };
 }

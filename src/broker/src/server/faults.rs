@@ -1,0 +1,122 @@
+//! Injects the faults of the test controls into one request.
+//!
+//! A fault selects by what a request is about, and only the handler knows that. But every handler authorizes each topic,
+//! group and transactional id before it works on it, and answers a denial in the form that its API has. So
+//! `RequestContext::authorize` reports each resource here, and an injected error takes the path of a denial.
+//!
+//! Invariant: at most one fault hits a request, and then in every part of the request that it selects.
+
+use crate::node::Node;
+use crate::node::controls::{Effect, Fault, Subject};
+use crate::security::authorization::OneLine;
+use crate::telemetry::request_log::shortened;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::Resource;
+use ottla_protocol::header::RequestHeader;
+use ottla_protocol::messages::ApiKey;
+use ottla_record::batch::BatchHeader;
+use parking_lot::Mutex;
+use smallvec::SmallVec;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The fault and the errors of one request.
+#[derive(Debug, Default)]
+pub struct Tap(pub(super) Mutex<Seen>);
+
+#[derive(Debug, Default)]
+pub(super) struct Seen {
+    subject: Subject,
+    pub hit: Option<Arc<Fault>>,
+    pub errors: SmallVec<[i16; 4]>,
+}
+
+/// What a handler is about to work on.
+#[derive(Clone, Copy, Debug)]
+pub enum FaultTarget<'a> {
+    /// The request as a whole, where it names nothing.
+    Request,
+    Resource(Resource<'a>),
+    Partition(&'a str, i32),
+    /// The records for a partition. A Produce is hit here only.
+    Batch(&'a str, i32, &'a [u8]),
+}
+
+impl Tap {
+    /// The error with which the handler is to refuse `target`.
+    pub(super) fn check(
+        &self,
+        node: &Node,
+        header: &RequestHeader,
+        peer: SocketAddr,
+        target: FaultTarget<'_>,
+    ) -> Result<(), KafkaError> {
+        let Some(controls) = &node.controls else { return Ok(()) };
+        let mut seen = self.0.lock();
+        let subject = &mut seen.subject;
+        (subject.topic, subject.partition) = (None, None);
+        match target {
+            FaultTarget::Request => {}
+            FaultTarget::Resource(Resource::TransactionalId(id)) => subject.transactional_id = Some(id.to_owned()),
+            FaultTarget::Resource(Resource::Group(group)) => subject.group = Some(group.to_owned()),
+            FaultTarget::Resource(Resource::Topic(topic)) => subject.topic = Some(topic.to_owned()),
+            FaultTarget::Resource(Resource::Cluster | Resource::DelegationToken(_) | Resource::User(_)) => {
+                return Ok(());
+            }
+            FaultTarget::Partition(topic, index) | FaultTarget::Batch(topic, index, _) => {
+                (subject.topic, subject.partition) = (Some(topic.to_owned()), Some(index))
+            }
+        }
+        drop(seen);
+        if header.api_key == ApiKey::Produce as i16 && !matches!(target, FaultTarget::Batch(..)) {
+            return Ok(());
+        }
+        let injected = match self.effect(node, header, peer, |_| true) {
+            Some(Effect::Error(error)) => Err(error),
+            // The error only stops the work: the client never gets it.
+            Some(Effect::Disconnect) => Err(KafkaError::NetworkException),
+            Some(Effect::Delay(_) | Effect::LoseReply) | None => Ok(()),
+        };
+        let FaultTarget::Batch(topic, index, records) = target else { return injected };
+        let overtakes =
+            BatchHeader::parse(records).is_ok_and(|batch| controls.overtakes(topic, index, &batch, injected.is_err()));
+        injected.and(if overtakes { Err(KafkaError::OutOfOrderSequenceNumber) } else { Ok(()) })
+    }
+
+    /// Returns the effect of the request's fault on the current subject. The oldest match becomes the request's fault.
+    pub(super) fn effect(
+        &self,
+        node: &Node,
+        header: &RequestHeader,
+        peer: SocketAddr,
+        may_hit: fn(&Fault) -> bool,
+    ) -> Option<Effect> {
+        let (controls, mut seen) = (node.controls.as_ref()?, self.0.lock());
+        if seen.hit.is_none() {
+            let client_id = header.client_id();
+            let faults = controls.faults.load();
+            let fitting =
+                faults.iter().filter(|it| it.is_for(header.api_key, client_id) && it.subject.selects(&seen.subject));
+            let fault = fitting.filter(|it| it.is_active()).take_while(|it| may_hit(it)).find(|it| it.hit())?;
+            let api = ottla_protocol::api::Api::of(header.api_key).map_or("", |api| api.name);
+            let id = fault.id;
+            let client_id = shortened(client_id);
+            tracing::info!(
+                "Fault {id} hits {api} of client {client_id:?} at {peer}: {}",
+                OneLine(&fault.asked.to_string())
+            );
+            seen.hit = Some(Arc::clone(fault));
+        }
+        seen.hit.as_ref().filter(|fault| fault.subject.selects(&seen.subject)).map(|fault| fault.effect)
+    }
+
+    /// Records error codes for the request log. A response with records is not scanned for them.
+    pub(super) fn note_errors(&self, codes: impl Iterator<Item = i16>) {
+        let errors = &mut self.0.lock().errors;
+        for code in codes.filter(|code| *code != 0) {
+            if !errors.contains(&code) {
+                errors.push(code);
+            }
+        }
+    }
+}
