@@ -1,13 +1,13 @@
 //! Serves rolling upgrades from earlier releases of Ottla. A cluster on this release alone needs none of it.
 //!
-//! | releases | what they lack | what this node does |
-//! |---|---|---|
-//! | a032c6e | transactions; consumer, share and streams groups | refuses them while such a broker is alive: [`ApiSupport`] |
-//! | a032c6e | UnregisterController | refuses it without asking the controller: `check_controllers_can_unregister` |
-//! | a032c6e, 18550c9 | Ottla's tagged field (`OwnFields`) | forwards nothing, and asks their controllers by the `PEER` API only |
-//! | a032c6e, 18550c9, aee1a35 | the header tag that announces a node | knows their brokers by client id: [`is_of_earlier_broker`] |
+//! - a032c6e lacks transactions, and consumer, share and streams groups. [`ApiSupport`] refuses them while such a
+//!   broker is alive.
+//! - a032c6e cannot read UnregisterController. `check_controllers_can_unregister` refuses it without asking.
+//! - a032c6e and 18550c9 lack Ottla's tagged field (`OwnFields`). Nothing is forwarded to their controllers, which are
+//!   asked by the `PEER` API only.
+//! - a032c6e, 18550c9 and aee1a35 do not announce their nodes in the header. [`is_of_earlier_broker`] knows them.
 //!
-//! The `PEER` API has no old forms: current nodes use it too. So the third row is only `ControllerKind::EarlierOttla`,
+//! The `PEER` API has no old forms: current nodes use it too. So the third item is only `ControllerKind::EarlierOttla`,
 //! which selects that API. What Kafka's nodes need as well is not here, such as the way out of the ISR under a
 //! controller that takes no log reports (`boot::log_reports`). The schema registry keeps its own guard against brokers
 //! without contexts (`server::schema_registry::calls`).

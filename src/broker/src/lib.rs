@@ -3,8 +3,8 @@
 //! Floors, from the top; each uses those below it, never one above (a test reads the `use` lines): [`boot`] (puts a node together and
 //! ends it), [`http`] (the HTTP ports), [`server`] (sockets to handlers), [`share`] (share groups at leaders),
 //! [`node`] (what handlers share), [`remote`] (tiered storage), [`coordinator`] (coordinators), [`replica`]
-//! (partitions), [`controller`] (metadata and controller), [`earlier_releases`] (rolling upgrades), [`limits`] (memory, connections, quotas), [`client`] (connections to other
-//! nodes), [`telemetry`], [`errors`], [`time`] (the clock).
+//! (partitions), [`controller`] (metadata and controller), [`earlier_releases`] (rolling upgrades), [`limits`] (memory,
+//! connections, quotas), [`client`] (connections to other nodes), [`telemetry`], [`errors`], [`time`] (the clock).
 //!
 //! Threads: the data runtime (tokio, multi-thread) serves connections and writes partitions; the control runtime (one
 //! thread) accepts connections, sends heartbeats and handles signals; the controller thread runs the metadata quorum;

@@ -20,7 +20,7 @@ const REPEAT: Duration = Duration::from_secs(30);
 /// An outage that nobody has met for so long is dropped at the next failure. Candidates ask for votes every 10 s at least.
 const FORGET: Duration = Duration::from_secs(15);
 
-/// By default in the clear.
+/// Opens connections to other nodes, by default in plaintext.
 #[derive(Debug, Default)]
 pub struct Dialer {
     credentials: ArcSwap<Credentials>,
@@ -53,14 +53,14 @@ impl Outage {
 }
 
 impl Dialer {
-    /// For connections that are opened from here on. With `None` none is.
+    /// Sets the credentials of new connections. With `None`, no more are opened.
     pub fn set(&self, credentials: Option<Credentials>) {
         let Some(credentials) = credentials else { return self.is_closed.store(true, Ordering::Release) };
         self.credentials.store(Arc::new(credentials));
         self.is_closed.store(false, Ordering::Release);
     }
 
-    /// As [`Connection::open`]. The other side learns that a node calls, whatever `client_id` says.
+    /// Opens a connection that announces this side as a node, whatever `client_id` says.
     pub async fn open(&self, host: &str, port: u16, client_id: &str, timeout: Duration) -> io::Result<Connection> {
         let opened = match self.is_closed.load(Ordering::Acquire) {
             true => Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be honoured")),
@@ -101,7 +101,9 @@ impl Dialer {
         if !self.note(host, port, Stage::Asking, "is closed by the other side") {
             return;
         }
-        let (dialer, address, cluster_id) = (Arc::clone(self), (host.to_owned(), port), cluster_id.to_owned());
+        let dialer = Arc::clone(self);
+        let address = (host.to_owned(), port);
+        let cluster_id = cluster_id.to_owned();
         tokio::spawn(async move {
             let cause = diagnosis::of_hang_up(&address.0, port, &dialer.credentials.load_full(), &cluster_id).await;
             if let Some(outage) = dialer.outages.lock().get_mut(&address).filter(|it| it.stage == Stage::Asking) {
@@ -111,12 +113,12 @@ impl Dialer {
         });
     }
 
-    /// For each address that could not be talked to when it was last tried, why not.
+    /// Returns the cause for each address that was unreachable at the last attempt.
     pub fn outages(&self) -> Vec<String> {
         self.outages.lock().iter().map(|((host, port), outage)| outage.told(host, *port)).collect()
     }
 
-    /// As [`Dialer::outages`], of one address.
+    /// Returns the cause if this address was unreachable at the last attempt.
     pub fn outage(&self, host: &str, port: u16) -> Option<String> {
         Some(self.outages.lock().get(&(host.to_owned(), port))?.told(host, port))
     }

@@ -40,9 +40,9 @@ pub struct Limits {
 #[derive(Debug, Default)]
 pub struct Session {
     id: i32,
-    /// Of the next request; 0 asks for a new session.
+    /// The epoch of the next request; 0 asks for a new session.
     epoch: i32,
-    /// What the leader knows.
+    /// The positions that the leader knows.
     sent: BTreeMap<Key, FetchPosition>,
     /// The partitions that may differ from `sent`; `None` if any may. A request compares only these.
     touched: Option<BTreeSet<Key>>,
@@ -63,7 +63,7 @@ impl Session {
         }
     }
 
-    /// As [`Session::touch`] for all partitions.
+    /// Calls [`Session::touch`] for all partitions.
     pub fn touch_all(&mut self) {
         self.touched = None;
     }
@@ -182,7 +182,10 @@ fn listed_offset(body: &Bytes) -> Result<(KafkaError, i64), WireError> {
     if r.get_len(FLEXIBLE)?.unwrap_or(0) == 0 {
         return Err(WireError::Invalid("no partition is answered".to_owned()));
     }
-    let (_index, error, _timestamp, offset) = (r.get_i32()?, r.get_i16()?, r.get_i64()?, r.get_i64()?);
+    let _index = r.get_i32()?;
+    let error = r.get_i16()?;
+    let _timestamp = r.get_i64()?;
+    let offset = r.get_i64()?;
     Ok((KafkaError::from_code(error).unwrap_or(KafkaError::UnknownServerError), offset))
 }
 

@@ -25,7 +25,7 @@ pub async fn fetch(connection: &mut Connection, request: &FetchRequest, limit: D
     fetch_in(VERSION, connection, request, limit).await
 }
 
-/// As [`fetch`], in version 17 or 18. Their answers are alike.
+/// Fetches in version 17 or 18, whose responses are alike.
 pub async fn fetch_in(
     version: i16,
     connection: &mut Connection,
@@ -44,11 +44,8 @@ pub async fn fetch_in(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedPartition {
     pub key: Key,
-    /// Kafka's code.
     pub error: i16,
-    /// The leader's.
     pub high_watermark: i64,
-    /// The leader's.
     pub log_start_offset: i64,
     /// Where the logs part.
     pub diverging: Option<OffsetAndEpoch>,
@@ -60,14 +57,13 @@ pub struct FetchedPartition {
     pub records: Bytes,
 }
 
-/// An answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Response {
-    /// Of the whole request.
+    /// The top-level error code.
     pub error: i16,
     /// 0: there is none.
     pub session_id: i32,
-    /// In the leader's order.
+    /// The partitions, in the leader's order.
     pub partitions: Vec<FetchedPartition>,
     /// Id, host and port of the leaders that are named.
     pub endpoints: Vec<(i32, String, i32)>,
@@ -103,8 +99,11 @@ fn endpoint(r: &mut Reader<'_>) -> Result<(i32, String, i32), WireError> {
 }
 
 fn partition(body: &Bytes, topic: Uuid, r: &mut Reader<'_>) -> Result<FetchedPartition, WireError> {
-    let (index, error, high_watermark, _last_stable, log_start_offset) =
-        (r.get_i32()?, r.get_i16()?, r.get_i64()?, r.get_i64()?, r.get_i64()?);
+    let index = r.get_i32()?;
+    let error = r.get_i16()?;
+    let high_watermark = r.get_i64()?;
+    let _last_stable = r.get_i64()?;
+    let log_start_offset = r.get_i64()?;
     for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
         r.take(2 * size_of::<i64>())?;
         r.skip_tags()?;
@@ -112,7 +111,9 @@ fn partition(body: &Bytes, topic: Uuid, r: &mut Reader<'_>) -> Result<FetchedPar
     let _preferred_read_replica = r.get_i32()?;
     let length = r.get_len(FLEXIBLE)?.unwrap_or(0);
     let records = body.slice_ref(r.take(length)?);
-    let (mut diverging, mut leader, mut snapshot) = (None, None, None);
+    let mut diverging = None;
+    let mut leader = None;
+    let mut snapshot = None;
     r.get_tags(|tag, r| {
         match tag {
             0 => diverging = Some(OffsetAndEpoch { epoch: r.get_i32()?, offset: r.get_i64()? }),

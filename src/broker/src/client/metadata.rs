@@ -23,11 +23,11 @@ const FETCH_SNAPSHOT_VERSION: i16 = 1;
 const BYTES_MAX: i32 = 1 << 20;
 const ANSWER_BYTES_MAX: usize = 100 << 20;
 
-/// Who asks.
+/// The observer that fetches.
 #[derive(Clone, Debug)]
 pub struct Who {
     pub node_id: i32,
-    /// Its metadata directory.
+    /// The id of its metadata directory.
     pub directory_id: Uuid,
     /// The cluster that it believes to be in.
     pub cluster_id: String,
@@ -40,7 +40,6 @@ impl Who {
     }
 }
 
-/// Fetches the metadata log.
 pub async fn fetch(
     connection: &mut Connection,
     who: &Who,
@@ -155,14 +154,16 @@ fn read_piece(body: &Bytes) -> Result<io::Result<(usize, Bytes)>, WireError> {
     if r.get_len(FLEXIBLE)?.unwrap_or(0) == 0 {
         return refused(-1);
     }
-    let (_index, error) = (r.get_i32()?, r.get_i16()?);
+    let _index = r.get_i32()?;
+    let error = r.get_i16()?;
     if error != 0 {
         return refused(error);
     }
     // The snapshot's id.
     r.take(size_of::<i64>() + size_of::<i32>())?;
     r.skip_tags()?;
-    let (size, _position) = (r.get_i64()?, r.get_i64()?);
+    let size = r.get_i64()?;
+    let _position = r.get_i64()?;
     let length = r.get_len(FLEXIBLE)?.unwrap_or(0);
     let piece = body.slice_ref(r.take(length)?);
     Ok(Ok((usize::try_from(size).unwrap_or(usize::MAX), piece)))

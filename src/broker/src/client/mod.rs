@@ -1,9 +1,7 @@
 //! Connections to other nodes.
 //!
-//! In reading order: [`connection`] (one connection, as the tools have it), `dialer` (opens one),
-//! [`fetched`] (one Fetch and its answer),
-//! [`fetch`] (what a follower asks its leader, with sessions), [`metadata`] (what an observer asks the controller), [`voter_versions`]
-//! (one question to a controller that wants to join the quorum).
+//! In reading order: [`connection`] (shared with the tools), `dialer` (opens one), [`fetched`] (one Fetch and its
+//! response), [`fetch`] (followers, with sessions), [`metadata`] (observers), [`voter_versions`] (joining voters).
 //!
 //! Runs in the task that asks.
 //!

@@ -14,7 +14,7 @@ use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use std::io;
 use std::time::Duration;
 
-/// From this version on features are told whose lowest level is 0.
+/// The first version that lists features whose lowest level is 0.
 const NEWEST: i16 = 4;
 /// The one before, for nodes that do not know it.
 const OLDER: i16 = 3;
@@ -53,7 +53,7 @@ async fn call(connection: &mut Connection, version: i16, deadline: Instant) -> i
     read_body(response).map_err(io::Error::other)
 }
 
-/// In version 3 or 4.
+/// Reads a response of version 3 or 4.
 fn read_body(mut body: Bytes) -> Result<VoterVersions, WireError> {
     // A version that the other side does not know is answered in version 0, which begins alike (KIP-511).
     match KafkaError::from_code(Reader::new(&body).get_i16()?) {

@@ -20,7 +20,6 @@ pub struct MetadataCache {
 }
 
 impl MetadataCache {
-    /// A cache with the empty image.
     pub fn new() -> Arc<MetadataCache> {
         Arc::new(MetadataCache {
             image: ArcSwap::from_pointee(MetadataImage::empty()),

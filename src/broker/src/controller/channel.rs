@@ -32,7 +32,7 @@ const IDLE_MAX: usize = 8;
 /// The first version of ApiVersions with tagged fields.
 const API_VERSIONS_VERSION: i16 = 3;
 
-/// Who is at the other end.
+/// The software that a controller runs.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControllerKind {
     /// Apache Kafka, with the APIs that it has.
@@ -52,12 +52,12 @@ pub(super) struct Link {
     pub kind: ControllerKind,
     pub connection: Connection,
     address: (String, u16),
-    /// It has served before. The controller may have closed it since, or ended.
+    /// The connection comes from the pool. The controller may have closed it since, or ended.
     is_reused: bool,
 }
 
 impl Link {
-    /// The body of the response, and what an Ottla has added to it. Only an Ottla gets `own`.
+    /// Returns the response's body and Ottla's own fields in it. `own` is sent only to an Ottla controller.
     pub async fn call(&mut self, body: &Body, own: &OwnFields, deadline: Instant) -> io::Result<(Bytes, OwnFields)> {
         let own = Some(own).filter(|_| matches!(self.kind, ControllerKind::Ottla { .. }));
         let (response, response_fields) = call(&mut self.connection, body, own, deadline).await?;
@@ -79,7 +79,7 @@ async fn call(
     Ok((response, response_fields))
 }
 
-/// See the module.
+/// A pool of connections to controllers.
 #[derive(Debug)]
 pub struct Channel {
     cluster_id: String,
@@ -87,12 +87,12 @@ pub struct Channel {
     authorizer: Option<String>,
     dialer: Arc<Dialer>,
     idle: Mutex<HashMap<(String, u16), Vec<Link>>>,
-    /// Of the controller that was greeted last.
+    /// The kind of the controller that was connected last.
     latest: Mutex<Option<ControllerKind>>,
 }
 
 impl Channel {
-    /// Has no connections yet. Controllers of another cluster than `cluster_id` refuse the questions.
+    /// Controllers of another cluster than `cluster_id` refuse the questions.
     pub fn new(cluster_id: &str, dialer: Arc<Dialer>, authorizer: Option<String>) -> Channel {
         let cluster_id = cluster_id.to_owned();
         Channel { cluster_id, authorizer, dialer, idle: Mutex::default(), latest: Mutex::default() }
@@ -102,7 +102,6 @@ impl Channel {
         &self.cluster_id
     }
 
-    /// The kind of the controller that was greeted last.
     pub(super) fn kind(&self) -> Option<ControllerKind> {
         self.latest.lock().clone()
     }
@@ -124,7 +123,7 @@ impl Channel {
         Answer::decode(&answer).map_err(io::Error::other)
     }
 
-    /// A connection that was kept, or a new one. It is to be given to [`Channel::release`].
+    /// Returns a pooled or a new connection. The caller hands it to [`Channel::release`].
     pub(super) async fn acquire(&self, host: &str, port: u16, deadline: Instant) -> io::Result<Link> {
         let address = (host.to_owned(), port);
         if let Some(kept) = self.idle.lock().get_mut(&address).and_then(Vec::pop) {
@@ -140,7 +139,7 @@ impl Channel {
             ControllerKind::Ottla { has_same_authorizer: false } if is_new && self.authorizer.is_some() => {
                 tracing::warn!(
                     "The controller at {host}:{port} has other values of authorizer.class.name, super.users or \
-                 allow.everyone.if.no.acl.found. This broker goes by its own; in Apache Kafka the controller's would count"
+                     allow.everyone.if.no.acl.found. This broker goes by its own; in Apache Kafka the controller's would count"
                 )
             }
             _ => {}
@@ -166,8 +165,8 @@ impl Channel {
         })
     }
 
-    /// Keeps a connection that has served, and drops one that has failed. False if the request is to be sent again,
-    /// because the connection had ended before.
+    /// Pools a connection that has worked, and drops one that has failed. Returns false if the request is to be sent
+    /// again, because the connection had ended before.
     pub(super) fn release(&self, link: Link, error: Option<&io::Error>) -> bool {
         let Some(error) = error else {
             self.dialer.served(&link.address.0, link.address.1);
@@ -187,7 +186,7 @@ impl Channel {
         true
     }
 
-    /// A new connection has failed.
+    /// Reports the failure of a new connection to the dialer.
     fn failed(&self, (host, port): &(String, u16), error: &io::Error) {
         // A listener with TLS answers with an alert, which is no frame.
         if is_hang_up(error) || error.kind() == io::ErrorKind::InvalidData {

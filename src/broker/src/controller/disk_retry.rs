@@ -39,7 +39,6 @@ impl DiskRetry {
         self.is_enabled.store(false, Ordering::Release);
     }
 
-    /// Whether operations wait and are retried.
     pub fn is_enabled(&self) -> bool {
         self.is_enabled.load(Ordering::Acquire)
     }

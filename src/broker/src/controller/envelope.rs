@@ -10,7 +10,7 @@ use ottla_protocol::api::Api;
 use ottla_protocol::messages::EnvelopeRequest;
 use std::net::IpAddr;
 
-/// The client in whose name a controller is asked. Its rights and quotas count there.
+/// The client in whose name a controller is asked. Its permissions and quotas count there.
 #[derive(Clone, Debug)]
 pub struct Sender {
     pub principal: Principal,

@@ -42,7 +42,6 @@ const LATE_MS: u64 = 50;
 /// The logger of how long decisions take.
 const EVENT_LOGGER: &str = "org.apache.kafka.controller.EventPerformanceMonitor";
 
-/// The state of the controller's thread.
 pub(super) struct EventLoop {
     pub core: ControllerCore,
     pub syncer: Syncer,
@@ -53,7 +52,6 @@ pub(super) struct EventLoop {
     pub last_poll: LastPoll,
     /// After this long without a poll, the other voters may have elected another leader.
     pub silence_ms_max: u64,
-    /// The directory of the metadata log.
     pub log_dir: PathBuf,
     pub disk_retry: DiskRetry,
     pub node_id: i32,
@@ -66,7 +64,7 @@ pub(super) struct EventLoop {
     pub voter_changes: VoterChanges,
     /// The way to answer the change of the voters that is under way.
     pub voter_change_waiter: Option<oneshot::Sender<VoterChanged>>,
-    /// Who waits until the controller may stop.
+    /// Wakes the thread that waits until the controller may stop.
     pub stop_waiter: Option<SyncSender<()>>,
     pub discovery: watch::Sender<DiscoveryState>,
     pub identity: Identity,
@@ -92,7 +90,6 @@ impl EventLoop {
         self.publish_discovery();
     }
 
-    /// The body of the thread.
     pub fn run(mut self, incoming: &Receiver<Box<Message>>) {
         if let Err(error) = self.serve(incoming) {
             tracing::error!(target: "kafka.server.ControllerServer", "The controller cannot go on: {error}");
@@ -155,7 +152,8 @@ impl EventLoop {
     /// Closes the directory, and tells the operator whether Kafka could go on with it.
     fn close(&mut self, now: Now) -> Result<(), ControllerError> {
         self.core.close(now)?;
-        let (id, node) = (self.node_id, self.core.node());
+        let id = self.node_id;
+        let node = self.core.node();
         let end = node.log().end_offset();
         if node.is_ready_for_kafka() {
             tracing::info!(
@@ -260,11 +258,12 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Who leads, as this controller knows.
+    /// Returns the leader of the quorum, as this node knows it.
     fn known_leader(&mut self) -> QuorumLeader {
         let own = self.node_id;
         let node = self.core.node();
-        let (id, epoch) = (node.leader_id().unwrap_or(-1), node.epoch());
+        let id = node.leader_id().unwrap_or(-1);
+        let epoch = node.epoch();
         let endpoints = match node.voters().get(id) {
             Some(voter) => voter.endpoints.clone(),
             // A leader that was removed from the voters leads until another one is elected.

@@ -37,8 +37,8 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long an answer is still awaited once another controller leads. Sending the request again could carry it out
 /// twice.
 const GRACE: Duration = Duration::from_millis(200);
-/// Requests in the name of clients that are at another node's controller at once. Each takes a connection, and no right
-/// has been asked for yet.
+/// The most requests of clients in flight to a remote controller. Each takes a connection before any permission is
+/// checked.
 const FOR_CLIENTS_MAX: usize = 16;
 
 /// Returns when the controller `asked` has been replaced as leader, and has had [`GRACE`] to answer.
@@ -53,7 +53,6 @@ async fn replaced(mut leader: watch::Receiver<QuorumLeader>, asked: i32) {
 /// The controller in this process.
 #[derive(Clone, Debug)]
 pub struct OwnController {
-    /// The way to send messages to the controller's thread.
     pub inbox: ControllerInbox,
     /// The metadata log, for observers and for those who fetch a snapshot.
     pub log: MetadataLogReader,
@@ -61,7 +60,7 @@ pub struct OwnController {
     pub observers: Arc<Observers>,
 }
 
-/// The way to the active controller, wherever it is.
+/// The client of the active controller, local or remote.
 #[derive(Debug)]
 pub struct ControllerHandle {
     node_id: i32,
@@ -149,7 +148,6 @@ impl ControllerHandle {
         self.broker_epoch.load(Ordering::Acquire)
     }
 
-    /// Remembers this broker's registration.
     pub fn set_broker_epoch(&self, epoch: i64) {
         // Epochs are offsets. Metadata that is being applied may be older than what the controller has answered since.
         self.broker_epoch.fetch_max(epoch, Ordering::AcqRel);
@@ -160,13 +158,13 @@ impl ControllerHandle {
         self.decided(ControllerRequest::Decide(&request, None), limit_of(timeout_ms)).await.0
     }
 
-    /// As [`ControllerHandle::request`], and waits a limited time for this node to apply the decision, so that a client
-    /// finds what it has created.
+    /// Sends a request and waits a limited time for this node to apply the decision, so that a client finds what it has
+    /// created.
     pub async fn request_and_apply(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
         self.request_for(None, request, timeout_ms).await
     }
 
-    /// As [`ControllerHandle::request_and_apply`], in the name of a client whose rights this broker has asked for.
+    /// Does [`ControllerHandle::request_and_apply`] in the name of a client that this broker has authorized.
     pub async fn request_for(
         &self,
         sender: Option<&Sender>,
@@ -178,15 +176,15 @@ impl ControllerHandle {
         result
     }
 
-    /// As [`ControllerHandle::request`], and waits without a limit for this node to apply the decision: it may have to
-    /// recover logs first.
+    /// Sends a request and waits without a limit for this node to apply the decision: it may have to recover logs
+    /// first.
     pub async fn request_until_applied(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
         let (result, offset) = self.decide(request, timeout_ms).await;
         self.metadata.wait_applied(offset).await;
         result
     }
 
-    /// As [`ControllerHandle::request`], with the offset of the metadata that the answer depends on.
+    /// Sends a request, and also returns the offset of the metadata that the answer depends on.
     pub async fn decide(&self, request: Request, timeout_ms: i32) -> Decided {
         let deadline = Instant::now() + limit_of(timeout_ms);
         match self.decided(ControllerRequest::Decide(&request, None), limit_of(timeout_ms)).await {
@@ -204,8 +202,8 @@ impl ControllerHandle {
         decided.map(|_| offset.unwrap_or(-1))
     }
 
-    /// The body of the active controller's response to a client's request, once this node has applied what it says.
-    /// `None` if the request is not forwarded to that controller; with `is_for_kafka_only` it is to no Ottla.
+    /// Forwards a client's request, and returns the response's body once this node has applied the result. Returns
+    /// `None` if the request is not forwarded. If `is_for_kafka_only` is set, only Kafka controllers get it.
     pub async fn forward(
         &self,
         sender: &Sender,

@@ -75,9 +75,7 @@ pub enum VoterChange {
     Add(AddVoter),
     /// AddRaftVoter, with the ticket of the first step and the new voter's versions.
     Answered(u64, VoterVersions),
-    /// RemoveRaftVoter.
     Remove(RemoveVoter),
-    /// UpdateRaftVoter.
     Update(UpdateVoter),
 }
 
@@ -107,7 +105,6 @@ impl ControllerInbox {
         (ControllerInbox { sender, dialer }, receiver)
     }
 
-    /// Opens connections to other controllers.
     pub fn dialer(&self) -> &Arc<Dialer> {
         &self.dialer
     }
@@ -196,7 +193,7 @@ impl ControllerInbox {
         let _ = self.sender.try_send(Box::new(Message::SnapshotSent(peer)));
     }
 
-    /// Has the controller decide nothing more, and waits up to `limit` until it no longer needs the other voters.
+    /// Stops the controller's decisions, and waits up to `limit` until it no longer needs the other voters.
     pub(super) fn begin_stop(&self, limit: Duration) {
         let (sender, receiver) = sync_channel(1);
         if self.sender.try_send(Box::new(Message::BeginStop(sender))).is_ok() {

@@ -14,7 +14,6 @@ use tokio::sync::watch;
 pub struct MetadataLogView {
     /// The log, and who leads.
     pub shown: ServedLog,
-    /// The directory of the log's files.
     pub dir: PathBuf,
     /// Where the leader listens.
     pub leader: QuorumLeader,

@@ -2,8 +2,8 @@
 //!
 //! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`],
 //!   [`deleted_topics`].
-//! - Below `handle`: `request` (how each kind of controller is asked), `translation` and [`envelope`] (Kafka's messages),
-//!   [`channel`] (connections).
+//! - Below `handle`: `request` (how each kind of controller is asked), `translation` and [`envelope`] (Kafka's
+//!   messages), [`channel`] (connections).
 //! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
 //!   them), [`syncer`], [`leader_discovery`], [`metadata_log`] and [`observers`] (its log, and who follows it),
 //!   [`performance`].

@@ -17,7 +17,6 @@ pub struct Published {
 /// What the publisher is told.
 #[derive(Debug)]
 pub enum Notice {
-    /// Metadata was committed.
     Committed(Published),
     /// Logs that could not be opened for lack of disk space, descriptors or memory may be tried again.
     RetryFailedLogs,

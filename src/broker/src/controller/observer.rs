@@ -30,7 +30,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// A controller that leads in an older epoch for so long has not merely missed that it was replaced.
 const DEPOSED_MS_MIN: u64 = 5_000;
 
-/// The running thread.
 #[derive(Debug)]
 pub struct ObserverThread {
     leader: watch::Receiver<QuorumLeader>,
@@ -94,7 +93,7 @@ impl ObserverThread {
         Ok(ObserverThread { leader: leader_of_others, stop, disk_retry, thread: Some(thread) })
     }
 
-    /// Who leads the quorum, as this node knows.
+    /// Returns the leader of the quorum, as this node knows it.
     pub fn leader(&self) -> watch::Receiver<QuorumLeader> {
         self.leader.clone()
     }

@@ -42,7 +42,6 @@ pub const FRAME_MAX: usize = 100 << 20;
 const RAFT: u8 = 0;
 const QUESTION: u8 = 1;
 
-/// A request of a peer.
 #[derive(Debug)]
 pub enum FromPeer {
     /// A message of raft, which is not answered.
@@ -184,7 +183,8 @@ impl RaftTransport {
 
     /// Queues a message of raft. False if it is dropped, because the peer is unknown or its queue is full.
     pub fn send(&self, message: PeerMessage) -> bool {
-        let (id, directory_id) = (message.to, message.to_directory);
+        let id = message.to;
+        let directory_id = message.to_directory;
         let peer = self.peers.get(&(id, directory_id)).or_else(|| self.peers.get(&(id, Uuid::nil())));
         let peer = peer.or_else(|| {
             let mut of_node = self.peers.iter().filter(|((known, _), _)| *known == id && directory_id.is_nil());
@@ -224,7 +224,8 @@ async fn deliver(
 ) {
     let client_id = format!("controller-{node_id}");
     let mut connection: Option<Connection> = None;
-    let (mut backoff, mut next_try) = (RECONNECT_MIN, Instant::now());
+    let mut backoff = RECONNECT_MIN;
+    let mut next_try = Instant::now();
     let mut first_sent: Option<Instant> = None;
     let mut failing_since: Option<Instant> = None;
     let mut has_warned = false;
@@ -257,7 +258,8 @@ async fn deliver(
             match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
                 Ok(open) => {
                     connection = Some(open);
-                    (backoff, failing_since) = (RECONNECT_MIN, None);
+                    backoff = RECONNECT_MIN;
+                    failing_since = None;
                 }
                 Err(error) => {
                     if is_absence(&error, begun.elapsed(), failing_since.get_or_insert(begun).elapsed()) {
@@ -290,7 +292,8 @@ async fn deliver(
                 }
             }
             Err(_) => {
-                (connection, first_sent) = (None, None);
+                connection = None;
+                first_sent = None;
                 controller.unreachable(peer);
             }
         }

@@ -51,7 +51,8 @@ impl Performance {
         }
         self.period_end_ms = now_ms.saturating_add(self.period_ms);
         let (slowest, longest) = self.slowest.take()?;
-        let (total, count) = (std::mem::take(&mut self.total), std::mem::take(&mut self.count));
+        let total = std::mem::take(&mut self.total);
+        let count = std::mem::take(&mut self.count);
         let ms = |duration: Duration| duration.as_secs_f64() * 1_000.0;
         Some(format!(
             "In the last {} ms period, {count} controller events were completed, which took an average of {:.2} ms each. \

@@ -31,7 +31,8 @@ impl Syncer {
 
     /// Encodes a snapshot on a thread of its own, so that no sync waits for it.
     pub fn encode(&self, job: SnapshotJob) -> io::Result<()> {
-        let (controller, thread) = (self.controller.clone(), std::thread::Builder::new().name("snapshot".into()));
+        let controller = self.controller.clone();
+        let thread = std::thread::Builder::new().name("snapshot".into());
         thread.spawn(move || controller.snapshot_encoded(job.run())).map(drop)
     }
 }

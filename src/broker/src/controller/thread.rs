@@ -48,7 +48,6 @@ const NO_LEADER: QuorumLeader = QuorumLeader { id: -1, epoch: 0, endpoints: Vec:
 /// What a controller needs to start.
 #[derive(Debug)]
 pub struct QuorumStart<'a> {
-    /// The node's configuration.
     pub config: &'a BrokerConfig,
     pub storage: Arc<dyn Storage>,
     pub clock: Arc<dyn Clock>,
@@ -64,7 +63,6 @@ pub struct QuorumStart<'a> {
     pub images: Sender<Notice>,
     /// The runtime of the tasks that talk to other controllers.
     pub runtime: Handle,
-    /// Opens connections to other controllers.
     pub dialer: Arc<Dialer>,
     /// Randomness for ids and the placement of replicas.
     pub rng: Rng,
@@ -87,7 +85,6 @@ impl QuorumStart<'_> {
     }
 }
 
-/// The running thread.
 #[derive(Debug)]
 pub struct ControllerThread {
     inbox: ControllerInbox,
@@ -193,12 +190,11 @@ impl ControllerThread {
         Ok((ControllerThread { inbox, leader, log, observers, disk_retry, thread: Some(thread) }, image))
     }
 
-    /// A way to ask this controller.
     pub fn inbox(&self) -> ControllerInbox {
         self.inbox.clone()
     }
 
-    /// Who leads the quorum, as this controller knows.
+    /// Returns the leader of the quorum, as this node knows it.
     pub fn leader(&self) -> watch::Receiver<QuorumLeader> {
         self.leader.clone()
     }

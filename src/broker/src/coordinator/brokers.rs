@@ -19,10 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// To one broker. More questions wait for their turn.
+/// The most connections to one broker. More requests wait for their turn.
 const CONNECTIONS_MAX: usize = 32;
 
-/// See the module.
+/// A pool of connections to each broker.
 #[derive(Debug)]
 pub struct Brokers {
     host: Host,
@@ -60,7 +60,7 @@ impl Brokers {
         self.exchange(broker, R::KEY, exchange).await.map_err(|_| KafkaError::NetworkException)
     }
 
-    /// The same with a body of our own API. BROKER_NOT_AVAILABLE says that it was not sent.
+    /// Sends an encoded request of Ottla's own API. BROKER_NOT_AVAILABLE says that it was not sent.
     pub async fn call(&self, broker: i32, api_key: i16, body: &[u8], bytes_max: usize) -> Result<Bytes, KafkaError> {
         let exchange = async |session: &mut Session, limit| {
             Ok(session.connection.call(api_key, 0, body, bytes_max, limit).await?)
@@ -75,7 +75,8 @@ impl Brokers {
         ask: impl AsyncFnOnce(&mut Session, Duration) -> ottla_client::Result<T>,
     ) -> Result<T, KafkaError> {
         let pool = self.pool(broker).ok_or(KafkaError::BrokerNotAvailable)?;
-        let (deadline, mut failure) = (Instant::now() + self.timeout, KafkaError::BrokerNotAvailable);
+        let deadline = Instant::now() + self.timeout;
+        let mut failure = KafkaError::BrokerNotAvailable;
         let exchange = async {
             let _turn = time::timeout_at(deadline, pool.turns.acquire()).await.map_err(std::io::Error::from)?;
             let idle =

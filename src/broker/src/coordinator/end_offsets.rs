@@ -11,10 +11,11 @@ const LATEST: i64 = -1;
 const CONSUMER: i32 = -1;
 
 impl GroupCoordinators {
-    /// Of some partitions of a topic, each named once. Each leader is asked once, this node like any other.
+    /// Returns the end offsets of distinct partitions of a topic. Each leader is asked once, this node like any other.
     pub async fn end_offsets(&self, topic: &str, partitions: &[i32]) -> BTreeMap<i32, Result<i64, KafkaError>> {
         let image = self.host.metadata.image_full();
-        let (mut found, mut by_leader) = (BTreeMap::new(), BTreeMap::<i32, Vec<i32>>::new());
+        let mut found = BTreeMap::new();
+        let mut by_leader = BTreeMap::<i32, Vec<i32>>::new();
         for &partition in partitions {
             found.insert(partition, Err(KafkaError::LeaderNotAvailable));
             if let Some(state) = image.topic(topic).and_then(|it| it.partition(partition)).filter(|it| it.leader >= 0) {

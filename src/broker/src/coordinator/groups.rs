@@ -26,7 +26,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// See the module.
 pub type GroupCoordinators = Shards<GroupKind>;
 
 /// Groups whose patterns may wait to be matched. Others ask again.
@@ -43,9 +42,9 @@ pub struct GroupKind {
     has_consumer_protocol: bool,
     /// And `streams`.
     has_streams_protocol: bool,
-    /// Those that wait for `matching`.
+    /// Bounds the requests that wait for `matching`.
     line: Semaphore,
-    /// One at a time: patterns may be made to take long.
+    /// Lets one request match at a time: a pattern may be made to take long.
     matching: Semaphore,
     large_answers: Semaphore,
 }
@@ -98,7 +97,6 @@ impl GroupCoordinators {
         self.kind.has_streams_protocol && self.host.metadata.latest().feature_level(STREAMS_VERSION) >= 1
     }
 
-    /// StreamsGroupDescribe of one group.
     pub async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroup, ApiError> {
         self.copy(group, |coordinator, id| coordinator.describe_streams_group(id)).await.map_err(ApiError::bare)?
     }
@@ -133,7 +131,6 @@ impl GroupCoordinators {
         }
     }
 
-    /// ConsumerGroupDescribe of one group.
     pub async fn describe_consumer_group(&self, group: &str) -> Result<Undescribed, ApiError> {
         self.copy(group, |coordinator, id| coordinator.describe_consumer_group(id)).await.map_err(ApiError::bare)?
     }
@@ -143,7 +140,7 @@ impl GroupCoordinators {
         self.copy(group, |coordinator, id| coordinator.describe_share_group(id)).await
     }
 
-    /// Those for which a share group has offsets.
+    /// Returns the partitions for which a share group has offsets.
     pub async fn initialized_partitions(&self, group: &str) -> Result<Partitions, KafkaError> {
         self.copy(group, |coordinator, id| coordinator.initialized_partitions(id)).await
     }
@@ -167,7 +164,6 @@ impl GroupCoordinators {
         self.read(&group, request, GroupCoordinator::steps_of_fetch, GroupCoordinator::offset_fetch).await
     }
 
-    /// DescribeGroups of one group.
     pub async fn describe(&self, group: &str, api_version: i16) -> Result<DescribedGroup, KafkaError> {
         self.read(
             group,
@@ -188,7 +184,7 @@ impl GroupCoordinators {
         .await
     }
 
-    /// What each shard of this node has. It blocks: not for a worker.
+    /// Counts the groups of each shard of this node. Blocks, so it must not run on a data worker.
     pub fn census(&self) -> Result<Vec<Census>, KafkaError> {
         let counting = self.read_all((), |coordinator, ()| coordinator.steps_of_all(), |it, ()| it.census());
         self.host.runtime.block_on(counting)

@@ -1,10 +1,9 @@
 //! Shells of the coordinators. The machines are in `ottla_coordinator`; here is what they may not do: append, read the log, ask
 //! other brokers, wait, keep the time.
 //!
-//! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag), [`transactions`], `verification` (what a leader asks
-//! the transaction coordinator), `markers` (what that sends to leaders), `brokers` (the way there), `api_support` (what they all have),
-//! [`share_states`], [`persister`] (the way to it), [`re2`] (patterns that clients send), [`producing`] (a broker's own records for
-//! any topic).
+//! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag),
+//! [`transactions`], `verification` and `markers` (between leaders and the transaction coordinator), `brokers`
+//! (connections), [`share_states`] and its client [`persister`], [`re2`] (patterns of clients), [`producing`].
 
 mod brokers;
 mod end_offsets;

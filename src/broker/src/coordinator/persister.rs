@@ -80,7 +80,8 @@ pub async fn summary(node: &dyn Home, key: &SharePartitionKey) -> Result<StateSu
 }
 
 async fn persist(node: &dyn Home, key: &SharePartitionKey, operation: Operation) -> ShareStateResponse {
-    let (mut deadline, mut backoff) = (None, BACKOFF.0);
+    let mut deadline = None;
+    let mut backoff = BACKOFF.0;
     loop {
         let failure = match attempt(node, key, &operation).await {
             Ok(answer) => return Ok(answer),
@@ -133,12 +134,15 @@ async fn ask(
     /// The five requests differ only in their names, and in the fields of a partition. Gives the answer for the partition.
     macro_rules! ask {
         ($api:ident::{$request:ident, $topic:ident} $(, $field:ident = $value:expr)*) => {{
-            let (mut request, mut topic) = ($api::$request::default(), $api::$topic::default());
+            let mut request = $api::$request::default();
+            let mut topic = $api::$topic::default();
             let mut partition = $api::PartitionData::default();
             partition.partition = key.partition;
             $(partition.$field = $value;)*
-            (topic.topic_id, topic.partitions) = (key.topic_id, vec![partition]);
-            (request.group_id, request.topics) = (text(&key.group_id), vec![topic]);
+            topic.topic_id = key.topic_id;
+            topic.partitions = vec![partition];
+            request.group_id = text(&key.group_id);
+            request.topics = vec![topic];
             let response = coordinators.kind.others.ask(broker, &request, 0..=1).await;
             let mut response = response.map_err(|_| ApiError::bare(KafkaError::CoordinatorNotAvailable))?;
             let answer = response.results.pop().and_then(|mut topic| topic.partitions.pop());
@@ -166,7 +170,8 @@ async fn ask(
         }
         Operation::Read { leader_epoch } => {
             let read = ask!(read::{ReadShareGroupStateRequest, ReadStateData}, leader_epoch = leader_epoch);
-            let (state_epoch, start_offset) = (read.state_epoch, read.start_offset);
+            let state_epoch = read.state_epoch;
+            let start_offset = read.start_offset;
             let batches = state_batches!(read.state_batches => StateBatch);
             return Ok(Answer::State(ShareState { state_epoch, start_offset, batches }));
         }

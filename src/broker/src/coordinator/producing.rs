@@ -17,7 +17,7 @@ use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// For the in-sync replicas.
+/// How long the in-sync replicas may take.
 const TIMEOUT_MS: u16 = 30_000;
 const PRODUCE_VERSION: i16 = 13;
 
@@ -29,7 +29,7 @@ pub struct Producer<'a> {
 }
 
 impl Producer<'_> {
-    /// One attempt. After an error the batch may have been appended all the same.
+    /// Makes one attempt. After an error the batch may have been appended all the same.
     pub async fn send(&self, topic: &TopicImage, index: i32, batch: Bytes, now: Now) -> Result<(), KafkaError> {
         match topic.partition(index).map_or(-1, |partition| partition.leader) {
             leader if leader == self.node_id => self.append(topic, index, batch, now).await,
@@ -46,8 +46,10 @@ impl Producer<'_> {
             validated.ok_or(KafkaError::UnknownServerError)?.map_err(|error| error_of(error.code.code()))?;
         let batch =
             AppendBatch { header: validated.header, pinned: validated.payload.len(), records: validated.payload };
-        let (size, (token, appended)) = (BatchSize::of(&batch), oneshot::channel());
-        let (origin, txn) = (AppendOrigin::Client, TxnCheck::None);
+        let size = BatchSize::of(&batch);
+        let (token, appended) = oneshot::channel();
+        let origin = AppendOrigin::Client;
+        let txn = TxnCheck::None;
         replica.append(PartitionAppend { batches: [batch].into(), origin, txn, acks: Acks::All, token }).await;
         match time::timeout(Duration::from_millis(TIMEOUT_MS.into()), appended).await {
             Ok(Ok(result)) => result.map(|_| replica.meters.appended(size)).map_err(|failure| errors::append(&failure)),

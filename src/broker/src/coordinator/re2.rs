@@ -7,7 +7,7 @@ use regex::{Regex, RegexBuilder};
 
 /// What a pattern for names of topics may take when it is compiled.
 const TOPICS_BYTES_MAX: usize = 2 << 20;
-/// The same for any text. Each `\pL` that a count stands for takes about 50 KiB then.
+/// The limit of a compiled pattern for any text. Each `\pL` that a count stands for takes about 50 KiB then.
 const TEXTS_BYTES_MAX: usize = 16 << 20;
 /// No record could hold a longer one.
 const LENGTH_MAX: usize = i16::MAX as usize;
@@ -21,12 +21,12 @@ pub fn whole(pattern: &str) -> Result<Regex, &'static str> {
     compile(pattern, Alphabet::Unicode, TEXTS_BYTES_MAX)
 }
 
-/// As [`whole`], only for names of topics. They are ASCII, so classes such as `\pL` are small here.
+/// Compiles like [`whole`], for names of topics only. They are ASCII, so classes such as `\pL` are small here.
 pub fn whole_topic(pattern: &str) -> Result<Regex, &'static str> {
     compile(pattern, Alphabet::Ascii, TOPICS_BYTES_MAX)
 }
 
-/// Of the texts that are matched.
+/// The characters of the texts that are matched.
 #[derive(Clone, Copy)]
 enum Alphabet {
     Unicode,
@@ -77,7 +77,8 @@ impl<'a> Translation<'a> {
     }
 
     fn all(mut self) -> Result<String, &'static str> {
-        let (mut depth, mut last) = (0_usize, Last::Nothing);
+        let mut depth = 0_usize;
+        let mut last = Last::Nothing;
         while let Some(letter) = self.next() {
             if let Some(repetition) = self.repetition(letter)? {
                 match last {
@@ -224,7 +225,7 @@ impl<'a> Translation<'a> {
         Some(argument)
     }
 
-    /// After a backslash.
+    /// Translates what follows a backslash.
     fn escape(&mut self, is_in_class: bool) -> Result<(), &'static str> {
         let is_octal = |text: &str| text.starts_with(|c: char| c.is_digit(8));
         match self.next().ok_or("trailing backslash at end of expression")? {

@@ -1,7 +1,7 @@
 //! The schema registry's coordinator on this node: one shard, while the node leads `_schemas`.
 //!
-//! It differs from the others in two ways. It is loaded only once somebody has a use for it, and clients may write to its
-//! topic: a backup that is put back, or another registry.
+//! This coordinator differs from the others in two ways. It is loaded only on first use, and clients may write to its
+//! topic: a backup that is restored, or another registry.
 
 use super::shards::{Host, Kind, LogUse, Shards};
 use crate::replica::Replica;
@@ -108,7 +108,8 @@ impl Schemas {
         }
     }
 
-    /// At the leader. The outer error says that the request was not begun, the inner one what became of its records.
+    /// Decides a request at the leader. The outer error says that it was not begun, the inner one what became of its
+    /// records.
     pub async fn decide(
         self: &Arc<Self>,
         replica: &Arc<Replica>,

@@ -65,10 +65,10 @@ pub trait Kind: Debug + Send + Sync + 'static {
         true
     }
 
-    /// One that knows nothing yet.
+    /// Creates an empty state machine.
     fn machine(&self, leader_epoch: i32, image: &Arc<MetadataImage>) -> Self::Machine;
 
-    /// Has a call of this partition's machine carried out, by a task: the shard is locked.
+    /// Runs a call of this partition's machine in a task, because the shard is locked.
     fn call(&self, index: i32, call: <Self::Machine as StateMachine>::Call);
 }
 
@@ -114,7 +114,6 @@ pub struct Host {
     pub clock: Arc<dyn Clock>,
     pub metadata: Arc<MetadataCache>,
     pub runtime: Handle,
-    /// The way to other brokers.
     pub dialer: Arc<crate::client::Dialer>,
 }
 
@@ -126,7 +125,7 @@ pub struct LogUse {
     pub load_buffer_bytes: u32,
 }
 
-/// See the module.
+/// The shards of one coordinator on this node.
 #[derive(Debug)]
 pub struct Shards<K: Kind> {
     this: Weak<Shards<K>>,
@@ -148,7 +147,7 @@ pub struct Shards<K: Kind> {
 #[derive(Debug)]
 enum Slot<S: StateMachine> {
     Loading {
-        /// Which load.
+        /// The sequence number of this load.
         number: u64,
         told: Vec<S::Request>,
     },
@@ -178,7 +177,7 @@ struct ShardHandle<S: StateMachine> {
 }
 
 impl<S: StateMachine> ShardHandle<S> {
-    /// For a job that a client has asked for.
+    /// Locks the shard for a client's job, unless the backlog is full.
     fn lock_with_room(&self) -> Result<MutexGuard<'_, Place<S>>, KafkaError> {
         Some(self.place.lock()).filter(|it| it.backlog.len() < BACKLOG_MAX).ok_or(KafkaError::CoordinatorLoadInProgress)
     }
@@ -272,7 +271,6 @@ impl<R> Submitted<R> {
 }
 
 impl<K: Kind> Shards<K> {
-    /// No shards yet.
     pub(super) fn of(kind: K, host: Host, log: LogUse, rng: Rng) -> Arc<Shards<K>> {
         Arc::new_cyclic(|this| Shards {
             this: Weak::clone(this),
@@ -374,7 +372,8 @@ impl<K: Kind> Shards<K> {
     ) -> Result<Vec<R>, KafkaError> {
         let served = |slot: &&Slot<K::Machine>| !matches!(slot, Slot::Failed);
         let handles: Result<Vec<_>, _> = self.shards.read().values().filter(served).map(Slot::handle).collect();
-        let (mut all, mut since_pause) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut since_pause = 0;
         for handle in handles? {
             // Many small reads are a large one together.
             if since_pause >= STEPS_LARGE {
@@ -388,7 +387,7 @@ impl<K: Kind> Shards<K> {
             };
             let begun = self.begin_to_read(&handle, query.clone(), counted, read);
             match begun.answer().await {
-                // It has gone elsewhere meanwhile.
+                // The shard has moved meanwhile.
                 Err(KafkaError::NotCoordinator) => {}
                 answer => all.push(answer?),
             }
@@ -490,12 +489,14 @@ impl<K: Kind> Shards<K> {
             let Some(job) = place.backlog.pop_front() else {
                 // The timer task has passed this shard over.
                 self.wake_at(state.shard.next_deadline());
-                (place.state, place.backlog) = (Some(state), VecDeque::new());
+                place.state = Some(state);
+                place.backlog = VecDeque::new();
                 return;
             };
             drop(place);
             // Timers wait for their turn too: a session must not end while its heartbeat is in the backlog.
-            let (are_timers, began) = (matches!(job, Job::Timers), self.prepare(&mut state));
+            let are_timers = matches!(job, Job::Timers);
+            let began = self.prepare(&mut state);
             self.run(handle, &mut state, job, began, if are_timers { usize::MAX } else { 0 });
             let ended = self.host.clock.now();
             state.shard.state_mut().on_finished(began, ended);
@@ -546,7 +547,8 @@ impl<K: Kind> Shards<K> {
                 view if view.is_leader && !*handle.is_unloaded.lock() => {
                     shard.on_high_watermark(view.log.high_watermark, now)
                 }
-                // It is about to be unloaded. Where another leads by now, the log may hold something else at these offsets.
+                // The shard is about to be unloaded. Under another leader the log may hold other records at these
+                // offsets.
                 _ => Outcome::empty(),
             },
             Job::TimeSkipped => shard.on_time_skipped(now),
@@ -593,7 +595,7 @@ impl<K: Kind> Shards<K> {
         }
     }
 
-    /// Has the timer task look at the shards no later than at `deadline`.
+    /// Wakes the timer task no later than at `deadline`.
     fn wake_at(&self, deadline: Option<u64>) {
         if let Some(deadline) = deadline
             && deadline < self.next_wake_mono_ms.load(Ordering::Acquire)
@@ -657,7 +659,8 @@ impl<K: Kind> Shards<K> {
                 self.serve(replica, number, Some(loading));
             }
             Ok(Some(loading)) => {
-                let (this, replica) = (Arc::clone(self), Arc::clone(replica));
+                let this = Arc::clone(self);
+                let replica = Arc::clone(replica);
                 self.host.runtime.spawn(async move {
                     while !loading.is_ready(replica.view().log.high_watermark, this.host.clock.now()) {
                         if !this.is_loading(index, number) {
@@ -681,7 +684,8 @@ impl<K: Kind> Shards<K> {
                 if !passes {
                     return self.serve(replica, number, None);
                 }
-                let (this, replica) = (Arc::clone(self), Arc::clone(replica));
+                let this = Arc::clone(self);
+                let replica = Arc::clone(replica);
                 self.host.runtime.spawn(async move {
                     time::sleep(LOAD_RETRY).await;
                     if this.is_loading(index, number) {
@@ -759,7 +763,7 @@ impl<K: Kind> Shards<K> {
             self.next_wake_mono_ms.store(u64::MAX, Ordering::Release);
             let mut next = u64::MAX;
             for handle in self.active_handles() {
-                // One that is not in its place fires its timers where it is.
+                // A shard that another thread has taken fires its timers there.
                 let deadline = handle.place.lock().state.as_ref().and_then(|state| state.shard.next_deadline());
                 if deadline.is_some_and(|deadline| deadline <= now.mono_ms) {
                     self.enter(&handle, &mut handle.place.lock(), Job::Timers);
@@ -791,7 +795,9 @@ fn refusal<R: Record>(
     error: KafkaError,
     unlogged: u64,
 ) -> String {
-    let (topic, index, count) = (&replica.topic, replica.index, entries.records().len().max(1));
+    let topic = &replica.topic;
+    let index = replica.index;
+    let count = entries.records().len().max(1);
     let owner = entries.records().first().map_or_else(|| "the end of a transaction".to_owned(), Record::owner);
     let limit = replica.settings().max_message_bytes;
     let more =
@@ -874,7 +880,7 @@ impl<K: Kind> Coordinators for Shards<K> {
 
     fn unload(&self, index: i32) {
         let removed = self.shards.write().remove(&index);
-        // Who waits for a load looks again, and finds nothing.
+        // Requests that wait for a load look again, and find no shard.
         self.loaded.notify_waiters();
         let Some(Slot::Active(handle)) = removed else { return };
         *handle.is_unloaded.lock() = true;

@@ -14,7 +14,6 @@ use ottla_metadata::MetadataImage;
 use ottla_record::compression::{Compression, CompressionType};
 use std::sync::Arc;
 
-/// See the module.
 pub type ShareCoordinators = Shards<ShareKind>;
 
 #[derive(Debug)]
@@ -77,7 +76,8 @@ impl ShareCoordinators {
     /// Topics were deleted: the state of their partitions goes, in the background, for there may be much of it.
     pub fn forget_topics(self: &Arc<Self>, topic_ids: Vec<Uuid>) {
         if self.host.metadata.latest().topic(SHARE_GROUP_STATE_TOPIC).is_some() {
-            let (this, request) = (Arc::clone(self), ShareStateRequest::TopicsDeleted(topic_ids));
+            let this = Arc::clone(self);
+            let request = ShareStateRequest::TopicsDeleted(topic_ids);
             self.host.runtime.spawn_blocking(move || this.tell_all(|| request.clone()));
         }
     }

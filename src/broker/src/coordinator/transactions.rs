@@ -24,14 +24,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// See the module.
+/// The transaction coordinator of this node.
 #[derive(Debug)]
 pub struct Transactions {
     pub shards: Arc<Shards<TransactionKind>>,
     pub(super) node_id: i32,
     pub(super) replicas: Arc<ReplicaManager>,
     pub(super) groups: Arc<GroupCoordinators>,
-    /// For markers.
+    /// The connections for markers.
     pub(super) leaders: Brokers,
     /// Connections of their own: what is asked on them may wait for markers.
     pub(super) coordinators: Brokers,
@@ -85,7 +85,8 @@ impl Transactions {
         api_support: Arc<ApiSupport>,
         rng: Rng,
     ) -> Arc<Transactions> {
-        let (node_id, host) = (config.node_id, groups.host.clone());
+        let node_id = config.node_id;
+        let host = groups.host.clone();
         let number = |key| u32::try_from(config.values.of::<i32>(key)).unwrap_or(0);
         let ms = |key| u64::from(number(key));
         let markers_wait_ms = ms(keys::ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MAX_MS).min(ms(keys::REQUEST_TIMEOUT_MS));
@@ -122,7 +123,7 @@ impl Transactions {
         self.verifies.store(config.values.of(keys::TRANSACTION_PARTITION_VERIFICATION_ENABLE), Ordering::Relaxed);
     }
 
-    /// One that nobody has had, for a producer with or without transactions.
+    /// Returns an unused id, for a producer with or without transactions.
     pub async fn new_producer_id(&self) -> Result<i64, KafkaError> {
         self.producer_ids.next(&self.controller).await
     }
@@ -152,7 +153,8 @@ impl Transactions {
         self.submit(id, operation, true).await.answer().await?
     }
 
-    /// The same without waiting for the answer. Only who is patient waits for the markers of the last transaction.
+    /// Submits an operation without awaiting the answer. With `is_patient` it waits for the markers of the last
+    /// transaction.
     pub async fn submit(&self, id: &str, operation: Operation, is_patient: bool) -> Submitted<TransactionResponse> {
         if id.is_empty() {
             return Submitted(Err(KafkaError::InvalidRequest));
@@ -187,7 +189,7 @@ impl Transactions {
         Ok(self.shards.host.runtime.block_on(listing)?.into_iter().flatten().collect())
     }
 
-    /// What the shards of this node have. It blocks: not for a worker.
+    /// Counts the transactional ids of this node's shards. Blocks, so it must not run on a data worker.
     pub fn census(&self) -> Result<Census, KafkaError> {
         let counting = self.shards.read_all(
             (),
@@ -227,7 +229,7 @@ impl Census {
     }
 }
 
-/// For requests, which name each topic once. `partitions` has those of a topic side by side.
+/// Groups partitions by topic for a request. Those of one topic must be adjacent in `partitions`.
 pub(super) fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = (StrBytes, Vec<i32>)> {
     let topics = partitions.chunk_by(|a, b| a.0 == b.0);
     topics.filter_map(|of| Some((text(&of.first()?.0), of.iter().map(|(_, index)| *index).collect())))

@@ -13,22 +13,22 @@ use ottla_storage::log::{Producer, TxnCheck};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// By this a coordinator knows that it may let the question wait. Kafka's brokers ask for all their producers on one connection.
+/// Tells a coordinator that it may let the request wait. Kafka's brokers ask for all their producers on one connection.
 pub const VERIFIER_CLIENT_ID: &str = "ottla-add-partitions-to-txn";
 
 /// What the version of a client's request says of it (`TransactionSupportedOperation`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientProtocol {
-    /// It adds its partitions itself.
+    /// The client adds its partitions itself.
     First,
-    /// The same, and it knows TRANSACTION_ABORTABLE.
+    /// The client adds them, and knows TRANSACTION_ABORTABLE.
     Abortable,
     /// The leader adds them.
     EpochBump,
 }
 
 impl ClientProtocol {
-    /// For an API that has had TRANSACTION_ABORTABLE since version `abortable`. The next version brought the rest.
+    /// `abortable` is the version of the API that brought TRANSACTION_ABORTABLE. The next version brought the rest.
     pub fn of(version: i16, abortable: i16) -> ClientProtocol {
         match version.cmp(&abortable) {
             std::cmp::Ordering::Less => ClientProtocol::First,
@@ -119,7 +119,8 @@ impl Transactions {
         partitions: Vec<TopicPartition>,
     ) -> Vec<KafkaError> {
         let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
-        let (began, (backoff, wait_max)) = (Instant::now(), self.add_backoff);
+        let began = Instant::now();
+        let (backoff, wait_max) = self.add_backoff;
         loop {
             let response = self.coordinators.ask(broker, &request, 4..=5).await;
             let topics = response.iter().flat_map(|it| &it.results_by_transaction).flat_map(|it| &it.topic_results);

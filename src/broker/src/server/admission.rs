@@ -34,7 +34,8 @@ pub async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
         () = overdue => Closed::Unknown,
     };
     if let Closed::Authentication(why) = &closed {
-        let (id, address) = (info.node.id, info.peer.ip().to_canonical());
+        let id = info.node.id;
+        let address = info.peer.ip().to_canonical();
         tracing::info!(target: "org.apache.kafka.common.network.Selector", "[SocketServer listener={}, nodeId={id}] Failed authentication with /{address} ({})", info.listener, OneLine(why));
     }
     closed

@@ -18,7 +18,7 @@
 //! - On a listener with SASL every frame goes through [`Login`] first.
 //! - Malformed bytes close the connection, as Kafka does; nothing from the network panics here.
 //!
-//! Deliberately absent: any knowledge of what an API does, but for Produce's right to overtake and for which APIs wait.
+//! Deliberately absent: any knowledge of what an API does, but for the pipelining of Produces and for which APIs wait.
 
 use crate::controller::peers::{FRAME_MAX, FromPeer};
 use crate::limits::budget::{Budget, Reservation};
@@ -57,9 +57,9 @@ const WRITE_GATHER: usize = 64 * 1024;
 const FREE_WAITING_BYTES: usize = 64 * 1024;
 /// From this size on, a frame that waits is not kept for the sake of its client id.
 const PIN_MAX: usize = 1024;
-/// How often it is looked whether a peer keeps others from their memory.
+/// The interval of the check whether a peer keeps others from their memory.
 const STALL_CHECK: Duration = Duration::from_secs(10);
-/// The same for the one that is above the budget's limit: whoever needs memory waits for it alone, and the next in line may be as silent.
+/// The interval for the connection that overdraws the budget: all others wait for it, and the next may be as silent.
 const OVERDRAFT_CHECK: Duration = Duration::from_secs(2);
 /// The least that a peer must send, or take, while others wait for the memory that it holds.
 const STALL_BYTES_PER_MS: usize = 64;
@@ -73,10 +73,8 @@ const STALE_TIME: Duration = Duration::from_secs(2);
 /// Why a connection ended, for the debug log.
 #[derive(Debug, thiserror::Error)]
 pub enum Closed {
-    /// The peer closed it.
     #[error("closed by peer")]
     Peer,
-    /// Reading or writing failed.
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The size of a frame is negative or above `socket.request.max.bytes`.
@@ -88,16 +86,16 @@ pub enum Closed {
     /// No traffic for `connections.max.idle.ms`.
     #[error("idle for too long")]
     Idle,
-    /// It held memory that others waited for, and neither sent nor took enough.
+    /// The peer held memory that others waited for, and neither sent nor read enough.
     #[error("too slow for the memory that it holds")]
     TooSlow,
     /// TLS or the login has failed.
     #[error("{0}")]
     Authentication(String),
-    /// It has not said in time who it is, or others needed its place.
+    /// The peer did not authenticate in time, or others needed its place.
     #[error("not known in time")]
     Unknown,
-    /// It has not logged in again in time.
+    /// The peer did not re-authenticate in time.
     #[error("its session has ended")]
     SessionEnded,
     /// The broker would name itself as leader for ever.
@@ -154,9 +152,8 @@ struct Next {
     api: &'static Api,
     header: RequestHeader,
     body: Audited,
-    /// What it takes: the frame.
     frame_bytes: usize,
-    /// What it takes beside the frame when decoded, at most.
+    /// The most memory that the decoded request takes beside its frame.
     decoded_bytes: usize,
 }
 
@@ -255,7 +252,7 @@ impl Connection<'_> {
         }
     }
 
-    /// It ends through a fault. (A peer that has said all that it wants to say is still answered.)
+    /// Whether the connection ends through a fault. A peer that has only finished sending is still answered.
     fn is_closing(&self) -> bool {
         !matches!(self.ended, None | Some(Closed::Peer))
     }
@@ -386,7 +383,7 @@ impl Connection<'_> {
         self.info.node.controls.is_some() || self.info.node.request_log.is_some()
     }
 
-    /// For a frame that no handler gets.
+    /// Queues the answer to a frame that no handler gets.
     fn answer(&mut self, answer: Handling) {
         self.input.release();
         self.queue.push_back(InFlight { answer, reservation: None, timed: None, counted: None });
@@ -398,7 +395,7 @@ impl Connection<'_> {
             Taken::Answer(reply) => self.answer(Handling::Ready(reply)),
             Taken::Expired => return Err(Closed::SessionEnded),
             Taken::Failure(reply, why) => {
-                // It slows down whoever guesses.
+                // The delay slows down the guessing of passwords.
                 let due = Instant::now() + self.info.guard.failure_delay;
                 self.answer(Handling::Awaited(Box::pin(async move {
                     time::sleep_until(due).await;
@@ -462,7 +459,8 @@ impl Connection<'_> {
         let mut progress = false;
         while let Some(head) = self.queue.front_mut() {
             let Poll::Ready(reply) = Timed::measure(&mut head.timed, || head.answer.poll(cx)) else { break };
-            let (timed, counted) = (head.timed.take(), head.counted.take());
+            let timed = head.timed.take();
+            let counted = head.counted.take();
             self.queue.pop_front();
             if self.queue.is_empty() {
                 self.pipelining = true;

@@ -1,5 +1,4 @@
-//! What a request knows about where it came from. One value per request; dispatch authorises, throttles
-//! and, in tests, injects on it.
+//! The context of a request: its connection, its caller, and the checks of permissions, quotas and faults on it.
 
 mod api;
 
@@ -42,22 +41,21 @@ pub use api::*;
 pub struct ConnectionInfo {
     /// No other connection of this process has it, nor has had it.
     pub number: usize,
-    /// The node that serves it.
     pub node: Arc<Node>,
     /// The table of APIs, for the handlers that need it. The owner of the connection sets it.
     pub apis: &'static [Api],
     /// Name of the listener that accepted it.
     pub listener: Arc<str>,
-    /// It is a controller listener: only what controllers serve is answered.
+    /// On a controller listener only the APIs of controllers are served.
     pub is_controller: bool,
-    /// The admin listener calls handlers through it. It has asked for its user's rights itself.
+    /// The node itself calls handlers through this connection, and has already checked its user's permissions.
     pub is_own: bool,
     pub peer: SocketAddr,
     /// TLS and SASL of its listener, as they were when it came.
     pub guard: Arc<Guard>,
     /// The connection's place among the unauthenticated ones, if the listener has TLS or SASL.
     pub unauthenticated: Option<Unauthenticated>,
-    /// Who it is, from the moment that is known.
+    /// The authenticated peer, once it is known.
     pub caller: OnceLock<Caller>,
     /// Produces whose batches are not all in their inboxes yet: no other may start, or batches could change places.
     pub unordered: AtomicUsize,
@@ -71,7 +69,7 @@ pub struct ConnectionInfo {
     pub follower: AtomicI32,
     /// A header has said that a node calls. Only a node with a tap or `--as-version` looks for that.
     pub announced_node: AtomicBool,
-    /// It has asked for a share session.
+    /// The client has asked for a share session.
     pub shares: AtomicBool,
     /// Software name and version from ApiVersions v3+.
     pub software: OnceLock<(String, String)>,
@@ -81,7 +79,7 @@ pub struct ConnectionInfo {
 static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
 
 impl ConnectionInfo {
-    /// One to a broker's listener, of which nothing is known yet.
+    /// Creates an unauthenticated connection to a broker's listener.
     pub fn new(
         node: &Arc<Node>,
         listener: Arc<str>,
@@ -141,19 +139,18 @@ impl ConnectionInfo {
         self.unauthenticated.as_ref().filter(|_| self.caller().is_none())
     }
 
-    /// It has shown who it is. Returns who it was the first time.
+    /// Records the authenticated peer. Returns the one of the first login.
     pub fn admit(&self, caller: Caller) -> &Caller {
         self.unauthenticated.iter().for_each(Unauthenticated::leave);
         self.caller.get_or_init(|| caller)
     }
 
-    /// What share sessions know it by. They are told when it ends, before the number can be that of another.
+    /// Returns the id by which share sessions know the connection. They learn of its end before the id can be reused.
     pub fn share_id(&self) -> u64 {
         self.shares.store(true, Ordering::Relaxed);
         std::ptr::from_ref(self).addr() as u64
     }
 
-    /// Whose listener it came to.
     pub fn listener_type(&self) -> Listener {
         if self.is_controller { Listener::Controller } else { Listener::Broker }
     }
@@ -193,7 +190,8 @@ impl Cork {
         }
     }
 
-    /// What a batch of this producer's transaction is held back with. It is good for the next one too; asking the replica would write both apart.
+    /// Returns the check of a held batch of this producer. It holds for the next batch too; asking the replica would
+    /// write them apart.
     pub fn verified(&self, replica: &Arc<Replica>, producer: Producer) -> Option<TxnCheck> {
         let is_same = |held: &&Held| Arc::ptr_eq(&held.replica, replica) && held.producer == Some(producer);
         self.held.lock().iter().find(is_same).map(|held| held.txn).filter(|txn| *txn != TxnCheck::None)
@@ -208,7 +206,8 @@ impl Cork {
         if !self.is_on.load(Ordering::Relaxed) {
             return Some(work);
         }
-        let (producer, txn) = (work.batches.first().map(|batch| Producer::of(&batch.header)), work.txn);
+        let producer = work.batches.first().map(|batch| Producer::of(&batch.header));
+        let txn = work.txn;
         let refused = replica.enter_append(work);
         if refused.is_none() {
             let mut held = self.held.lock();
@@ -220,8 +219,8 @@ impl Cork {
     }
 }
 
-/// Time that a request took on the data workers. Kafka's is that of its request threads and its network threads; what is written
-/// is not counted here.
+/// Time that a request took on the data workers. Kafka's is that of its request threads and its network threads; what
+/// is written is not counted here.
 #[derive(Debug, Default)]
 pub struct Spent(Mutex<Spending>);
 
@@ -233,8 +232,8 @@ struct Spending {
 }
 
 impl Spent {
-    /// Counts the request as what it has taken until now, and as nothing from here on; for how many milliseconds the client is to
-    /// wait. For who has to know before the answer is made.
+    /// Charges the time spent so far to the quota, once. Returns the throttle time in milliseconds, which some handlers
+    /// need before they make the response.
     pub fn settle(&self, context: &RequestContext) -> i32 {
         let spent = {
             let mut spending = self.0.lock();
@@ -263,10 +262,8 @@ impl Spent {
     }
 }
 
-/// One request's context.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
-    /// The connection that it came on.
     pub connection: Arc<ConnectionInfo>,
     pub header: RequestHeader,
     /// When it was read.
@@ -275,11 +272,11 @@ pub struct RequestContext {
     pub frame_bytes: usize,
     /// The time that it takes, while somebody's requests are limited.
     pub spent: Option<Arc<Spent>>,
-    /// Who has first sent it, if a broker has handed it on.
+    /// The original client, if a broker has forwarded the request.
     pub forwarded: Option<Arc<Caller>>,
-    /// With `--test-controls` or `--ui`, if a client has sent it.
+    /// Set for a client's request on a node with `--test-controls` or `--ui`.
     pub tap: Option<Arc<Tap>>,
-    /// On a controller's listener, if a broker of Ottla has sent it.
+    /// Ottla's own fields, if an Ottla broker has sent the request to a controller.
     pub own: Option<Arc<Exchange>>,
 }
 
@@ -287,19 +284,17 @@ impl RequestContext {
     /// Stamps a request with its time of arrival.
     pub fn new(connection: &Arc<ConnectionInfo>, header: RequestHeader, frame_bytes: usize) -> RequestContext {
         let received = connection.node.clock.now();
-        // What nodes ask each other is not limited, and before a login there is nobody to count.
+        // Quotas do not apply between nodes, and before a login there is no user to charge.
         let is_limited = !matches!(header.api_key, PEER | ENVELOPE_KEY) && connection.caller().is_some();
         let spent = (is_limited && connection.node.quotas.request.is_enabled()).then(Arc::default);
         let connection = Arc::clone(connection);
         RequestContext { connection, header, received, frame_bytes, spent, forwarded: None, tap: None, own: None }
     }
 
-    /// The node.
     pub fn node(&self) -> &Arc<Node> {
         &self.connection.node
     }
 
-    /// Version of the API that was asked for.
     pub fn version(&self) -> i16 {
         self.header.api_version
     }
@@ -309,7 +304,7 @@ impl RequestContext {
         self.header.client_id()
     }
 
-    /// Who asks. `None` before a login, when only ApiVersions is served.
+    /// Returns the client. `None` before a login, when only ApiVersions is served.
     pub fn caller(&self) -> Option<&Caller> {
         self.forwarded.as_deref().or(self.connection.caller())
     }
@@ -317,18 +312,18 @@ impl RequestContext {
     /// The client, for a controller that is asked in its name.
     pub fn sender(&self) -> Option<Sender> {
         let Caller { principal, address, has_delegation_token } = self.caller()?;
-        let (principal, client_id) = (principal.clone(), self.header.client_id.clone());
+        let principal = principal.clone();
+        let client_id = self.header.client_id.clone();
         Some(Sender { principal, address: *address, has_delegation_token: *has_delegation_token, client_id })
     }
 
-    /// The one place where a right is asked. The error is the one of the resource's type, and is logged; or
-    /// that of a fault ([`RequestContext::injected`]).
+    /// Checks a permission, and logs a denial. The error is that of the resource's type, or an injected one.
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
         self.check_permission(operation, resource, Audit::Refusal)?;
         self.injected(FaultTarget::Resource(resource))
     }
 
-    /// The error that a test wants for what the handler is about to work on. For where no right is asked.
+    /// Returns the error that a test injects for `target`. Handlers call it where they check no permission.
     #[inline]
     pub fn injected(&self, target: FaultTarget<'_>) -> Result<(), KafkaError> {
         self.tap.as_ref().map_or(Ok(()), |tap| tap.check(self.node(), &self.header, self.connection.peer, target))
@@ -361,7 +356,7 @@ impl RequestContext {
             .any(|fault| fault.is_for(self.header.api_key, self.client_id()) && fault.is_active())
     }
 
-    /// For a response with records. Others are walked for their errors.
+    /// Counts the errors of a response with records. Other responses are scanned for theirs.
     pub fn count_errors(&self, api: &'static str, codes: impl Iterator<Item = i16>) {
         self.node().metrics.count_errors(api, || {
             let counts = ErrorCounts::from_iter(codes);
@@ -370,7 +365,7 @@ impl RequestContext {
         });
     }
 
-    /// The same where a denial is no refusal: there is another way, or the resource is merely left out.
+    /// Checks a permission whose denial is no refusal: there is another way, or the resource is merely left out.
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.check_permission(operation, resource, Audit::Quiet).is_ok()
     }
@@ -412,13 +407,13 @@ impl RequestContext {
         }
     }
 
-    /// Who it is, to whom quotas count what it uses.
+    /// Returns the client that quotas are charged to.
     pub fn client(&self) -> Client<'_> {
         let user = self.caller().map_or("", |caller| caller.principal.name());
         Client { user, id: self.header.client_id.as_ref().map(|id| id.as_str()) }
     }
 
-    /// Has the connection pause for so long, once this is answered.
+    /// Mutes the connection for `ms` after this response.
     pub fn throttle(&self, ms: i32) {
         if let Ok(ms @ 1..) = u32::try_from(ms) {
             self.connection.throttle_ms.fetch_max(ms, Ordering::Relaxed);

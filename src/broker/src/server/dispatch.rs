@@ -1,8 +1,9 @@
 //! Finds a request's API in a table and starts the request, on this node or at the active controller.
 //!
 //! A broker forwards a request in an Envelope, as the API's [`Forwarding`] says, and returns the response unchanged
-//! (`ForwardingManager`). The controller then checks the client's permissions and counts its mutations. The handler runs
-//! here instead if the active controller is in this process, or accepts no Envelope of this broker (`controller/request.rs`).
+//! (`ForwardingManager`). The controller then checks the client's permissions and counts its mutations. The handler
+//! runs here instead if the active controller is in this process, or accepts no Envelope of this broker
+//! (`controller/request.rs`).
 //!
 //! Runs in the connection's task.
 
@@ -18,9 +19,8 @@ use ottla_protocol::header::RequestHeader;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a handler makes of a decoded request (its own form of it, the controller's, the response, its encoding) is at most so
-/// many times as large as the audit's bound. Deleting topics takes the most: 0.7 kB for a name that the audit counts as 64 bytes,
-/// with a margin for what lies unused between allocations.
+/// Handling a request (conversion, the response, its encoding) takes at most so many times the audit's bound.
+/// DeleteTopics takes the most: 0.7 kB for a name that the audit counts as 64 bytes, with a margin for fragmentation.
 pub(super) const WORK_FACTOR: usize = 8;
 
 /// The result of looking up a request's header.
@@ -54,7 +54,7 @@ pub(super) fn find(apis: &'static [Api], header: &RequestHeader, connection: &Co
     }
 }
 
-/// What handling a request takes whose decoded form takes `decoded_bytes`. `None` when that is more than the node has: hundreds of
+/// Returns the memory for handling a request of `decoded_bytes`. `None` if that is more than the node has: hundreds of
 /// thousands of elements, which no client sends.
 pub fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> Option<usize> {
     let node = &info.node;

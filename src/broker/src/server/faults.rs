@@ -1,7 +1,7 @@
 //! Injects the faults of the test controls into one request.
 //!
-//! A fault selects by what a request is about, and only the handler knows that. But every handler authorizes each topic,
-//! group and transactional id before it works on it, and answers a denial in the form that its API has. So
+//! A fault selects by what a request is about, and only the handler knows that. But every handler authorizes each
+//! topic, group and transactional id before it works on it, and answers a denial in the form that its API has. So
 //! `RequestContext::authorize` reports each resource here, and an injected error takes the path of a denial.
 //!
 //! Invariant: at most one fault hits a request, and then in every part of the request that it selects.
@@ -54,7 +54,8 @@ impl Tap {
         let Some(controls) = &node.controls else { return Ok(()) };
         let mut seen = self.0.lock();
         let subject = &mut seen.subject;
-        (subject.topic, subject.partition) = (None, None);
+        subject.topic = None;
+        subject.partition = None;
         match target {
             FaultTarget::Request => {}
             FaultTarget::Resource(Resource::TransactionalId(id)) => subject.transactional_id = Some(id.to_owned()),
@@ -64,7 +65,8 @@ impl Tap {
                 return Ok(());
             }
             FaultTarget::Partition(topic, index) | FaultTarget::Batch(topic, index, _) => {
-                (subject.topic, subject.partition) = (Some(topic.to_owned()), Some(index))
+                subject.topic = Some(topic.to_owned());
+                subject.partition = Some(index);
             }
         }
         drop(seen);
@@ -91,7 +93,8 @@ impl Tap {
         peer: SocketAddr,
         may_hit: fn(&Fault) -> bool,
     ) -> Option<Effect> {
-        let (controls, mut seen) = (node.controls.as_ref()?, self.0.lock());
+        let controls = node.controls.as_ref()?;
+        let mut seen = self.0.lock();
         if seen.hit.is_none() {
             let client_id = header.client_id();
             let faults = controls.faults.load();

@@ -47,7 +47,7 @@ enum Memory {
     Growing(Pin<Box<dyn Future<Output = Reservation> + Send>>),
 }
 
-/// See the module.
+/// A connection's read buffer.
 pub struct Input {
     bytes: BytesMut,
     /// Bytes that were put into the allocation of `bytes`, those of frames that were split off included.
@@ -64,7 +64,6 @@ pub struct Input {
 }
 
 impl Input {
-    /// Of a connection that takes frames of up to `frame_bytes_max`.
     pub fn new(frame_bytes_max: usize) -> Input {
         Input {
             bytes: BytesMut::new(),
@@ -77,7 +76,7 @@ impl Input {
         }
     }
 
-    /// From the frame at the head on.
+    /// Sets the limit, which applies to the frame at the head too.
     pub fn set_frame_bytes_max(&mut self, bytes: usize) {
         self.frame_bytes_max = bytes;
     }
@@ -146,7 +145,7 @@ impl Input {
             return Poll::Pending;
         }
         let missing = announced.map_or(0, |len| 4 + len - self.bytes.len());
-        // With the key of its API, which says whose memory it takes.
+        // Six bytes include the API key, which selects the budget.
         let is_large = may_start && self.bytes.len() + missing > READ_CHUNK && self.bytes.len() >= 6;
         let is_ahead = may_start && self.streaming && self.bytes.len() + missing <= READ_AHEAD / 2;
         let read = if is_ahead && self.takes_ahead(produces) {

@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
-/// Of the descriptors that the process may have, the last ones are kept for what the node itself opens: one in so many, and no more than this.
+/// The node keeps its last descriptors for its own files: one in `KEPT_SHARE`, and at most `KEPT_MAX`.
 const KEPT_SHARE: u64 = 8;
 const KEPT_MAX: u64 = 1024;
 
@@ -46,7 +46,7 @@ async fn wait_for_descriptors(new: &tokio::net::TcpStream, listener: &str, conne
     }
 }
 
-/// Until it is looked again whether descriptors were closed.
+/// The pause between checks for free descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Accepts on `listener` until `stop` turns true.

@@ -31,12 +31,12 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// Its port, which the system may have chosen.
+    /// Returns the port, which the system may have chosen.
     pub fn port(&self) -> u16 {
         self.sockets.first().and_then(|s| s.local_addr().ok()).map_or(self.endpoint.port, |a| a.port())
     }
 
-    /// As [`Bound::bind`], and waits so long for a port that is in use.
+    /// Binds, and waits up to `patience` for a port that is in use.
     fn bind_within(endpoint: &Endpoint, options: SocketOptions, patience: Duration) -> Result<Bound, String> {
         let deadline = Instant::now() + patience;
         while Instant::now() < deadline
@@ -75,7 +75,7 @@ pub struct Listeners {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Once connections are accepted.
+    /// The node, once connections are accepted.
     node: Option<Weak<Node>>,
     /// Ends a listener with its connections, by its name.
     open: HashMap<String, watch::Sender<bool>>,
@@ -84,7 +84,6 @@ struct State {
 }
 
 impl Listeners {
-    /// None is open.
     pub fn new(options: SocketOptions, control: Handle, data: Handle) -> Arc<Listeners> {
         Arc::new(Listeners { options, control, data, state: Mutex::default() })
     }

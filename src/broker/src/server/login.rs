@@ -26,7 +26,7 @@ use ottla_security::sasl::{self, Exchange, Identity, Refusal, Step};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two logins on one connection, at least. Kafka has the same.
+/// The least time between two logins on one connection, as in Kafka.
 const REPEAT_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Thirty years, for a token that claims more than a clock can count.
 const SESSION_MS_MAX: u64 = 1 << 40;
@@ -36,7 +36,7 @@ const DECODED_BYTES_MAX: usize = 16 * 1024;
 /// What becomes of a frame.
 #[derive(Debug)]
 pub enum Taken {
-    /// It is a request like any other.
+    /// The frame is an ordinary request.
     Request,
     Answer(Reply),
     /// The connection ends, after the listener's delay and with this answer.
@@ -49,7 +49,7 @@ pub enum Taken {
 pub struct Login {
     server: Arc<sasl::Server>,
     stage: Stage,
-    /// Of the last login that has succeeded.
+    /// The mechanism of the last successful login.
     mechanism: Option<&'static str>,
     session_end: Option<Instant>,
     repeated: Option<Instant>,
@@ -85,7 +85,8 @@ fn out_of_turn(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<Reply> {
         return Some(context.reply(&SaslHandshakeResponse::default().with_error_code(error_code)));
     }
     let (context, asked) = request::<FindCoordinatorRequest>(frame, info)?;
-    let (nobody, response) = (BrokerId(-1), FindCoordinatorResponse::default());
+    let nobody = BrokerId(-1);
+    let response = FindCoordinatorResponse::default();
     let message = Some(StrBytes::from_static_str("Request is not valid given the current SASL state."));
     let refused = |key| {
         let coordinator = Coordinator::default().with_key(key).with_node_id(nobody).with_port(-1);
@@ -139,7 +140,7 @@ impl Login {
                 if now < end { Taken::Request } else { Taken::Expired }
             }
             Stage::Handshake { may_ask_versions } if *may_ask_versions && is_of(API_VERSIONS_KEY) => {
-                // Whoever has asked in a version that is too new asks again.
+                // A client that used too new a version asks again.
                 *may_ask_versions = parse_header(frame)
                     .is_ok_and(|(header, _)| header.api_version > super::handlers::api_versions::API.max);
                 Taken::Request
@@ -192,7 +193,8 @@ impl Login {
     /// The answer to a message, and the lifetime of the session if it was the last one. 0 is none.
     fn step(&mut self, message: &[u8], info: &ConnectionInfo) -> Result<(Vec<u8>, i64), String> {
         let Stage::Messages { exchange, .. } = &mut self.stage else { return Err("No handshake".into()) };
-        let (mechanism, wall_ms) = (exchange.mechanism(), info.node.clock.now().wall_ms);
+        let mechanism = exchange.mechanism();
+        let wall_ms = info.node.clock.now().wall_ms;
         if let Some(before) = self.mechanism.filter(|before| *before != mechanism) {
             return Err(format!(
                 "SASL mechanism '{mechanism}' requested by client is not supported for re-authentication of mechanism '{before}'"
@@ -209,8 +211,8 @@ impl Login {
                 ));
             }
         };
-        let (session_ms, Identity { user, has_delegation_token, .. }) =
-            (exchange.session_ms(&identity, wall_ms), identity);
+        let session_ms = exchange.session_ms(&identity, wall_ms);
+        let Identity { user, has_delegation_token, .. } = identity;
         let known = info.admit(Caller {
             principal: Principal::user(&user),
             address: info.peer.ip().to_canonical(),
@@ -224,7 +226,8 @@ impl Login {
         }
         self.session_end =
             session_ms.map(|ms| Instant::now() + Duration::from_millis(ms.unsigned_abs().min(SESSION_MS_MAX)));
-        (self.stage, self.mechanism) = (Stage::Done, Some(mechanism));
+        self.stage = Stage::Done;
+        self.mechanism = Some(mechanism);
         Ok((answer, session_ms.unwrap_or(0)))
     }
 }

@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 
 /// The most that is read from files ahead of the socket.
 const CHUNK: usize = 256 * 1024;
-/// The same while many have not taken theirs.
+/// The size of a chunk while many responses are unsent.
 const CHUNK_MIN: usize = 16 * 1024;
 /// Pieces of memory up to this size are copied rather than written from where they lie.
 const COPY_MAX: usize = 4 * 1024;
@@ -36,21 +36,11 @@ const CACHED_MAX: usize = 1024 * 1024;
 /// A piece of a response.
 #[derive(Clone, Debug)]
 pub enum Part {
-    /// In memory.
     Bytes(Bytes),
-    /// In a segment file.
-    FileRange {
-        /// The segment.
-        file: Arc<dyn File>,
-        /// First byte.
-        position: u64,
-        /// Bytes.
-        len: usize,
-    },
+    FileRange { file: Arc<dyn File>, position: u64, len: usize },
 }
 
 impl Part {
-    /// Bytes of this piece.
     pub fn len(&self) -> usize {
         match self {
             Part::Bytes(bytes) => bytes.len(),
@@ -58,7 +48,6 @@ impl Part {
         }
     }
 
-    /// Whether there is nothing in it.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -126,7 +115,7 @@ impl FrameBuilder {
     }
 }
 
-/// See the module.
+/// A connection's queue of unsent responses.
 #[derive(Debug)]
 pub struct Output {
     parts: VecDeque<Part>,
@@ -149,7 +138,6 @@ pub struct Output {
 }
 
 impl Output {
-    /// Nothing to write.
     pub fn new(budget: &Arc<Budget>) -> Output {
         Output {
             parts: VecDeque::new(),
@@ -170,12 +158,10 @@ impl Output {
         self.len
     }
 
-    /// Whether everything was written.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Appends a piece.
     pub fn push(&mut self, part: Part) {
         if part.is_empty() {
             return;
@@ -186,7 +172,7 @@ impl Output {
         self.parts.push_back(part);
     }
 
-    /// As [`Output::poll_write`], for a socket that can be given files.
+    /// Writes like [`Output::poll_write`], to a socket that can be given files.
     pub fn poll_send(&mut self, cx: &mut Context<'_>, socket: &mut TcpStream) -> Poll<io::Result<usize>> {
         while self.chunk_at == self.chunk.len() && self.reading.is_none() && self.starts_with_cached_file()? {
             ready!(socket.poll_write_ready(cx))?;
@@ -223,7 +209,7 @@ impl Output {
     fn send(&mut self, socket: &TcpStream) -> io::Result<usize> {
         match self.parts.front_mut() {
             Some(Part::Bytes(head)) => {
-                // It waits for the records, and they share a packet.
+                // The head waits for the records, so that they share a packet.
                 let n = send_before_file(socket, head)?;
                 self.advance(n);
                 Ok(n)
@@ -231,7 +217,8 @@ impl Output {
             Some(Part::FileRange { file, position, len }) => {
                 let file = file.as_std().ok_or(io::ErrorKind::Unsupported)?;
                 let n = send_file(socket, file, position, self.cached)?;
-                (self.cached, *len) = (self.cached - n, *len - n);
+                self.cached -= n;
+                *len -= n;
                 if *len == 0 {
                     self.pop();
                 }
@@ -340,7 +327,9 @@ impl Output {
         let Some(Part::FileRange { file, position, len }) = self.parts.front_mut() else { return Poll::Ready(Ok(())) };
         let reading = self.reading.get_or_insert_with(|| {
             self.chunk = Vec::new();
-            let (file, position, n) = (Arc::clone(file), *position, (*len).min(max));
+            let file = Arc::clone(file);
+            let position = *position;
+            let n = (*len).min(max);
             tokio::task::spawn_blocking(move || {
                 let mut chunk = vec![0; n];
                 file.read_exact_at(&mut chunk, position).map(|()| chunk)

@@ -41,7 +41,7 @@ impl Exchange {
         Some(Exchange { asked, told: Mutex::default() })
     }
 
-    /// The reply with what the handler has told.
+    /// Adds the handler's fields to the reply.
     pub fn finish(&self, header: &RequestHeader, reply: Reply) -> Reply {
         let Reply::Frame(frame) = reply else { return reply };
         let RequestHeader { api_key, api_version: version, .. } = *header;

@@ -11,7 +11,6 @@ pub use super::dispatch::{Found, lacks, refused, typed};
 pub use super::reply::{HandlerFuture, Reply};
 use super::{dispatch, handlers};
 use bytes::{BufMut, BytesMut};
-use kafka_protocol::protocol::Encodable;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, ResourceType};
 use ottla_protocol::api::PEER;
@@ -217,6 +216,9 @@ mod tests {
         assert_sorted();
         for api in APIS {
             assert!(api.is_served_on(Listener::Broker) || api.is_served_on(Listener::Controller), "{api:?}");
+            if let crate::server::context::Forwarding::Within(_) = api.forwarding {
+                assert!(matches!(api.rights, Rights::Cluster(..)), "{api:?} cannot answer without a controller");
+            }
             let kafka = ottla_protocol::api::Api::of(api.key).expect(api.name);
             assert_eq!((api.name, api.min, api.max), (kafka.name, kafka.min_version, kafka.max_version));
         }

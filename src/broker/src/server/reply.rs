@@ -1,4 +1,5 @@
-//! An encoded response, and the fields that are read or changed in it afterwards: the throttle time and the error codes.
+//! An encoded response, and the fields that are read or changed in it afterwards: the throttle time and the error
+//! codes.
 
 use super::output::Part;
 use crate::telemetry::metrics::ErrorCounts;

@@ -1,8 +1,8 @@
 //! Wraps a client's request on a node with `--test-controls` or `--ui`: the wait during a reset, faults (`faults`), and
 //! the request log. On other nodes no request comes here.
 //!
-//! Invariant: requests between brokers do not wait, are not hit, and are not logged. A broker is known by its connection
-//! (`ConnectionInfo::is_of_node`), never by its client id.
+//! Invariant: requests between brokers do not wait, are not hit, and are not logged. A broker is known by its
+//! connection (`ConnectionInfo::is_of_node`), never by its client id.
 
 use super::context::{API_VERSIONS_KEY, Api, RequestContext};
 #[doc(hidden)]

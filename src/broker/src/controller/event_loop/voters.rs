@@ -81,7 +81,8 @@ impl EventLoop {
     /// Answers whoever waits for a change of the voters, if it has come to an end.
     pub(super) fn finish_voter_change(&mut self, now: Now) {
         let node = self.core.node();
-        let (voters, settled) = (node.voters().clone(), node.settled_voters_offset());
+        let voters = node.voters().clone();
+        let settled = node.settled_voters_offset();
         let quorum = quorum_of(node, &voters, &self.quorum, self.node_id);
         if let Some(result) = self.voter_changes.finished(quorum, settled, now)
             && let Some(sender) = self.voter_change_waiter.take()
@@ -121,7 +122,8 @@ impl EventLoop {
 
     /// Tells leader discovery whether this controller has to look for the others, and where.
     pub(super) fn publish_discovery(&mut self) {
-        let (own, listener) = (self.identity.voter(&self.quorum.endpoints), &self.quorum.default_listener);
+        let own = self.identity.voter(&self.quorum.endpoints);
+        let listener = &self.quorum.default_listener;
         let node = self.core.node();
         let leader = node.leader_id();
         let is_known = node.voters().get(own.id) == Some(&own) || leader == Some(own.id);

@@ -68,8 +68,6 @@ pub struct Group {
     /// `classic`, `consumer`, `share` or `streams`.
     pub kind: String,
     pub state: String,
-    /// What its members use it for, such as `consumer` or `connect`.
-    pub protocol: String,
     pub coordinator: i32,
 }
 
@@ -89,7 +87,6 @@ pub async fn groups(node: &Arc<Node>, brokers: Vec<i32>) -> (Vec<Group>, Result<
             coordinator: node.groups.leader_for(&it.group_id, &image).unwrap_or(-1),
             name: it.group_id.to_string(),
             kind: it.group_type.to_lowercase(),
-            protocol: it.protocol_type.to_string(),
             state: it.group_state.to_string(),
         }));
     }

@@ -60,7 +60,8 @@ pub enum Forwarding {
     Never,
     /// A controller accepts the request in an Envelope, but this broker runs the handler.
     HandledByBroker,
-    /// The broker waits for so many milliseconds. If no controller answers, [`Permissions::Cluster`] makes the response.
+    /// The broker waits for so many milliseconds. If no controller answers, [`Permissions::Cluster`] makes the
+    /// response.
     Within(i32),
     /// The request decides. Without a `timeout_ms` the broker runs the handler; `refuse` answers if no controller does.
     PerRequest {

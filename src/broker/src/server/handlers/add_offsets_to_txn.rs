@@ -5,8 +5,7 @@
 //! Versions
 //! - 2: PRODUCER_FENCED.
 
-use super::{producer_code, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, producer_code, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, coordinator_partition};
 use ottla_coordinator::transaction::api::Operation;
@@ -17,7 +16,8 @@ use ottla_storage::log::Producer;
 typed_api!("AddOffsetsToTxn", 0..=4, AddOffsetsToTxnRequest, handle; Write TransactionalId, Read Group);
 
 async fn handle(context: RequestContext, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
-    let (node, group) = (context.node(), request.group_id.as_str());
+    let node = context.node();
+    let group = request.group_id.as_str();
     let allowed = context.authorize(acl::Operation::Write, Resource::TransactionalId(&request.transactional_id));
     if let Err(error) = allowed.and_then(|()| context.authorize(acl::Operation::Read, Resource::Group(group))) {
         return AddOffsetsToTxnResponse::default().with_error_code(error.code());

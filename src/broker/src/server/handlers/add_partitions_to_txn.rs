@@ -7,10 +7,9 @@
 //! Versions
 //! - 2: PRODUCER_FENCED. 4: from leaders, for several transactions, and perhaps only to verify (KIP-890).
 
-use super::{producer_code, typed_api};
+use super::{RequestContext, producer_code, typed_api};
 use crate::coordinator::VERIFIER_CLIENT_ID;
 use crate::coordinator::shards::Submitted;
-use crate::server::context::RequestContext;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
 use ottla_coordinator::transaction::api::{

@@ -9,10 +9,8 @@
 //! Versions
 //! - 1: whether to answer before the change is committed.
 
-use super::typed_api;
-use super::{change_voters, text};
+use super::{Forwarding, RequestContext, change_voters, text, typed_api};
 use crate::controller::handle::CHANGE_VOTERS_TIMEOUT_MS;
-use crate::server::context::{Forwarding, RequestContext};
 use ottla_controller::voters::AddVoter;
 use ottla_controller::wire::VoterRequest;
 use ottla_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};

@@ -1,8 +1,6 @@
 //! AllocateProducerIds (key 67), version 0: a block of producer ids for a broker of another process (KIP-730).
 
-use super::{decide_for_broker, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
-use ottla_base::errors::KafkaError;
+use super::{Forwarding, RequestContext, decide_for_broker, failure_of, typed_api};
 use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ProducerId};
 
@@ -18,8 +16,7 @@ async fn handle(context: RequestContext, request: AllocateProducerIdsRequest) ->
             response.producer_id_start = ProducerId(first_producer_id);
             response.producer_id_len = count;
         }
-        Ok(_) => response.error_code = KafkaError::UnknownServerError.code(),
-        Err(error) => response.error_code = error.error.code(),
+        other => response.error_code = failure_of(other).error.code(),
     }
     response
 }

@@ -7,9 +7,7 @@
 //! Versions
 //! - 1: flexible.
 
-use super::{text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
-use ottla_base::errors::{ApiError, KafkaError};
+use super::{Forwarding, RequestContext, failure_of, text, typed_api};
 use ottla_controller::client_quotas::{Entity, IP};
 use ottla_metadata::requests::{AlterClientQuotas, ClientQuotaAlteration, Request, Response};
 use ottla_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
@@ -26,19 +24,16 @@ const TIMEOUT_MS: i32 = 60_000;
 const LOOK_UPS_MAX: usize = 100;
 
 async fn handle(context: RequestContext, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
-    let alterations: Vec<ClientQuotaAlteration> = request
-        .entries
-        .iter()
-        .map(|entry| ClientQuotaAlteration {
-            entity: entry
-                .entity
-                .iter()
-                .map(|entity| (entity.entity_type.to_string(), entity.entity_name.as_ref().map(|n| n.to_string())))
-                .collect(),
-            ops: entry.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value))).collect(),
-        })
-        .collect();
-    let mut response = AlterClientQuotasResponse::default();
+    let alterations = request.entries.iter().map(|entry| ClientQuotaAlteration {
+        entity: entry
+            .entity
+            .iter()
+            .map(|entity| (entity.entity_type.to_string(), entity.entity_name.as_ref().map(|n| n.to_string())))
+            .collect(),
+        ops: entry.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value))).collect(),
+    });
+    let alterations: Vec<ClientQuotaAlteration> = alterations.collect();
+    let response = AlterClientQuotasResponse::default();
     if alterations.is_empty() {
         return response;
     }
@@ -48,35 +43,22 @@ async fn handle(context: RequestContext, request: AlterClientQuotasRequest) -> A
     let results = match context.node().controller.request_and_apply(Request::AlterClientQuotas(asked), TIMEOUT_MS).await
     {
         Ok(Response::AlterClientQuotas(results)) => results,
-        Ok(_) => all(entities, &ApiError::bare(KafkaError::UnknownServerError)),
-        Err(error) => all(entities, &error),
+        other => entities.into_iter().zip(std::iter::repeat(failure_of(other))).collect(),
     };
-    response.entries = results
-        .into_iter()
-        .map(|(entity, error)| {
-            let mut out = EntryData::default();
-            out.error_code = error.error.code();
-            out.error_message = error.message.map(text);
-            out.entity = entity
-                .into_iter()
-                .map(|(kind, name)| {
-                    let mut out = EntityData::default();
-                    out.entity_type = text(kind);
-                    out.entity_name = name.map(text);
-                    out
-                })
-                .collect();
-            out
-        })
-        .collect();
-    response
+    let entries = results.into_iter().map(|(entity, error)| {
+        let mut out = EntryData::default();
+        out.error_code = error.error.code();
+        out.error_message = error.message.map(text);
+        out.entity = entity
+            .into_iter()
+            .map(|(kind, name)| EntityData::default().with_entity_type(text(kind)).with_entity_name(name.map(text)))
+            .collect();
+        out
+    });
+    response.with_entries(entries.collect())
 }
 
-fn all(entities: Vec<Entity>, error: &ApiError) -> Vec<(Entity, ApiError)> {
-    entities.into_iter().map(|entity| (entity, error.clone())).collect()
-}
-
-/// Of the hosts that are named as `ip`, those that are neither an address nor known.
+/// Returns the `ip` entities that are neither an address nor a resolvable name.
 async fn unknown_hosts(entities: &[Entity]) -> BTreeSet<String> {
     let named: BTreeSet<&String> = entities.iter().filter_map(|entity| entity.get(IP)?.as_ref()).collect();
     let mut unknown = BTreeSet::new();

@@ -3,9 +3,7 @@
 //! Versions
 //! - 3: with the epochs of the brokers in it (KIP-903).
 
-use super::{broker_ids, decide_for_broker, typed_api};
-use crate::server::context::RequestContext;
-use ottla_base::errors::KafkaError;
+use super::{RequestContext, broker_ids, decide_for_broker, failure_of, typed_api};
 use ottla_metadata::requests::{AlterPartition, AlterPartitionData, Request, Response};
 use ottla_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use ottla_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
@@ -39,18 +37,10 @@ async fn handle(context: RequestContext, request: AlterPartitionRequest) -> Alte
     let mut response = AlterPartitionResponse::default();
     let results = match decide_for_broker(&context, Request::AlterPartition(asked), TIMEOUT_MS).await {
         Ok(Response::AlterPartition(results)) => results,
-        Ok(_) => {
-            response.error_code = KafkaError::UnknownServerError.code();
-            return response;
-        }
-        Err(error) => {
-            response.error_code = error.error.code();
-            return response;
-        }
+        other => return response.with_error_code(failure_of(other).error.code()),
     };
     for result in results {
-        let mut partition = PartitionData::default();
-        partition.partition_index = result.partition;
+        let mut partition = PartitionData::default().with_partition_index(result.partition);
         match result.result {
             Ok(agreed) => {
                 partition.leader_id = BrokerId(agreed.leader_id);
@@ -64,9 +54,7 @@ async fn handle(context: RequestContext, request: AlterPartitionRequest) -> Alte
         match response.topics.last_mut() {
             Some(topic) if topic.topic_id == result.topic_id => topic.partitions.push(partition),
             _ => {
-                let mut topic = TopicData::default();
-                topic.topic_id = result.topic_id;
-                topic.partitions = vec![partition];
+                let topic = TopicData::default().with_topic_id(result.topic_id).with_partitions(vec![partition]);
                 response.topics.push(topic);
             }
         }

@@ -5,11 +5,8 @@
 //! Versions
 //! - 1: whether the replication factor may change (KIP-860).
 
-use super::refusals;
-use super::{text, topic_name, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, failure_of, refusals, text, topic_name, typed_api};
 use crate::server::dispatch::{peek, refused};
-use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{AlterPartitionReassignments, Request, Response};
 use ottla_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -32,17 +29,12 @@ async fn handle(
     let may_change_factor = request.allow_replication_factor_change;
     let ids = |replicas: Vec<ottla_protocol::messages::BrokerId>| replicas.into_iter().map(|b| b.0).collect();
     let is_for_nothing = request.topics.is_empty();
-    let asked = AlterPartitionReassignments {
-        topics: request
-            .topics
-            .into_iter()
-            .map(|t| {
-                let partitions = t.partitions.into_iter().map(|p| (p.partition_index, p.replicas.map(ids)));
-                (t.name.to_string(), partitions.collect())
-            })
-            .collect(),
-        allow_replication_factor_change: may_change_factor,
-    };
+    let topics = request.topics.into_iter().map(|t| {
+        let partitions = t.partitions.into_iter().map(|p| (p.partition_index, p.replicas.map(ids)));
+        (t.name.to_string(), partitions.collect())
+    });
+    let asked =
+        AlterPartitionReassignments { topics: topics.collect(), allow_replication_factor_change: may_change_factor };
     let asked = Request::AlterPartitionReassignments(asked);
     let mut response = AlterPartitionReassignmentsResponse::default();
     // Kafka's controller does not look at a request for nothing, and leaves the text as it was: empty, not null.
@@ -51,29 +43,19 @@ async fn handle(
     let results = match context.node().controller.request_and_apply(asked, request.timeout_ms).await {
         Ok(Response::AlterPartitionReassignments(results)) => results,
         other => {
-            let error = other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError));
+            let error = failure_of(other);
             response.error_code = error.error.code();
-            response.error_message = error.message.map(text);
-            return response;
+            return response.with_error_message(error.message.map(text));
         }
     };
-    response.responses = results
-        .into_iter()
-        .map(|(name, partitions)| {
-            let mut out = ReassignableTopicResponse::default();
-            out.name = topic_name(name);
-            out.partitions = partitions
-                .into_iter()
-                .map(|(index, error)| {
-                    let mut out = ReassignablePartitionResponse::default();
-                    out.partition_index = index;
-                    out.error_code = error.error.code();
-                    out.error_message = error.message.map(text);
-                    out
-                })
-                .collect();
-            out
-        })
-        .collect();
-    response
+    let responses = results.into_iter().map(|(name, partitions)| {
+        let partitions = partitions.into_iter().map(|(index, error)| {
+            ReassignablePartitionResponse::default()
+                .with_partition_index(index)
+                .with_error_code(error.error.code())
+                .with_error_message(error.message.map(text))
+        });
+        ReassignableTopicResponse::default().with_name(topic_name(name)).with_partitions(partitions.collect())
+    });
+    response.with_responses(responses.collect())
 }

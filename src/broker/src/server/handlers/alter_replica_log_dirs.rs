@@ -9,8 +9,7 @@
 //!   the suffix.
 //! - Of a partition that is named twice the last one counts.
 
-use super::{topic_name, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
@@ -44,8 +43,7 @@ fn alter(context: &RequestContext, request: &AlterReplicaLogDirsRequest) -> Alte
         match response.results.last_mut().filter(|last| last.topic_name.as_str() == topic) {
             Some(last) => last.partitions.push(partition),
             None => {
-                let mut out = AlterReplicaLogDirTopicResult::default();
-                out.topic_name = topic_name(topic.to_owned());
+                let mut out = AlterReplicaLogDirTopicResult::default().with_topic_name(topic_name(topic.to_owned()));
                 out.partitions.push(partition);
                 response.results.push(out);
             }

@@ -4,12 +4,13 @@
 //! - For a group without members; one that does not exist is made. All that is known of the delivery in a partition is forgotten.
 //! - The answer waits until the group has recorded that the partitions are initialized. In Kafka a member that joins at once may not get them.
 
-use super::{RESPONSE_TOO_LARGE, ResponseBudget, share_groups, text, topic_name, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{
+    RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message,
+};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::ZERO_UUID;
 use ottla_coordinator::group::share::api::{Operation, OperationResult, Start};
-use ottla_metadata::acl::{Operation as Right, Resource};
+use ottla_metadata::acl::{Operation as AclOperation, Resource};
 use ottla_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
 };
@@ -30,8 +31,10 @@ async fn handle(context: RequestContext, request: AlterShareGroupOffsetsRequest)
 }
 
 async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
-    let (node, group_id, mut budget) = (context.node(), &**request.group_id, ResponseBudget::new(context));
-    share_groups::admit(context, Right::Read, group_id).map_err(ApiError::bare)?;
+    let node = context.node();
+    let group_id = &**request.group_id;
+    let mut budget = ResponseBudget::new(context);
+    share_groups::admit(context, AclOperation::Read, group_id).map_err(ApiError::bare)?;
     budget.use_up(request.topics.iter().map(|topic| PARTITION_BYTES * topic.partitions.len()).sum());
     if group_id.is_empty() {
         return Err(ApiError::bare(KafkaError::InvalidGroupId));
@@ -39,12 +42,14 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
         return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
     }
     let image = node.metadata.image_full();
-    // Of a partition that is named twice the last offset counts.
-    let (mut refused, mut taken, mut offsets) = (Vec::new(), Vec::new(), BTreeMap::new());
+    // If a partition is named twice, the last offset counts.
+    let mut refused = Vec::new();
+    let mut taken = Vec::new();
+    let mut offsets = BTreeMap::new();
     for asked in &request.topics {
         let topic = image.topic(&asked.topic_name);
         let topic_id = topic.map_or(ZERO_UUID, |topic| topic.id);
-        let allowed = context.authorize(Right::Read, Resource::Topic(&asked.topic_name));
+        let allowed = context.authorize(AclOperation::Read, Resource::Topic(&asked.topic_name));
         let found = allowed.and(topic.ok_or(KafkaError::UnknownTopicOrPartition));
         let mut answer =
             Topic::default().with_topic_name(topic_name(asked.topic_name.to_string())).with_topic_id(topic_id);
@@ -54,7 +59,7 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
                 .and_then(|it| it.partition(partition.partition_index).ok_or(KafkaError::UnknownTopicOrPartition))
             {
                 Ok(_) => _ = offsets.insert((topic_id, partition.partition_index), partition.start_offset),
-                Err(error) => fail(&mut result, with_own_text(error)),
+                Err(error) => fail(&mut result, with_default_message(error)),
             }
             answer.partitions.push(result);
         }
@@ -83,7 +88,7 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
     Ok(refused)
 }
 
-/// The failure of each, if any.
+/// Sets the start offsets, and returns the failure of each, if any.
 async fn set(context: &RequestContext, group_id: &str, starts: &[Start]) -> Result<Vec<Option<ApiError>>, ApiError> {
     let node = context.node();
     share_groups::check_cluster(node).await?;
@@ -93,7 +98,7 @@ async fn set(context: &RequestContext, group_id: &str, starts: &[Start]) -> Resu
         return Err(ApiError::bare(KafkaError::UnknownServerError));
     };
     let failures = share_groups::initialize(node, group_id, epoch, starts).await;
-    // Those that have failed stay as they are recorded: they may have a state all the same.
+    // Failed partitions stay as they are recorded: they may have a state all the same.
     let done: Vec<Start> =
         starts.iter().zip(&failures).filter(|(_, failure)| failure.is_none()).map(|it| *it.0).collect();
     if !done.is_empty() {
@@ -103,5 +108,6 @@ async fn set(context: &RequestContext, group_id: &str, starts: &[Start]) -> Resu
 }
 
 fn fail(partition: &mut Partition, failure: ApiError) {
-    (partition.error_code, partition.error_message) = (failure.error.code(), failure.message.map(text));
+    partition.error_code = failure.error.code();
+    partition.error_message = failure.message.map(text);
 }

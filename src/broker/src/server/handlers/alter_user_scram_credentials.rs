@@ -4,9 +4,7 @@
 //! - Each user stands or falls alone, decided by the controller; in the image of this node before the answer.
 //! - Salted passwords and keys are in no log line.
 
-use super::{text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
-use ottla_base::errors::{ApiError, KafkaError};
+use super::{Forwarding, RequestContext, failure_of, text, typed_api};
 use ottla_metadata::requests::{AlterUserScramCredentials, Request, Response, ScramUpsertion};
 use ottla_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use ottla_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
@@ -21,49 +19,34 @@ async fn handle(
     context: RequestContext,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let mut response = AlterUserScramCredentialsResponse::default();
+    let response = AlterUserScramCredentialsResponse::default();
     if request.deletions.is_empty() && request.upsertions.is_empty() {
         return response;
     }
-    let asked = AlterUserScramCredentials {
-        deletions: request
-            .deletions
-            .into_iter()
-            .map(|deletion| (deletion.name.to_string(), deletion.mechanism))
-            .collect(),
-        upsertions: request
-            .upsertions
-            .into_iter()
-            .map(|upsertion| ScramUpsertion {
-                user: upsertion.name.to_string(),
-                mechanism: upsertion.mechanism,
-                iterations: upsertion.iterations,
-                salt: upsertion.salt,
-                salted_password: upsertion.salted_password,
-                keys: None,
-            })
-            .collect(),
-    };
+    let deletions = request.deletions.into_iter().map(|deletion| (deletion.name.to_string(), deletion.mechanism));
+    let upsertions = request.upsertions.into_iter().map(|upsertion| ScramUpsertion {
+        user: upsertion.name.to_string(),
+        mechanism: upsertion.mechanism,
+        iterations: upsertion.iterations,
+        salt: upsertion.salt,
+        salted_password: upsertion.salted_password,
+        keys: None,
+    });
+    let asked = AlterUserScramCredentials { deletions: deletions.collect(), upsertions: upsertions.collect() };
     let users: BTreeSet<String> = {
         let deleted = asked.deletions.iter().map(|(user, _)| user);
         deleted.chain(asked.upsertions.iter().map(|upsertion| &upsertion.user)).cloned().collect()
     };
-    let all = |error: ApiError| users.iter().map(|user| (user.clone(), error.clone())).collect();
     let asked = Request::AlterUserScramCredentials(asked);
     let results = match context.node().controller.request_and_apply(asked, TIMEOUT_MS).await {
         Ok(Response::AlterUserScramCredentials(results)) => results,
-        Ok(_) => all(ApiError::bare(KafkaError::UnknownServerError)),
-        Err(error) => all(error),
+        other => users.into_iter().zip(std::iter::repeat(failure_of(other))).collect(),
     };
-    response.results = results
-        .into_iter()
-        .map(|(user, error)| {
-            let mut result = AlterUserScramCredentialsResult::default();
-            result.user = text(user);
-            result.error_code = error.error.code();
-            result.error_message = error.message.map(text);
-            result
-        })
-        .collect();
-    response
+    let results = results.into_iter().map(|(user, error)| {
+        AlterUserScramCredentialsResult::default()
+            .with_user(text(user))
+            .with_error_code(error.error.code())
+            .with_error_message(error.message.map(text))
+    });
+    response.with_results(results.collect())
 }

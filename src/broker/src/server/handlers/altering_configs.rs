@@ -5,10 +5,9 @@
 //! Runs in the connection's task. Levels of broker loggers change here, at once; all else is decided by the controller and
 //! in effect on this node before the answer.
 
-use super::{owner_of_config, with_own_text};
+use super::{RequestContext, failure_of, owner_of_config, with_default_message};
 use crate::node::Node;
 use crate::node::configs::DynamicMaps;
-use crate::server::context::RequestContext;
 use crate::telemetry::loggers::{PROCESS, Refused};
 use ottla_base::config::BrokerConfig;
 use ottla_base::config::dynamic::{self, BrokerResource, Change};
@@ -69,7 +68,8 @@ async fn alter_at_controller(
     validate_only: bool,
 ) -> Vec<(ConfigResource, ApiError)> {
     let mut asked = Vec::with_capacity(alterations.len());
-    let (node, mut answered) = (context.node(), Vec::new());
+    let node = context.node();
+    let mut answered = Vec::new();
     for alteration in alterations {
         let resource = &alteration.resource;
         match form {
@@ -78,7 +78,8 @@ async fn alter_at_controller(
                 Err(error) => answered.push((resource.clone(), error)),
             },
             Form::Incremental => {
-                let allowed = context.authorize(Operation::ClusterAction, Resource::Cluster).map_err(with_own_text);
+                let allowed =
+                    context.authorize(Operation::ClusterAction, Resource::Cluster).map_err(with_default_message);
                 let altered = allowed.and_then(|()| alter_logger(node, alteration, validate_only));
                 answered.push((resource.clone(), altered.err().unwrap_or(ApiError::NONE)));
             }
@@ -93,7 +94,7 @@ async fn alter_at_controller(
     let mut results = match decided {
         Ok(Response::IncrementalAlterConfigs(results)) => results,
         other => {
-            let error = other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError));
+            let error = failure_of(other);
             return alterations.iter().map(|a| (a.resource.clone(), error.clone())).collect();
         }
     };
@@ -104,7 +105,7 @@ async fn alter_at_controller(
 fn authorize(context: &RequestContext, resource: &ConfigResource) -> Result<(), ApiError> {
     context
         .authorize(Operation::AlterConfigs, owner_of_config(resource.resource_type, &resource.name))
-        .map_err(with_own_text)
+        .map_err(with_default_message)
 }
 
 async fn alter_at_broker(
@@ -146,7 +147,7 @@ async fn alter_at_broker(
                     results.extend(asked.iter().filter_map(|a| Some((&a.resource, done.remove(&a.resource)?))));
                 }
                 other => {
-                    let error = other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError));
+                    let error = failure_of(other);
                     results.extend(asked.iter().map(|a| (&a.resource, error.clone())));
                 }
             },
@@ -156,7 +157,7 @@ async fn alter_at_broker(
     alterations.iter().map(|a| results.get(&a.resource).unwrap_or(&unanswered).clone()).collect()
 }
 
-/// Who goes on with a resource.
+/// The next step for a resource.
 enum Next {
     Controller,
     Done,
@@ -166,7 +167,7 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(KafkaError::InvalidRequest, message)
 }
 
-/// `ConfigAdminManager.preprocess` of one resource. The right is asked for first: values may name files to be read.
+/// `ConfigAdminManager.preprocess` of one resource. The permission is checked first: values may name files to be read.
 async fn check(
     context: &RequestContext,
     form: Form,
@@ -190,7 +191,8 @@ async fn check(
         }
         ConfigResource::BROKER => {
             authorize(context, resource).map_err(|error| ApiError::bare(error.error))?;
-            let ((config, named), security) = (check_broker(node, form, alteration)?, Arc::clone(&node.security));
+            let (config, named) = check_broker(node, form, alteration)?;
+            let security = Arc::clone(&node.security);
             let checked = tokio::task::spawn_blocking(move || security.check(&config, &named)).await;
             let checked = checked.map_err(|_| ApiError::bare(KafkaError::UnknownServerError))?;
             checked.map(|()| Next::Controller).map_err(|error| invalid(dynamic::refused_by_part(error).0))
@@ -270,7 +272,7 @@ fn check_broker(node: &Node, form: Form, alteration: &Alteration) -> Result<(Bro
     Ok((config.map_err(|error| invalid(error.0))?, named))
 }
 
-/// What the controller is asked.
+/// Builds the request for the controller.
 fn request(form: Form, asked: &[&Alteration], validate_only: bool, via: Via) -> Result<Request, ApiError> {
     match form {
         Form::Incremental => {
@@ -278,11 +280,11 @@ fn request(form: Form, asked: &[&Alteration], validate_only: bool, via: Via) -> 
             for alteration in asked {
                 let mut ops = Vec::with_capacity(alteration.changes.len());
                 for c in &alteration.changes {
-                    // Kafka stumbles over it.
-                    let stumbles = || ApiError::bare(KafkaError::UnknownServerError);
-                    let op = OpType::from_id(c.op).ok_or_else(stumbles)?;
+                    // Kafka throws an exception here.
+                    let unexpected = || ApiError::bare(KafkaError::UnknownServerError);
+                    let op = OpType::from_id(c.op).ok_or_else(unexpected)?;
                     if matches!(op, OpType::Append | OpType::Subtract) && c.value.is_none() {
-                        return Err(stumbles());
+                        return Err(unexpected());
                     }
                     ops.push(AlterConfigOp { name: c.name.clone(), op, value: c.value.clone() });
                 }

@@ -12,9 +12,8 @@
 //! - 5: the client may name the cluster and the node that it expects, both or neither. A broker that is another one answers
 //!   REBOOTSTRAP_REQUIRED (KIP-1242); a controller does not look.
 
-use super::{text, typed_api};
+use super::{RequestContext, text, typed_api};
 use crate::node::as_version;
-use crate::server::context::RequestContext;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::VersionRange;
 use ottla_metadata::features::{KRAFT_VERSION, supported_features};
@@ -24,7 +23,8 @@ use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 typed_api!("ApiVersions", 0..=5, ApiVersionsRequest, handle; everybody);
 
 async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
-    let (node, version) = (context.node(), context.version());
+    let node = context.node();
+    let version = context.version();
     let refused = |error: KafkaError| ApiVersionsResponse { error_code: error.code(), ..Default::default() };
     if version >= 3 {
         let name = request.client_software_name.as_str();
@@ -42,7 +42,8 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
     {
         return refused(KafkaError::RebootstrapRequired);
     }
-    let (listener, release) = (context.connection.listener_type(), context.connection.as_version(&context.header));
+    let listener = context.connection.listener_type();
+    let release = context.connection.as_version(&context.header);
     if let Some(own) = context.own.as_ref().filter(|_| context.caller().is_some()) {
         own.told.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
     }
@@ -91,8 +92,8 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
 
 fn common_versions(ours: &ApiVersion, theirs: &[ApiVersion]) -> Option<ApiVersion> {
     let theirs = theirs.iter().find(|api| api.api_key == ours.api_key)?;
-    let (min_version, max_version) =
-        (ours.min_version.max(theirs.min_version), ours.max_version.min(theirs.max_version));
+    let min_version = ours.min_version.max(theirs.min_version);
+    let max_version = ours.max_version.min(theirs.max_version);
     (min_version <= max_version).then_some(ApiVersion { api_key: ours.api_key, min_version, max_version })
 }
 

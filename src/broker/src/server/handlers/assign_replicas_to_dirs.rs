@@ -1,8 +1,6 @@
 //! AssignReplicasToDirs (key 73), version 0: a broker of another process tells in which directories its replicas are (KIP-858).
 
-use super::{decide_for_broker, typed_api};
-use crate::server::context::RequestContext;
-use ottla_base::errors::KafkaError;
+use super::{RequestContext, decide_for_broker, failure_of, typed_api};
 use ottla_metadata::requests::{AssignReplicasToDirs, Request, Response};
 use ottla_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
 use ottla_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
@@ -25,11 +23,9 @@ async fn handle(context: RequestContext, request: AssignReplicasToDirsRequest) -
     match decide_for_broker(&context, asked, TIMEOUT_MS).await {
         Ok(Response::AssignReplicasToDirs(directories)) => {
             for (id, topics) in directories {
-                let mut directory = DirectoryData::default();
-                directory.id = id;
+                let mut directory = DirectoryData::default().with_id(id);
                 for (topic_id, partitions) in topics {
-                    let mut topic = TopicData::default();
-                    topic.topic_id = topic_id;
+                    let mut topic = TopicData::default().with_topic_id(topic_id);
                     for (index, error) in partitions {
                         let mut partition = PartitionData::default();
                         partition.partition_index = index;
@@ -41,8 +37,7 @@ async fn handle(context: RequestContext, request: AssignReplicasToDirsRequest) -
                 response.directories.push(directory);
             }
         }
-        Ok(_) => response.error_code = KafkaError::UnknownServerError.code(),
-        Err(error) => response.error_code = error.error.code(),
+        other => response.error_code = failure_of(other).error.code(),
     }
     response
 }

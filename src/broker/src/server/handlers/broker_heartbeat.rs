@@ -3,9 +3,7 @@
 //! Versions
 //! - 1: directories that have failed. 2: directories that take no new replicas.
 
-use super::{decide_for_broker, typed_api};
-use crate::server::context::RequestContext;
-use ottla_base::errors::KafkaError;
+use super::{RequestContext, decide_for_broker, failure_of, typed_api};
 use ottla_metadata::requests::{BrokerHeartbeat, Request, Response};
 use ottla_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
@@ -35,8 +33,7 @@ async fn handle(context: RequestContext, request: BrokerHeartbeatRequest) -> Bro
             response.is_fenced = reply.is_fenced;
             response.should_shut_down = reply.should_shut_down;
         }
-        Ok(_) => response.error_code = KafkaError::UnknownServerError.code(),
-        Err(error) => response.error_code = error.error.code(),
+        other => response.error_code = failure_of(other).error.code(),
     }
     response
 }

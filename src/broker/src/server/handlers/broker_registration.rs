@@ -5,8 +5,7 @@
 //! Versions
 //! - 1: ZooKeeper migration, which is over. 2: log directories. 3: the epoch of the life before. 4: features whose lowest level is 0.
 
-use super::{decide_for_broker, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, decide_for_broker, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::{RegisterBroker, Request, Response};
 use ottla_metadata::{Endpoint, VersionRange};

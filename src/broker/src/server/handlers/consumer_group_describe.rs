@@ -6,8 +6,7 @@
 //! - 1: which protocol each member speaks.
 
 use super::described_groups::DescribedGroups;
-use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use super::{RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, topic_name, typed_api};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
 use ottla_metadata::acl::{Operation, Resource};
@@ -17,7 +16,8 @@ use ottla_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescri
 typed_api!("ConsumerGroupDescribe", 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> DescribedGroups {
-    let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));
+    let mut groups = DescribedGroups::default();
+    let mut budget = ResponseBudget::new(&context);
     for id in &request.group_ids {
         let found = find(&context, id, &mut budget).await;
         let steps = found.as_ref().map_or(0, |found| found.steps);
@@ -25,11 +25,13 @@ async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) 
             let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
             match found.and_then(|found| describe(&context, found, &mut budget)) {
                 Err(ApiError { error, message }) => {
-                    (group.error_code, group.error_message) = (error.code(), message.map(text))
+                    group.error_code = error.code();
+                    group.error_message = message.map(text);
                 }
                 Ok(described) => {
                     group.group_state = text(described.state.name());
-                    (group.group_epoch, group.assignment_epoch) = (described.group_epoch, described.assignment_epoch);
+                    group.group_epoch = described.group_epoch;
+                    group.assignment_epoch = described.assignment_epoch;
                     group.assignor_name = text(described.assignor);
                     group.members = described.members.into_iter().map(|it| member(it, context.version())).collect();
                     if request.include_authorized_operations {
@@ -63,7 +65,7 @@ async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -
     groups.describe_consumer_group(id).await
 }
 
-/// Refused unless the caller may know of the members' topics. They take room.
+/// Describes a group and charges it to `budget`. The caller must be allowed to describe the topics of its members.
 pub(super) fn describe(
     context: &RequestContext,
     group: Undescribed,

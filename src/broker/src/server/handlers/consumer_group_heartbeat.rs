@@ -3,13 +3,13 @@
 //! Behaviour
 //! - See `ottla_coordinator::group::consumer`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
 //!   cluster runs a release without it.
-//! - A group's patterns are matched after the answer, with the rights of the member that was answered, as in Kafka.
+//! - A group's patterns are matched after the answer, with the permissions of the member that was answered, as in
+//!   Kafka.
 //! Versions
 //! - 1: patterns; the member makes its own id.
 
-use super::{text, typed_api};
+use super::{RequestContext, text, typed_api};
 use crate::coordinator::re2;
-use crate::server::context::RequestContext;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
@@ -17,7 +17,7 @@ use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::features::GROUP_VERSION;
 use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
-use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use ottla_protocol::messages::{ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
 
 typed_api!("ConsumerGroupHeartbeat", 0..=1, ConsumerGroupHeartbeatRequest, handle; Read Group, Describe Topic);
@@ -27,11 +27,13 @@ async fn handle(context: RequestContext, request: ConsumerGroupHeartbeatRequest)
     let group_id = request.group_id.to_string();
     match ask(&context, &group_id, request).await {
         Err(ApiError { error, message }) => {
-            (response.error_code, response.error_message) = (error.code(), message.map(text))
+            response.error_code = error.code();
+            response.error_message = message.map(text);
         }
         Ok(HeartbeatResult { member_id, member_epoch, heartbeat_interval_ms, assignment, regexes_to_resolve }) => {
             response.member_id = Some(text(member_id));
-            (response.member_epoch, response.heartbeat_interval_ms) = (member_epoch, heartbeat_interval_ms);
+            response.member_epoch = member_epoch;
+            response.heartbeat_interval_ms = heartbeat_interval_ms;
             response.assignment = assignment.map(|topics| {
                 let topic = |(id, partitions)| TopicPartitions::default().with_topic_id(id).with_partitions(partitions);
                 Assignment::default().with_topic_partitions(topics.into_iter().map(topic).collect())
@@ -59,7 +61,7 @@ async fn ask(
     }
     if request.member_epoch == 0 {
         // Some releases have this API, but only to refuse it.
-        node.api_support.require(super::consumer_group_describe::API.key, "group.protocol=consumer").await?;
+        node.api_support.require(ApiKey::ConsumerGroupDescribe as i16, "group.protocol=consumer").await?;
     }
     let owned = |text: Option<StrBytes>| text.map(|text| text.to_string());
     let topic_regex = owned(request.subscribed_topic_regex);
@@ -101,9 +103,9 @@ async fn fault_of(context: &RequestContext, regex: String) -> Result<Option<&'st
     tokio::task::spawn_blocking(move || re2::whole_topic(&regex).err()).await.map_err(|_| busy())
 }
 
-/// If this comes to nothing, a later heartbeat is asked again.
+/// Resolves the patterns to topics. If that fails, a later heartbeat tries again.
 async fn match_patterns(mut context: RequestContext, group_id: String, patterns: Vec<String>) {
-    // It is a slice of the frame.
+    // The client id is a slice of the frame, which the task must not pin.
     context.header.client_id = None;
     let node = Arc::clone(context.node());
     let Some(turn) = node.groups.turn_to_match().await else { return };

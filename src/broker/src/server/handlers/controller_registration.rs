@@ -1,7 +1,6 @@
 //! ControllerRegistration (key 70), version 0: a controller of another process tells what it supports (KIP-919).
 
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use ottla_metadata::requests::{RegisterController, Request};
 use ottla_metadata::{Endpoint, VersionRange};
 use ottla_protocol::messages::{ControllerRegistrationRequest, ControllerRegistrationResponse};
@@ -11,23 +10,19 @@ typed_api!("ControllerRegistration", 0..=0, ControllerRegistrationRequest, handl
 const TIMEOUT_MS: i32 = 10_000;
 
 async fn handle(context: RequestContext, request: ControllerRegistrationRequest) -> ControllerRegistrationResponse {
+    let listeners = request.listeners.iter().map(|l| {
+        let endpoint = Endpoint { host: l.host.to_string(), port: l.port, security_protocol: l.security_protocol };
+        (l.name.to_string(), endpoint)
+    });
+    let features = request
+        .features
+        .iter()
+        .map(|f| (f.name.to_string(), VersionRange { min: f.min_supported_version, max: f.max_supported_version }));
     let asked = Request::RegisterController(RegisterController {
         controller_id: request.controller_id,
         incarnation_id: request.incarnation_id,
-        listeners: request
-            .listeners
-            .iter()
-            .map(|l| {
-                let endpoint =
-                    Endpoint { host: l.host.to_string(), port: l.port, security_protocol: l.security_protocol };
-                (l.name.to_string(), endpoint)
-            })
-            .collect(),
-        features: request
-            .features
-            .iter()
-            .map(|f| (f.name.to_string(), VersionRange { min: f.min_supported_version, max: f.max_supported_version }))
-            .collect(),
+        listeners: listeners.collect(),
+        features: features.collect(),
     });
     let mut response = ControllerRegistrationResponse::default();
     if let Err(error) = context.node().controller.request(asked, TIMEOUT_MS).await {

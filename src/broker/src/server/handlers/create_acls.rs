@@ -3,8 +3,7 @@
 //! Behaviour
 //! - Decided by the controller; in force on this node before the answer. Without an authorizer: SECURITY_DISABLED.
 
-use super::{refusals, text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, failure_of, refusals, text, typed_api};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::{Request, Response};
 use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, ResourceType};
@@ -16,7 +15,7 @@ typed_api!("CreateAcls", 1..=3, CreateAclsRequest, handle, Forwarding::Within(TI
 /// The requests have no timeout of their own.
 pub(super) const TIMEOUT_MS: i32 = 60_000;
 
-/// Has the controller change ACLs.
+/// Asks the controller to change ACLs.
 pub(super) async fn change(context: &RequestContext, request: Request) -> Result<Response, ApiError> {
     if context.node().security.authorization.is_none() {
         return Err(ApiError::new(KafkaError::SecurityDisabled, "No Authorizer is configured."));
@@ -49,10 +48,6 @@ async fn handle(context: RequestContext, request: CreateAclsRequest) -> CreateAc
         Ok(Response::CreateAcls(results)) => {
             CreateAclsResponse::default().with_results(results.into_iter().map(result).collect())
         }
-        other => refusals::create_acls(
-            &context,
-            request,
-            other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError)),
-        ),
+        other => refusals::create_acls(&context, request, failure_of(other)),
     }
 }

@@ -4,11 +4,9 @@
 //! - Decided by the controller; the answer waits until this node leads what it was given.
 
 use super::mutations::Mutations;
-use super::refusals;
-use super::{take_denied, text, topic_name, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, failure_of, refusals, take_denied, text, topic_name, typed_api};
 use crate::server::dispatch::{peek, refused};
-use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::errors::ApiError;
 use ottla_controller::duplicates;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::requests::{CreatePartitions, CreatePartitionsTopic, Request, Response};
@@ -28,21 +26,15 @@ const FORWARDING: Forwarding = Forwarding::PerRequest {
 const STRICT_SINCE: i16 = 3;
 
 async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
-    let mut asked = CreatePartitions {
-        topics: request
-            .topics
-            .iter()
-            .map(|t| CreatePartitionsTopic {
-                name: t.name.to_string(),
-                count: t.count,
-                assignments: t
-                    .assignments
-                    .as_ref()
-                    .map(|a| a.iter().map(|a| a.broker_ids.iter().map(|b| b.0).collect()).collect()),
-            })
-            .collect(),
-        validate_only: request.validate_only,
-    };
+    let topics = request.topics.iter().map(|t| CreatePartitionsTopic {
+        name: t.name.to_string(),
+        count: t.count,
+        assignments: t
+            .assignments
+            .as_ref()
+            .map(|a| a.iter().map(|a| a.broker_ids.iter().map(|b| b.0).collect()).collect()),
+    });
+    let mut asked = CreatePartitions { topics: topics.collect(), validate_only: request.validate_only };
     let node = context.node();
     let mut response = CreatePartitionsResponse::default();
     // The controller refuses these whoever asks.
@@ -73,21 +65,16 @@ async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> Cr
         match context.node().controller.request_and_apply(Request::CreatePartitions(asked), request.timeout_ms).await {
             Ok(Response::CreatePartitions(results)) => results,
             other => {
-                let error = other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError));
+                let error = failure_of(other);
                 refused.clear();
                 request.topics.iter().map(|t| (t.name.to_string(), error.clone())).collect()
             }
         };
-    response.results = results
-        .into_iter()
-        .chain(refused)
-        .map(|(name, error)| {
-            let mut out = CreatePartitionsTopicResult::default();
-            out.name = topic_name(name);
-            out.error_code = error.error.code();
-            out.error_message = error.message.map(text);
-            out
-        })
-        .collect();
-    response
+    let results = results.into_iter().chain(refused).map(|(name, error)| {
+        CreatePartitionsTopicResult::default()
+            .with_name(topic_name(name))
+            .with_error_code(error.error.code())
+            .with_error_message(error.message.map(text))
+    });
+    response.with_results(results.collect())
 }

@@ -7,9 +7,8 @@
 //! - 4: −1 means the broker's defaults. 5: counts and effective configurations in the response. 7: topic id.
 
 use super::mutations::Mutations;
-use super::{refusals, take_denied, text, topic_name, typed_api};
+use super::{Forwarding, RequestContext, failure_of, refusals, take_denied, text, topic_name, typed_api};
 use crate::node::configs::topic_entries;
-use crate::server::context::{Forwarding, RequestContext};
 use crate::server::dispatch::{peek, refused};
 use crate::server::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -34,36 +33,23 @@ const STRICT_SINCE: i16 = 6;
 async fn handle(context: RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let version = context.version();
     let node = context.node();
-    let overrides: BTreeMap<String, BTreeMap<String, String>> = request
-        .topics
-        .iter()
-        .map(|t| {
-            let set = t.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())));
-            (t.name.to_string(), set.collect())
-        })
-        .collect();
-    let mut asked = CreateTopics {
-        topics: request
-            .topics
+    let overrides = request.topics.iter().map(|t| {
+        let set = t.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())));
+        (t.name.to_string(), set.collect())
+    });
+    let overrides: BTreeMap<String, BTreeMap<String, String>> = overrides.collect();
+    let topics = request.topics.iter().map(|t| CreatableTopic {
+        name: t.name.to_string(),
+        num_partitions: t.num_partitions,
+        replication_factor: t.replication_factor,
+        assignments: t
+            .assignments
             .iter()
-            .map(|t| CreatableTopic {
-                name: t.name.to_string(),
-                num_partitions: t.num_partitions,
-                replication_factor: t.replication_factor,
-                assignments: t
-                    .assignments
-                    .iter()
-                    .map(|a| (a.partition_index, a.broker_ids.iter().map(|b| b.0).collect()))
-                    .collect(),
-                configs: t
-                    .configs
-                    .iter()
-                    .map(|c| (c.name.to_string(), c.value.as_ref().map(|v| v.to_string())))
-                    .collect(),
-            })
+            .map(|a| (a.partition_index, a.broker_ids.iter().map(|b| b.0).collect()))
             .collect(),
-        validate_only: request.validate_only,
-    };
+        configs: t.configs.iter().map(|c| (c.name.to_string(), c.value.as_ref().map(|v| v.to_string()))).collect(),
+    });
+    let mut asked = CreateTopics { topics: topics.collect(), validate_only: request.validate_only };
     let mut response = CreateTopicsResponse::default();
     let may_create_all = context.may(Operation::Create, Resource::Cluster);
     // The controller refuses these whoever asks.
@@ -92,59 +78,44 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     }
     let results = match node.controller.request_and_apply(Request::CreateTopics(asked), request.timeout_ms).await {
         Ok(Response::CreateTopics(results)) => results,
-        Ok(_) => return refusals::create_topics(&request, &ApiError::bare(KafkaError::UnknownServerError)),
-        Err(error) => return refusals::create_topics(&request, &error),
+        other => return refusals::create_topics(&request, &failure_of(other)),
     };
     let image = node.metadata.image();
-    response.topics = results
-        .into_iter()
-        .chain(throttled)
-        .map(|r| {
-            let ok = !r.error.is_failure();
-            let mut out = result(&r.name, &r.error);
-            if version >= 7 && ok {
-                out.topic_id = r.topic_id;
-            }
-            if version >= 5 && ok && !context.may(Operation::DescribeConfigs, Resource::Topic(&r.name)) {
-                out.topic_config_error_code = KafkaError::TopicAuthorizationFailed.code();
-            } else if version >= 5 {
-                out.num_partitions = r.num_partitions;
-                out.replication_factor = r.replication_factor;
-                out.configs = Some(if ok {
-                    let none = BTreeMap::new();
-                    topic_entries(&node.config, &image, overrides.get(&r.name).unwrap_or(&none))
-                        .into_iter()
-                        .map(|entry| {
-                            let mut config = CreatableTopicConfigs::default();
-                            config.name = text(entry.name);
-                            config.value = entry.value.map(text);
-                            config.read_only = entry.read_only;
-                            config.config_source = entry.source as i8;
-                            config.is_sensitive = entry.sensitive;
-                            config
-                        })
-                        .collect()
-                } else {
-                    Vec::new()
-                });
-            }
-            out
-        })
-        .chain(
-            denied
-                .into_iter()
-                .map(|(topic, error)| result(&topic.name, &ApiError::new(error, "Authorization failed."))),
-        )
-        .collect();
-    response
+    let decided = results.into_iter().chain(throttled).map(|r| {
+        let ok = !r.error.is_failure();
+        let mut out = result(&r.name, &r.error);
+        if version >= 7 && ok {
+            out.topic_id = r.topic_id;
+        }
+        if version >= 5 && ok && !context.may(Operation::DescribeConfigs, Resource::Topic(&r.name)) {
+            out.topic_config_error_code = KafkaError::TopicAuthorizationFailed.code();
+        } else if version >= 5 {
+            out.num_partitions = r.num_partitions;
+            out.replication_factor = r.replication_factor;
+            let none = BTreeMap::new();
+            let entries = ok.then(|| topic_entries(&node.config, &image, overrides.get(&r.name).unwrap_or(&none)));
+            let configs = entries.into_iter().flatten().map(|entry| {
+                CreatableTopicConfigs::default()
+                    .with_name(text(entry.name))
+                    .with_value(entry.value.map(text))
+                    .with_read_only(entry.read_only)
+                    .with_config_source(entry.source as i8)
+                    .with_is_sensitive(entry.sensitive)
+            });
+            out.configs = Some(configs.collect());
+        }
+        out
+    });
+    let denied =
+        denied.iter().map(|(topic, error)| result(&topic.name, &ApiError::new(*error, "Authorization failed.")));
+    response.with_topics(decided.chain(denied).collect())
 }
 
 fn result(name: &str, error: &ApiError) -> CreatableTopicResult {
-    let mut out = CreatableTopicResult::default();
-    out.name = topic_name(name);
-    out.error_code = error.error.code();
-    out.error_message = error.message.clone().map(text);
-    out.num_partitions = -1;
-    out.replication_factor = -1;
-    out
+    CreatableTopicResult::default()
+        .with_name(topic_name(name))
+        .with_error_code(error.error.code())
+        .with_error_message(error.message.clone().map(text))
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
 }

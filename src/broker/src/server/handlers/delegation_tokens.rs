@@ -2,14 +2,13 @@
 //! DescribeDelegationToken (41), versions 1–3.
 //!
 //! Behaviour
-//! - Only for who has shown who it is, and not with a token: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+//! - The caller must be authenticated, and not by a token, else DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
 //! - Changes are decided by the controller. A new token works on this node before the answer.
 //! - A controller's listener advertises DescribeDelegationToken and answers UNKNOWN_SERVER_ERROR, as Kafka's does.
 //! Versions
 //! - 3: tokens for other owners (KIP-373).
 
-use super::{text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, text, typed_api};
 use crate::server::dispatch::peek;
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -50,11 +49,11 @@ const FORWARD_EXPIRE: Forwarding = Forwarding::PerRequest {
     refuse: |context, _, it| context.reply(&ExpireDelegationTokenResponse::default().with_error_code(it.error.code())),
 };
 
-/// Who asks, if it may deal with tokens.
+/// Returns the caller, if it may deal with tokens.
 pub fn requester(context: &RequestContext) -> Result<&Principal, KafkaError> {
     let caller = context.caller().filter(|caller| {
         let is_known = match context.connection.guard.protocol {
-            // Its broker has looked at that.
+            // The forwarding broker has checked this.
             _ if context.forwarded.is_some() => true,
             SecurityProtocol::Plaintext => false,
             SecurityProtocol::Ssl => !caller.principal.is_anonymous(),
@@ -69,7 +68,7 @@ fn parts(principal: &Principal) -> (StrBytes, StrBytes) {
     (text(principal.kind()), text(principal.name()))
 }
 
-/// Who asks for a token, its owner and its renewers.
+/// Returns a token's requester, owner and renewers.
 fn parties(context: &RequestContext, request: &CreateDelegationTokenRequest) -> (Principal, Principal, Vec<Principal>) {
     let caller = context.caller().map_or_else(Principal::anonymous, |caller| caller.principal.clone());
     let owner = match request.owner_principal_name.as_deref() {
@@ -120,7 +119,7 @@ async fn create(context: RequestContext, request: CreateDelegationTokenRequest) 
     }
 }
 
-/// The code, and when the token ends.
+/// Returns the error code and the expiry time.
 async fn change(context: &RequestContext, change: TokenChange, hmac: Bytes, period_ms: i64) -> (i16, i64) {
     let principal = match requester(context) {
         Ok(principal) => principal.to_string(),
@@ -144,7 +143,8 @@ async fn expire(context: RequestContext, request: ExpireDelegationTokenRequest) 
 }
 
 async fn describe(context: RequestContext, request: DescribeDelegationTokenRequest) -> DescribeDelegationTokenResponse {
-    let (response, node) = (DescribeDelegationTokenResponse::default(), context.node());
+    let response = DescribeDelegationTokenResponse::default();
+    let node = context.node();
     let caller = match requester(&context) {
         _ if context.connection.is_controller => {
             return response.with_error_code(KafkaError::UnknownServerError.code());

@@ -3,9 +3,8 @@
 //! Behaviour
 //! - Decided by the controller; in force on this node before the answer. Without an authorizer: SECURITY_DISABLED.
 
-use super::{create_acls, refusals, text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
-use ottla_base::errors::{ApiError, KafkaError};
+use super::{Forwarding, RequestContext, create_acls, failure_of, refusals, text, typed_api};
+use ottla_base::errors::ApiError;
 use ottla_controller::{Request, Response};
 use ottla_metadata::acl::{Acl, Filter};
 use ottla_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
@@ -23,11 +22,7 @@ async fn handle(context: RequestContext, request: DeleteAclsRequest) -> DeleteAc
         Ok(Response::DeleteAcls(results)) => {
             DeleteAclsResponse::default().with_filter_results(results.into_iter().map(result).collect())
         }
-        other => refusals::delete_acls(
-            &context,
-            request,
-            other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError)),
-        ),
+        other => refusals::delete_acls(&context, request, failure_of(other)),
     }
 }
 

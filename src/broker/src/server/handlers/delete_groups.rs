@@ -6,8 +6,7 @@
 //! Versions
 //! - 3: a message for each group. Kafka has one only where a plugin of streams groups fails (KIP-1331).
 
-use super::{share_groups, text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, share_groups, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};

@@ -6,11 +6,10 @@
 //! - The answer is the new log start offset, once every replica that is alive starts there too; REQUEST_TIMED_OUT when that takes
 //!   longer than the request allows.
 
-use super::{topic_name, typed_api};
+use super::{RequestContext, topic_name, typed_api};
 use crate::errors;
 use crate::remote::metadata_refusal;
 use crate::replica::Replica;
-use crate::server::context::RequestContext;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
@@ -28,18 +27,17 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let of_metadata = check_metadata_topic(&context, &request).await;
     let raise = |topic: &DeleteRecordsTopic| -> Vec<_> {
-        let (each, allowed) =
-            (topic.partitions.iter(), context.authorize(Operation::Delete, Resource::Topic(&topic.name)));
+        let each = topic.partitions.iter();
+        let allowed = context.authorize(Operation::Delete, Resource::Topic(&topic.name));
         let allowed = allowed.and(if &*topic.name == REMOTE_LOG_METADATA_TOPIC { of_metadata } else { Ok(()) });
         each.map(|asked| (asked.partition_index, allowed.and_then(|()| raise_log_start(&context, &topic.name, asked))))
             .collect()
     };
-    // All of them before anybody is waited for: the other replicas hear of them with the same fetches.
+    // Raise all before waiting for any: the other replicas learn of them in the same fetches.
     let topics = request.topics.iter().filter(|topic| !topic.partitions.is_empty());
     let raised: Vec<_> = topics.map(|topic| (topic, raise(topic))).collect();
     for (topic, partitions) in raised {
-        let mut out = DeleteRecordsTopicResult::default();
-        out.name = topic_name(topic.name.to_string());
+        let mut out = DeleteRecordsTopicResult::default().with_name(topic_name(topic.name.to_string()));
         for (index, started) in partitions {
             let mut partition = DeleteRecordsPartitionResult::default();
             partition.partition_index = index;
@@ -72,7 +70,7 @@ async fn check_metadata_topic(context: &RequestContext, request: &DeleteRecordsR
     Ok(())
 }
 
-/// Has the log start at the offset that was asked for, and returns where it starts now.
+/// Raises the log start offset, and returns the new one.
 fn raise_log_start(
     context: &RequestContext,
     topic: &str,
@@ -105,7 +103,7 @@ fn raise_log_start(
     Ok((replica, start))
 }
 
-/// Between looks at how far the other replicas are.
+/// The pause between checks of the other replicas.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Waits until every replica that is alive starts at `start` or above. They hear of it with their next fetch, and tell with the one

@@ -4,12 +4,11 @@
 //! - For a group without members. A deletion that has failed half way can be asked for again.
 //! - As in Kafka, a group that has never had offsets says nothing of the topics.
 
-use super::{share_groups, text, topic_name, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{RequestContext, share_groups, text, topic_name, typed_api, with_default_message};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_coordinator::group::share::api::Operation;
-use ottla_metadata::acl::{Operation as Right, Resource};
+use ottla_metadata::acl::{Operation as AclOperation, Resource};
 use ottla_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
 use ottla_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use std::collections::BTreeSet;
@@ -25,17 +24,19 @@ async fn handle(context: RequestContext, request: DeleteShareGroupOffsetsRequest
 }
 
 async fn delete(context: &RequestContext, request: &DeleteShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
-    let (node, group_id) = (context.node(), &**request.group_id);
-    share_groups::admit(context, Right::Delete, group_id).map_err(ApiError::bare)?;
+    let node = context.node();
+    let group_id = &**request.group_id;
+    share_groups::admit(context, AclOperation::Delete, group_id).map_err(ApiError::bare)?;
     if group_id.is_empty() {
         return Err(ApiError::bare(KafkaError::InvalidGroupId));
     }
     let image = node.metadata.image_full();
-    let (mut answers, mut allowed) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut allowed = Vec::new();
     for name in request.topics.iter().map(|topic| &**topic.topic_name) {
-        match context.authorize(Right::Read, Resource::Topic(name)) {
+        match context.authorize(AclOperation::Read, Resource::Topic(name)) {
             Ok(()) => allowed.push((name, image.topic(name).map(|topic| topic.id))),
-            Err(error) => answers.push(answer(name, ZERO_UUID, with_own_text(error))),
+            Err(error) => answers.push(answer(name, ZERO_UUID, with_default_message(error))),
         }
     }
     let ids = allowed.iter().filter_map(|(_, id)| *id).collect();
@@ -44,7 +45,7 @@ async fn delete(context: &RequestContext, request: &DeleteShareGroupOffsetsReque
     share_groups::ask(node, group_id, Operation::Deleted(deleted)).await?;
     let mut with_offsets = BTreeSet::new();
     for (id, error) in results {
-        let result = if error.is_none() { ApiError::NONE } else { with_own_text(error) };
+        let result = if error.is_none() { ApiError::NONE } else { with_default_message(error) };
         answers.push(answer(image.topic_name(id).map_or("", |name| name), id, result));
         with_offsets.insert(id);
     }
@@ -52,7 +53,7 @@ async fn delete(context: &RequestContext, request: &DeleteShareGroupOffsetsReque
         let failure = match id {
             Some(id) if with_offsets.contains(&id) => continue,
             Some(_) => ApiError::new(KafkaError::UnknownTopicOrPartition, "There is no offset information to delete."),
-            None => with_own_text(KafkaError::UnknownTopicOrPartition),
+            None => with_default_message(KafkaError::UnknownTopicOrPartition),
         };
         answers.push(answer(name, ZERO_UUID, failure));
     }

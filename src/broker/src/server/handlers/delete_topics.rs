@@ -9,11 +9,8 @@
 //! - 5: error text. 6: by topic id.
 
 use super::mutations::Mutations;
-use super::refusals;
-use super::with_own_text;
-use super::{text, topic_name, typed_api};
+use super::{Forwarding, RequestContext, refusals, text, topic_name, typed_api, with_default_message};
 use crate::remote::metadata_refusal;
-use crate::server::context::{Forwarding, RequestContext};
 use crate::server::dispatch::{peek, refused};
 use crate::server::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -48,7 +45,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
     if !context.may(Operation::Delete, Resource::Cluster) {
         topics.retain(|(name, id)| {
             authorize(&context, name.as_deref(), *id)
-                .map_err(|(name, error)| refused.push((name, *id, with_own_text(error))))
+                .map_err(|(name, error)| refused.push((name, *id, with_default_message(error))))
                 .is_ok()
         });
     }
@@ -56,7 +53,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         let image = node.metadata.image();
         let known = name.as_deref().or(image.topic_name(*id).map(|name| &**name)).unwrap_or_default();
         let injected = context.injected(FaultTarget::Resource(Resource::Topic(known)));
-        injected.map_err(|error| refused.push((name.clone(), *id, with_own_text(error)))).is_ok()
+        injected.map_err(|error| refused.push((name.clone(), *id, with_default_message(error)))).is_ok()
     });
     let is_metadata = |(name, id): &(Option<String>, Uuid)| {
         let image = node.metadata.latest();
@@ -93,28 +90,23 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         Ok(results) => results.into_iter().map(|r| (r.name, r.topic_id, r.error)).collect(),
         Err(error) => topics.into_iter().map(|(name, id)| (name, id, error.clone())).collect(),
     };
-    response.responses = results
-        .into_iter()
-        .chain(refused)
-        .map(|(name, id, error)| {
-            let mut out = DeletableTopicResult::default();
-            out.name = match name {
-                Some(name) => Some(topic_name(name)),
-                None if version < 6 => Some(topic_name("")),
-                None => None,
-            };
-            if version >= 6 {
-                out.topic_id = id;
-            }
-            out.error_code = error.error.code();
-            out.error_message = error.message.filter(|_| version >= 5).map(text);
-            out
-        })
-        .collect();
-    response
+    let responses = results.into_iter().chain(refused).map(|(name, id, error)| {
+        let mut out = DeletableTopicResult::default();
+        out.name = match name {
+            Some(name) => Some(topic_name(name)),
+            None if version < 6 => Some(topic_name("")),
+            None => None,
+        };
+        if version >= 6 {
+            out.topic_id = id;
+        }
+        out.error_code = error.error.code();
+        out.with_error_message(error.message.filter(|_| version >= 5).map(text))
+    });
+    response.with_responses(responses.collect())
 }
 
-/// A refusal has the topic's name only for who may know it. Who may not describe a name does not learn whether it exists.
+/// A refusal names the topic only to a caller that may describe it. Others do not learn whether it exists.
 fn authorize(context: &RequestContext, name: Option<&str>, id: Uuid) -> Result<(), (Option<String>, KafkaError)> {
     let image = context.node().metadata.latest();
     let Some(known) = name.or(image.topic_name(id).map(|name| &**name)) else {

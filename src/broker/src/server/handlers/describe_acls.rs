@@ -3,8 +3,7 @@
 //! Behaviour
 //! - From this node's metadata. Without an authorizer: SECURITY_DISABLED, as in Kafka; clients probe for that.
 
-use super::{refusals, text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, refusals, text, typed_api};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::acl::{Acl, Filter};
 use ottla_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};

@@ -8,8 +8,7 @@
 //! Versions
 //! - 1: flexible.
 
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use ottla_base::java::{hash_order, hash_order_sized, string_hash};
 use ottla_controller::client_quotas::{FilterComponent, describe};
 use ottla_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
@@ -18,15 +17,12 @@ use ottla_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotas
 typed_api!("DescribeClientQuotas", 0..=1, DescribeClientQuotasRequest, handle; DescribeConfigs Cluster else describe_client_quotas);
 
 async fn handle(context: RequestContext, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
-    let components: Vec<FilterComponent> = request
-        .components
-        .iter()
-        .map(|component| FilterComponent {
-            entity_type: component.entity_type.to_string(),
-            match_type: component.match_type,
-            name: component._match.as_ref().map(|name| name.to_string()),
-        })
-        .collect();
+    let components = request.components.iter().map(|component| FilterComponent {
+        entity_type: component.entity_type.to_string(),
+        match_type: component.match_type,
+        name: component._match.as_ref().map(|name| name.to_string()),
+    });
+    let components: Vec<FilterComponent> = components.collect();
     let mut response = DescribeClientQuotasResponse::default();
     let image = context.node().metadata.image();
     match describe(&image, &components, request.strict) {
@@ -42,27 +38,17 @@ async fn handle(context: RequestContext, request: DescribeClientQuotasRequest) -
 
 fn entry<'a>(entity: &[(String, Option<String>)], quotas: impl Iterator<Item = (&'a String, &'a f64)>) -> EntryData {
     let mut out = EntryData::default();
-    out.entity = entity
-        .iter()
-        .map(|(kind, name)| {
-            let mut out = EntityData::default();
-            out.entity_type = text(kind.clone());
-            out.entity_name = name.clone().map(text);
-            out
-        })
-        .collect();
+    let entity = entity.iter().map(|(kind, name)| {
+        EntityData::default().with_entity_type(text(kind.clone())).with_entity_name(name.clone().map(text))
+    });
+    out.entity = entity.collect();
     // Kafka collects them in a `HashMap` of the default size, and copies them into one that begins empty.
     let mut quotas = Vec::from_iter(quotas);
     hash_order(&mut quotas, |(key, _)| string_hash(key));
     hash_order_sized(&mut quotas, 0, |(key, _)| string_hash(key));
     out.values = quotas
         .into_iter()
-        .map(|(key, value)| {
-            let mut out = ValueData::default();
-            out.key = text(key.clone());
-            out.value = *value;
-            out
-        })
+        .map(|(key, value)| ValueData::default().with_key(text(key.clone())).with_value(*value))
         .collect();
     out
 }

@@ -8,8 +8,7 @@
 //! Versions
 //! - 1: endpoint type. 2: fenced brokers on demand.
 
-use super::{OPERATIONS_NOT_ASKED, any_controller, cluster_operations, text, typed_api};
-use crate::server::context::RequestContext;
+use super::{OPERATIONS_NOT_ASKED, RequestContext, any_controller, cluster_operations, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::Endpoint;
 use ottla_metadata::acl::{Operation, Resource};
@@ -67,13 +66,12 @@ async fn handle(context: RequestContext, request: DescribeClusterRequest) -> Des
 }
 
 fn refusal(error: KafkaError, message: String) -> DescribeClusterResponse {
-    let mut response = DescribeClusterResponse::default();
-    response.error_code = error.code();
-    response.error_message = Some(text(message));
-    response.controller_id = BrokerId(-1);
-    response.endpoint_type = BROKERS;
-    response.cluster_authorized_operations = OPERATIONS_NOT_ASKED;
-    response
+    DescribeClusterResponse::default()
+        .with_error_code(error.code())
+        .with_error_message(Some(text(message)))
+        .with_controller_id(BrokerId(-1))
+        .with_endpoint_type(BROKERS)
+        .with_cluster_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 
 fn brokers(context: &RequestContext, request: &DescribeClusterRequest) -> DescribeClusterResponse {
@@ -90,8 +88,7 @@ fn brokers(context: &RequestContext, request: &DescribeClusterRequest) -> Descri
             Some(broker)
         })
         .collect();
-    response.controller_id = any_controller(context, &image);
-    response
+    response.with_controller_id(any_controller(context, &image))
 }
 
 async fn controllers(context: &RequestContext) -> DescribeClusterResponse {
@@ -104,14 +101,12 @@ async fn controllers(context: &RequestContext) -> DescribeClusterResponse {
         .filter_map(|c| Some(described(c.id, c.listeners.get(&*context.connection.listener)?)))
         .collect();
     let is_known = response.brokers.iter().any(|controller| controller.broker_id.0 == leader_id);
-    response.controller_id = BrokerId(if is_known { leader_id } else { -1 });
-    response
+    response.with_controller_id(BrokerId(if is_known { leader_id } else { -1 }))
 }
 
 fn described(id: i32, endpoint: &Endpoint) -> DescribeClusterBroker {
-    let mut node = DescribeClusterBroker::default();
-    node.broker_id = BrokerId(id);
-    node.host = text(endpoint.host.clone());
-    node.port = i32::from(endpoint.port);
-    node
+    DescribeClusterBroker::default()
+        .with_broker_id(BrokerId(id))
+        .with_host(text(endpoint.host.clone()))
+        .with_port(i32::from(endpoint.port))
 }

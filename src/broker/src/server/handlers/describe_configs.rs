@@ -8,10 +8,10 @@
 //! - 1: synonyms. 3: types and documentation, which is Kafka's text.
 
 use super::{
-    INVALID_REQUEST_TEXT, RESPONSE_TOO_LARGE, ResponseBudget, owner_of_config, text, typed_api, with_own_text,
+    INVALID_REQUEST_TEXT, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, owner_of_config, text, typed_api,
+    with_default_message,
 };
 use crate::node::configs;
-use crate::server::context::RequestContext;
 use ottla_base::config::describe::DescribedConfig;
 use ottla_base::config::{Scope, documentation};
 use ottla_base::errors::{ApiError, KafkaError};
@@ -56,16 +56,13 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
                 };
                 // Kafka says "" here, never null.
                 out.error_message = Some(text(""));
-                out.configs = entries
-                    .into_iter()
-                    .filter(|entry| wanted(&entry.name))
-                    .map(|entry| {
-                        let documentation = documented(resource.resource_type, &entry.name, &request);
-                        let text_bytes = documentation.as_ref().map_or(0, String::len);
-                        budget.use_up(weight(&entry, request.include_synonyms) + text_bytes);
-                        convert(entry, documentation, request.include_synonyms, version)
-                    })
-                    .collect();
+                let configs = entries.into_iter().filter(|entry| wanted(&entry.name)).map(|entry| {
+                    let documentation = documented(resource.resource_type, &entry.name, &request);
+                    let text_bytes = documentation.as_ref().map_or(0, String::len);
+                    budget.use_up(weight(&entry, request.include_synonyms) + text_bytes);
+                    convert(entry, documentation, request.include_synonyms, version)
+                });
+                out.configs = configs.collect();
             }
         }
         response.results.push(out);
@@ -83,7 +80,7 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
 }
 
 fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
-    context.authorize(Operation::DescribeConfigs, owner_of_config(kind, name)).map_err(with_own_text)?;
+    context.authorize(Operation::DescribeConfigs, owner_of_config(kind, name)).map_err(with_default_message)?;
     let node = context.node();
     let image = node.metadata.image();
     let invalid = |message: String| ApiError::new(KafkaError::InvalidRequest, message);
@@ -151,17 +148,13 @@ fn convert(
     out.config_source = entry.source as i8;
     out.is_sensitive = entry.sensitive;
     if with_synonyms {
-        out.synonyms = entry
-            .synonyms
-            .into_iter()
-            .map(|synonym| {
-                let mut s = DescribeConfigsSynonym::default();
-                s.name = text(synonym.name);
-                s.value = synonym.value.map(text);
-                s.source = synonym.source as i8;
-                s
-            })
-            .collect();
+        let synonyms = entry.synonyms.into_iter().map(|synonym| {
+            DescribeConfigsSynonym::default()
+                .with_name(text(synonym.name))
+                .with_value(synonym.value.map(text))
+                .with_source(synonym.source as i8)
+        });
+        out.synonyms = synonyms.collect();
     }
     if version >= 3 {
         out.config_type = entry.type_code;

@@ -4,8 +4,7 @@
 //! - 3: authorized operations. 4: static members. 6: GROUP_ID_NOT_FOUND with a text for a missing group, which older
 //!   versions show as state Dead.
 
-use super::{OPERATIONS_NOT_ASKED, RESPONSE_TOO_LARGE, ResponseBudget, text, typed_api};
-use crate::server::context::RequestContext;
+use super::{OPERATIONS_NOT_ASKED, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -44,14 +43,13 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
                     .into_iter()
                     .inspect(|m| budget.use_up(512 + m.metadata.len() + m.assignment.len()))
                     .map(|m| {
-                        let mut member = DescribedGroupMember::default();
-                        member.member_id = text(m.member_id);
-                        member.group_instance_id = m.group_instance_id.filter(|_| version >= 4).map(text);
-                        member.client_id = text(m.client_id);
-                        member.client_host = text(m.client_host);
-                        member.member_metadata = m.metadata;
-                        member.member_assignment = m.assignment;
-                        member
+                        DescribedGroupMember::default()
+                            .with_member_id(text(m.member_id))
+                            .with_group_instance_id(m.group_instance_id.filter(|_| version >= 4).map(text))
+                            .with_client_id(text(m.client_id))
+                            .with_client_host(text(m.client_host))
+                            .with_member_metadata(m.metadata)
+                            .with_member_assignment(m.assignment)
                     })
                     .collect();
                 if version >= 3 && request.include_authorized_operations && group.error_code == 0 {

@@ -7,10 +7,8 @@
 //! Versions
 //! - 3: error of the whole. 4: size and room of the volume. 5: whether it gets new partitions (KIP-1066).
 
-use super::text;
-use super::typed_api;
+use super::{RequestContext, text, typed_api};
 use crate::replica::Replica;
-use crate::server::context::RequestContext;
 use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -76,13 +74,11 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
         out.total_bytes = total;
         out.usable_bytes = usable;
         out.is_cordoned = tells_cordoned && dirs.is_cordoned(index);
-        out.topics = topics
-            .into_iter()
-            .map(|(name, mut partitions)| {
-                partitions.sort_by_key(|p| p.partition_index);
-                DescribeLogDirsTopic { name: text(&*name), partitions }
-            })
-            .collect();
+        let topics = topics.into_iter().map(|(name, mut partitions)| {
+            partitions.sort_by_key(|p| p.partition_index);
+            DescribeLogDirsTopic { name: text(&*name), partitions }
+        });
+        out.topics = topics.collect();
         out
     });
     DescribeLogDirsResponse { results: results.collect(), ..Default::default() }

@@ -5,8 +5,7 @@
 //!   replica is.
 //! - INVALID_REQUEST for the partitions that the response has no room for.
 
-use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, topic_name, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, topic_name, typed_api, with_default_message};
 use ottla_base::errors::KafkaError;
 use ottla_base::java;
 use ottla_controller::topics::validate_topic_name;
@@ -17,21 +16,21 @@ use ottla_protocol::messages::{DescribeProducersRequest, DescribeProducersRespon
 typed_api!("DescribeProducers", 0..=0, DescribeProducersRequest, handle; Read Topic);
 
 async fn handle(context: RequestContext, request: DescribeProducersRequest) -> DescribeProducersResponse {
-    let (mut response, mut budget) = (DescribeProducersResponse::default(), ResponseBudget::new(&context));
+    let mut response = DescribeProducersResponse::default();
+    let mut budget = ResponseBudget::new(&context);
     // Said once: the text is many times as long as what names a partition.
     let mut no_room = Some(text(RESPONSE_TOO_LARGE));
     for topic in &request.topics {
         let name = topic.name.to_string();
         let invalid = validate_topic_name(&name)
-            .and_then(|()| context.authorize(Operation::Read, Resource::Topic(&name)).map_err(with_own_text))
+            .and_then(|()| context.authorize(Operation::Read, Resource::Topic(&name)).map_err(with_default_message))
             .err();
         let mut out = TopicResponse::default();
         for index in &topic.partition_indexes {
             out.partitions.push(match &invalid {
                 Some(error) => {
-                    let mut partition = failed(*index, error.error);
-                    partition.error_message = error.message.clone().map(text);
-                    partition
+                    let partition = failed(*index, error.error);
+                    partition.with_error_message(error.message.clone().map(text))
                 }
                 None if !budget.is_left().await => {
                     failed(*index, KafkaError::InvalidRequest).with_error_message(no_room.take())
@@ -51,17 +50,13 @@ async fn handle(context: RequestContext, request: DescribeProducersRequest) -> D
 }
 
 fn failed(index: i32, error: KafkaError) -> PartitionResponse {
-    let mut out = PartitionResponse::default();
-    out.partition_index = index;
-    out.error_code = error.code();
-    out
+    PartitionResponse::default().with_partition_index(index).with_error_code(error.code())
 }
 
 fn describe(context: &RequestContext, topic: &str, index: i32) -> PartitionResponse {
     if context.node().metadata.image().topic(topic).is_none() {
-        let mut out = failed(index, KafkaError::UnknownTopicOrPartition);
-        out.error_message = Some(text("This server does not host this topic-partition."));
-        return out;
+        let out = failed(index, KafkaError::UnknownTopicOrPartition);
+        return out.with_error_message(Some(text("This server does not host this topic-partition.")));
     }
     let replica = match context.node().find_replica(topic, index) {
         Ok(replica) => replica,
@@ -70,14 +65,13 @@ fn describe(context: &RequestContext, topic: &str, index: i32) -> PartitionRespo
     let mut out = failed(index, KafkaError::None);
     out.active_producers = replica.with_partition(|partition, _| {
         let producers = partition.log().producers().map(|state| {
-            let mut producer = ProducerState::default();
-            producer.producer_id = ProducerId(state.producer_id);
-            producer.producer_epoch = i32::from(state.producer_epoch);
-            producer.last_sequence = state.last_seq();
-            producer.last_timestamp = state.last_timestamp;
-            producer.coordinator_epoch = state.coordinator_epoch;
-            producer.current_txn_start_offset = state.current_txn_first_offset.unwrap_or(-1);
-            producer
+            ProducerState::default()
+                .with_producer_id(ProducerId(state.producer_id))
+                .with_producer_epoch(i32::from(state.producer_epoch))
+                .with_last_sequence(state.last_seq())
+                .with_last_timestamp(state.last_timestamp)
+                .with_coordinator_epoch(state.coordinator_epoch)
+                .with_current_txn_start_offset(state.current_txn_first_offset.unwrap_or(-1))
         });
         producers.collect()
     });

@@ -6,9 +6,8 @@
 //! Versions
 //! - 1: timestamps of fetches. 2: directory ids, endpoints of voters.
 
-use super::{text, topic_name, typed_api};
+use super::{Forwarding, RequestContext, text, topic_name, typed_api};
 use crate::controller::handle::DESCRIBE_QUORUM_TIMEOUT_MS;
-use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, ZERO_UUID};
 use ottla_controller::wire::QuorumReplica;
@@ -27,28 +26,23 @@ async fn handle(context: RequestContext, request: DescribeQuorumRequest) -> Desc
     };
     if request.topics.len() != 1 || !request.topics.iter().all(asks_for_it) {
         for topic in &request.topics {
-            let mut out = TopicData::default();
-            out.topic_name = topic_name(topic.topic_name.to_string());
-            out.partitions = topic
-                .partitions
-                .iter()
-                .map(|p| {
-                    let mut partition = PartitionData::default();
-                    partition.partition_index = p.partition_index;
-                    partition.error_code = KafkaError::UnknownTopicOrPartition.code();
-                    if version >= 2 {
-                        partition.error_message = Some(text("This server does not host this topic-partition."));
-                    }
-                    partition
-                })
-                .collect();
+            let mut out = TopicData::default().with_topic_name(topic_name(topic.topic_name.to_string()));
+            let partitions = topic.partitions.iter().map(|p| {
+                let mut partition = PartitionData::default();
+                partition.partition_index = p.partition_index;
+                partition.error_code = KafkaError::UnknownTopicOrPartition.code();
+                if version >= 2 {
+                    partition.error_message = Some(text("This server does not host this topic-partition."));
+                }
+                partition
+            });
+            out.partitions = partitions.collect();
             response.topics.push(out);
         }
         return response;
     }
     let Some(quorum) = context.node().controller.describe_quorum().await else {
-        response.error_code = KafkaError::NotController.code();
-        return response;
+        return response.with_error_code(KafkaError::NotController.code());
     };
     let mut partition = PartitionData::default();
     partition.leader_id = BrokerId(quorum.leader_id);
@@ -61,25 +55,13 @@ async fn handle(context: RequestContext, request: DescribeQuorumRequest) -> Desc
     topic.partitions = vec![partition];
     response.topics = vec![topic];
     if version >= 2 {
-        response.nodes = quorum
-            .nodes
-            .into_iter()
-            .map(|(id, listeners)| {
-                let mut node = Node::default();
-                node.node_id = BrokerId(id);
-                node.listeners = listeners
-                    .into_iter()
-                    .map(|(name, host, port)| {
-                        let mut listener = Listener::default();
-                        listener.name = text(name);
-                        listener.host = text(host);
-                        listener.port = port;
-                        listener
-                    })
-                    .collect();
-                node
-            })
-            .collect();
+        let nodes = quorum.nodes.into_iter().map(|(id, listeners)| {
+            let listeners = listeners.into_iter().map(|(name, host, port)| {
+                Listener::default().with_name(text(name)).with_host(text(host)).with_port(port)
+            });
+            Node::default().with_node_id(BrokerId(id)).with_listeners(listeners.collect())
+        });
+        response.nodes = nodes.collect();
     }
     response
 }

@@ -8,8 +8,7 @@
 //! - 1: the lag: the records from the start offset to the high watermark whose delivery is not complete (KIP-1226).
 
 use super::share_groups::{self, PersisterRequest};
-use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api, with_default_message};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_coordinator::group::modern::NamedPartitions;
@@ -30,12 +29,16 @@ async fn handle(
     context: RequestContext,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
-    let (mut response, mut budget) = (DescribeShareGroupOffsetsResponse::default(), ResponseBudget::new(&context));
+    let mut response = DescribeShareGroupOffsetsResponse::default();
+    let mut budget = ResponseBudget::new(&context);
     for asked in &request.groups {
         let mut group = Group { group_id: text(asked.group_id.to_string()), ..Group::default() };
         match describe(&context, asked, &mut budget).await {
             Ok(topics) => group.topics = topics,
-            Err(failure) => (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text)),
+            Err(failure) => {
+                group.error_code = failure.error.code();
+                group.error_message = failure.message.map(text);
+            }
         }
         response.groups.push(group);
     }
@@ -47,18 +50,21 @@ async fn describe(
     asked: &Asked,
     budget: &mut ResponseBudget,
 ) -> Result<Vec<Topic>, ApiError> {
-    let (node, group_id) = (context.node(), &*asked.group_id);
+    let node = context.node();
+    let group_id = &*asked.group_id;
     share_groups::admit(context, Operation::Describe, group_id).map_err(ApiError::bare)?;
     let image = node.metadata.image_full();
     let topics = match &asked.topics {
-        None => node.groups.initialized_partitions(group_id).await.map_err(with_own_text)?.named(&image),
+        None => node.groups.initialized_partitions(group_id).await.map_err(with_default_message)?.named(&image),
         Some(topics) => Vec::from_iter(topics.iter().map(|topic| NamedPartitions {
             topic_id: image.topic(&topic.topic_name).map_or(ZERO_UUID, |topic| topic.id),
             name: topic.topic_name.to_string(),
             partitions: topic.partitions.clone(),
         })),
     };
-    let (mut known, mut unknown, mut denied) = (Vec::new(), Vec::new(), Vec::new());
+    let mut known = Vec::new();
+    let mut unknown = Vec::new();
+    let mut denied = Vec::new();
     for NamedPartitions { topic_id, name, partitions } in topics {
         budget.use_up(PARTITION_BYTES * (1 + partitions.len()) + name.len());
         if !budget.is_left().await {
@@ -76,7 +82,7 @@ async fn describe(
             Ok(()) if topic_id == ZERO_UUID => unknown.push(topic),
             // What Kafka's persister takes for a fault of its caller.
             Ok(()) if group_id.is_empty() || topic.partitions.iter().map(|it| it.partition_index).min() < Some(0) => {
-                return Err(with_own_text(KafkaError::UnknownServerError));
+                return Err(with_default_message(KafkaError::UnknownServerError));
             }
             Ok(()) => known.push(with_offsets(context, group_id, topic_id, topic).await),
         }
@@ -91,7 +97,8 @@ async fn with_offsets(context: &RequestContext, group_id: &str, topic_id: Uuid, 
     let mut lagging = Vec::new();
     for (partition, summary) in topic.partitions.iter_mut().zip(share_groups::run(node, group_id, requests).await) {
         let Ok(Some(summary)) = summary else { continue };
-        (partition.start_offset, partition.leader_epoch) = (summary.start_offset, summary.leader_epoch);
+        partition.start_offset = summary.start_offset;
+        partition.leader_epoch = summary.leader_epoch;
         if summary.start_offset != -1 && summary.delivery_complete_count != -1 {
             lagging.push((partition, summary.delivery_complete_count));
         }
@@ -104,7 +111,8 @@ async fn with_offsets(context: &RequestContext, group_id: &str, topic_id: Uuid, 
                 partition.lag = end.saturating_sub(partition.start_offset).saturating_sub(complete.into());
             }
             Some(Err(error)) => {
-                (partition.start_offset, partition.leader_epoch) = (0, 0);
+                partition.start_offset = 0;
+                partition.leader_epoch = 0;
                 fail(partition, *error);
             }
             _ => {}
@@ -114,5 +122,6 @@ async fn with_offsets(context: &RequestContext, group_id: &str, topic_id: Uuid, 
 }
 
 fn fail(partition: &mut Partition, error: KafkaError) {
-    (partition.error_code, partition.error_message) = (error.code(), with_own_text(error).message.map(text));
+    partition.error_code = error.code();
+    partition.error_message = with_default_message(error).message.map(text);
 }

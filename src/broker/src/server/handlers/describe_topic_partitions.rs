@@ -6,8 +6,7 @@
 //! - A cursor whose topic is not in the list, or with a negative partition, is INVALID_REQUEST for every topic.
 
 use super::metadata::offline_replicas;
-use super::{OPERATIONS_NOT_ASKED, broker_ids, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use super::{OPERATIONS_NOT_ASKED, RequestContext, broker_ids, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
 use ottla_controller::topics::validate_topic_name;
@@ -35,8 +34,9 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
     if let Some(cursor) = &request.cursor
         && ((!all && !names.contains(cursor_topic)) || cursor.partition_index < 0)
     {
-        response.topics = request.topics.iter().map(|t| refused(t.name.as_str(), KafkaError::InvalidRequest)).collect();
-        return response;
+        return response.with_topics(
+            request.topics.iter().map(|t| refused(t.name.as_str(), KafkaError::InvalidRequest)).collect(),
+        );
     }
     if names.contains("") {
         // Kafka throws when it looks for what may be done to a topic without a name.
@@ -75,23 +75,18 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
         let end = topic.partition_count().min(start.saturating_add(remaining));
         let mut out = error_topic(&name, KafkaError::None);
         out.topic_id = topic.id;
-        out.partitions = topic
-            .partitions
-            .range(start as i32..(end.max(start)) as i32)
-            .map(|(index, p)| {
-                let mut partition = DescribeTopicPartitionsResponsePartition::default();
-                partition.partition_index = *index;
-                let leads = image.broker(p.leader).is_some_and(|b| b.listeners.contains_key(listener));
-                partition.leader_id = BrokerId(if leads { p.leader } else { -1 });
-                partition.leader_epoch = p.leader_epoch;
-                partition.replica_nodes = broker_ids(&p.replicas);
-                partition.isr_nodes = broker_ids(&p.isr);
-                partition.offline_replicas = broker_ids(&offline_replicas(&image, p, listener));
-                partition.eligible_leader_replicas = Some(broker_ids(&p.elr));
-                partition.last_known_elr = Some(broker_ids(&p.last_known_elr));
-                partition
-            })
-            .collect();
+        let partitions = topic.partitions.range(start as i32..(end.max(start)) as i32).map(|(index, p)| {
+            let mut partition = DescribeTopicPartitionsResponsePartition::default().with_partition_index(*index);
+            let leads = image.broker(p.leader).is_some_and(|b| b.listeners.contains_key(listener));
+            partition.leader_id = BrokerId(if leads { p.leader } else { -1 });
+            partition.leader_epoch = p.leader_epoch;
+            partition.replica_nodes = broker_ids(&p.replicas);
+            partition.isr_nodes = broker_ids(&p.isr);
+            partition.offline_replicas = broker_ids(&offline_replicas(&image, p, listener));
+            partition.eligible_leader_replicas = Some(broker_ids(&p.elr));
+            partition.with_last_known_elr(Some(broker_ids(&p.last_known_elr)))
+        });
+        out.partitions = partitions.collect();
         remaining -= out.partitions.len();
         response.topics.push(out);
         if end < topic.partition_count() {
@@ -108,24 +103,19 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
 }
 
 fn cursor(topic: &str, partition: i32) -> Cursor {
-    let mut cursor = Cursor::default();
-    cursor.topic_name = topic_name(topic);
-    cursor.partition_index = partition;
-    cursor
+    Cursor::default().with_topic_name(topic_name(topic)).with_partition_index(partition)
 }
 
 /// What Kafka answers when it throws: it knows nothing about the topics then.
 fn refused(name: &str, error: KafkaError) -> DescribeTopicPartitionsResponseTopic {
-    let mut topic = error_topic(name, error);
-    topic.is_internal = false;
-    topic
+    let topic = error_topic(name, error);
+    topic.with_is_internal(false)
 }
 
 fn error_topic(name: &str, error: KafkaError) -> DescribeTopicPartitionsResponseTopic {
-    let mut topic = DescribeTopicPartitionsResponseTopic::default();
-    topic.error_code = error.code();
-    topic.name = Some(topic_name(name));
-    topic.is_internal = is_internal_topic(name);
-    topic.topic_authorized_operations = OPERATIONS_NOT_ASKED;
-    topic
+    DescribeTopicPartitionsResponseTopic::default()
+        .with_error_code(error.code())
+        .with_name(Some(topic_name(name)))
+        .with_is_internal(is_internal_topic(name))
+        .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
 }

@@ -3,8 +3,7 @@
 //! Behaviour
 //! - A decided transaction is shown with the partitions that still lack their marker.
 
-use super::{ResponseBudget, text, topic_name, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, ResponseBudget, text, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_transactions_response::{TopicData, TransactionState};

@@ -7,8 +7,7 @@
 //! - Without an error the text is empty, not null.
 //! - A controller's listener advertises it and answers UNKNOWN_SERVER_ERROR, as Kafka's does.
 
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::scram::{Described, describe};
@@ -27,28 +26,21 @@ async fn handle(
         let error = ApiError::bare(KafkaError::UnknownServerError);
         return super::refusals::describe_user_scram_credentials(&context, request, error);
     }
-    let mut response = DescribeUserScramCredentialsResponse::default();
     let users = request.users.unwrap_or_default();
     let users: Vec<&str> = users.iter().map(|user| user.name.as_str()).collect();
     let image = context.node().metadata.image();
-    response.results = describe(&image, &users).into_iter().map(|(user, of)| result(text(user), of)).collect();
-    response
+    DescribeUserScramCredentialsResponse::default()
+        .with_results(describe(&image, &users).into_iter().map(|(user, of)| result(text(user), of)).collect())
 }
 
 fn result(user: StrBytes, described: Described) -> DescribeUserScramCredentialsResult {
-    let mut out = DescribeUserScramCredentialsResult::default();
-    out.user = user;
+    let mut out = DescribeUserScramCredentialsResult::default().with_user(user);
     match described {
         Ok(known) => {
-            out.credential_infos = known
-                .into_iter()
-                .map(|(mechanism, iterations)| {
-                    let mut info = CredentialInfo::default();
-                    info.mechanism = mechanism;
-                    info.iterations = iterations;
-                    info
-                })
-                .collect();
+            let credential_infos = known.into_iter().map(|(mechanism, iterations)| {
+                CredentialInfo::default().with_mechanism(mechanism).with_iterations(iterations)
+            });
+            out.credential_infos = credential_infos.collect();
         }
         Err(error) => {
             out.error_code = error.error.code();

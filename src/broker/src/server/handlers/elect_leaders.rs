@@ -6,11 +6,8 @@
 //! Versions
 //! - 0 knows preferred elections only. 1: unclean elections, an error of the whole.
 
-use super::refusals;
-use super::{text, topic_name, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, failure_of, refusals, text, topic_name, typed_api};
 use crate::server::dispatch::{peek, refused};
-use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{ElectLeaders, Request, Response};
 use ottla_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use ottla_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
@@ -23,42 +20,21 @@ const FORWARDING: Forwarding = Forwarding::PerRequest {
 };
 
 async fn handle(context: RequestContext, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let topic_partitions: Option<Vec<(String, Vec<i32>)>> = request
-        .topic_partitions
-        .map(|topics| topics.into_iter().map(|t| (t.topic.to_string(), t.partitions)).collect());
-    let asked = ElectLeaders { election_type: request.election_type, topic_partitions: topic_partitions.clone() };
-    let mut response = ElectLeadersResponse::default();
-    let answer = context.node().controller.request_and_apply(Request::ElectLeaders(asked), request.timeout_ms).await;
-    let results = match answer {
+    let topics = request.topic_partitions.as_ref();
+    let topic_partitions = topics.map(|all| all.iter().map(|t| (t.topic.to_string(), t.partitions.clone())).collect());
+    let asked = Request::ElectLeaders(ElectLeaders { election_type: request.election_type, topic_partitions });
+    let results = match context.node().controller.request_and_apply(asked, request.timeout_ms).await {
         Ok(Response::ElectLeaders(results)) => results,
-        other => {
-            let error = other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError));
-            if context.version() >= 1 {
-                response.error_code = error.error.code();
-            }
-            let all = |(topic, partitions): (String, Vec<i32>)| {
-                (topic, partitions.into_iter().map(|index| (index, error.clone())).collect())
-            };
-            topic_partitions.unwrap_or_default().into_iter().map(all).collect()
-        }
+        other => return refusals::elect_leaders(&context, request, failure_of(other)),
     };
-    response.replica_election_results = results
-        .into_iter()
-        .map(|(topic, partitions)| {
-            let mut out = ReplicaElectionResult::default();
-            out.topic = topic_name(topic);
-            out.partition_result = partitions
-                .into_iter()
-                .map(|(index, error)| {
-                    let mut out = PartitionResult::default();
-                    out.partition_id = index;
-                    out.error_code = error.error.code();
-                    out.error_message = error.message.map(text);
-                    out
-                })
-                .collect();
-            out
-        })
-        .collect();
-    response
+    let replica_election_results = results.into_iter().map(|(topic, partitions)| {
+        let partition_result = partitions.into_iter().map(|(index, error)| {
+            PartitionResult::default()
+                .with_partition_id(index)
+                .with_error_code(error.error.code())
+                .with_error_message(error.message.map(text))
+        });
+        ReplicaElectionResult::default().with_topic(topic_name(topic)).with_partition_result(partition_result.collect())
+    });
+    ElectLeadersResponse::default().with_replica_election_results(replica_election_results.collect())
 }

@@ -5,8 +5,7 @@
 //! Versions
 //! - 2: PRODUCER_FENCED. 5: the producer gets a new epoch (KIP-890).
 
-use super::{producer_code, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, producer_code, typed_api};
 use ottla_coordinator::runtime::TransactionResult;
 use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
 use ottla_metadata::acl::{self, Resource};

@@ -1,16 +1,15 @@
-//! Envelope (key 58), version 0: a request of a client that a broker of another process hands on (KIP-590).
+//! Envelope (key 58), version 0: a request of a client that a broker of another process forwards (KIP-590).
 //!
 //! Behaviour
-//! - What it holds is answered as if it had come here; its answer goes back as it is, header included.
-//! - Only what Kafka's brokers hand on may be in it.
+//! - The inner request is answered as if it had come here; the response goes back unchanged, header included.
+//! - The inner request must be of a forwardable API.
 //! - An Ottla broker gets NOT_CONTROLLER from a controller that is not active. One of Kafka's is served there too.
-//! - How long the client is to wait, its broker sees to: other clients' requests come on the same connection.
-//! - The broker needs CLUSTER_ACTION. What it holds is judged by the principal and the address of the client.
+//! - The broker throttles the client itself: other clients' requests come on the same connection.
+//! - The broker needs CLUSTER_ACTION. The inner request is authorized by the principal and the address of the client.
 
-use super::typed_api;
+use super::{RequestContext, typed_api};
 use crate::limits::budget::Reservation;
 use crate::security::authorization::Caller;
-use crate::server::context::RequestContext;
 use crate::server::dispatch::{self, Found, memory_to_handle};
 use crate::server::reply::Reply;
 use crate::time;

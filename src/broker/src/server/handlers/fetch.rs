@@ -12,7 +12,8 @@
 //! - A throttled replica that is not in sync gets no records while the leader's replication quota is exceeded.
 //! - A replica id that is not among a partition's replicas is NOT_LEADER_OR_FOLLOWER: nobody becomes a follower by
 //!   saying so (CVE-2018-1288). A follower needs CLUSTER_ACTION.
-//! - Rights are asked whenever a partition is read. All of a session are read when ACLs or the connection have changed.
+//! - Permissions are checked whenever a partition is read. All of a session are read when ACLs or the connection have
+//!   changed.
 //! Versions
 //! - 5: log start offset. 7: sessions (KIP-227). 9: leader epoch. 11: preferred read replica. 12: diverging epoch.
 //!   13: topic ids. 15: replica state. 16: endpoints of current leaders.
@@ -49,7 +50,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use wait::{Waited, wait, wait_for_store};
 
-/// Registry entry.
 pub const API: Api = Api {
     key: FETCH_KEY,
     name: "Fetch",
@@ -65,7 +65,7 @@ const READ_COMMITTED: i8 = 1;
 /// For how long a partition without news is passed over at most, where other replicas matter. A leader has to know until
 /// when a follower had everything, and which replica is near a consumer can change without a mark.
 const SETTLED_AMONG_REPLICAS_MS: u64 = 250;
-/// The same for other consumers. Meters of an idle topic go on counting their fetches.
+/// The same limit for other consumers, so that the meters of an idle topic go on counting their fetches.
 const SETTLED_MS: u64 = 5_000;
 
 fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {

@@ -4,9 +4,8 @@
 //! Versions
 //! - 1: endpoints of the leader.
 
-use super::{text, topic_name, typed_api};
+use super::{RequestContext, text, topic_name, typed_api};
 use crate::controller::metadata_log::MetadataLogView;
-use crate::server::context::RequestContext;
 use bytes::Bytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
@@ -23,21 +22,18 @@ const BYTES_MAX: u64 = 8 << 20;
 async fn handle(context: RequestContext, request: FetchSnapshotRequest) -> FetchSnapshotResponse {
     let mut response = FetchSnapshotResponse::default();
     if request.cluster_id.as_ref().is_some_and(|id| id.as_str() != context.node().cluster_id) {
-        response.error_code = KafkaError::InconsistentClusterId.code();
-        return response;
+        return response.with_error_code(KafkaError::InconsistentClusterId.code());
     }
     let asked = match &request.topics[..] {
         [topic] if topic.name.as_str() == CLUSTER_METADATA_TOPIC && topic.partitions.len() == 1 => {
             topic.partitions[0].clone()
         }
         _ => {
-            response.error_code = KafkaError::UnknownTopicOrPartition.code();
-            return response;
+            return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         }
     };
     let Some(view) = context.node().controller.own().and_then(|own| own.log.borrow().clone()) else {
-        response.error_code = KafkaError::NotLeaderOrFollower.code();
-        return response;
+        return response.with_error_code(KafkaError::NotLeaderOrFollower.code());
     };
     let limit = u64::try_from(request.max_bytes).unwrap_or(0).min(BYTES_MAX);
     let leader = view.leader.clone();
@@ -45,9 +41,7 @@ async fn handle(context: RequestContext, request: FetchSnapshotRequest) -> Fetch
     let mut partition = read.unwrap_or_default();
     partition.current_leader.leader_id = BrokerId(leader.id);
     partition.current_leader.leader_epoch = leader.epoch;
-    let mut topic = TopicSnapshot::default();
-    topic.name = topic_name(CLUSTER_METADATA_TOPIC);
-    topic.partitions = vec![partition];
+    let topic = TopicSnapshot::default().with_name(topic_name(CLUSTER_METADATA_TOPIC)).with_partitions(vec![partition]);
     response.topics = vec![topic];
     if context.version() >= 1
         && let Some((_, host, port)) =
@@ -68,20 +62,17 @@ fn read(view: &MetadataLogView, asked: &Asked, limit: u64) -> PartitionSnapshot 
     out.snapshot_id.epoch = asked.snapshot_id.epoch;
     out.position = asked.position;
     if !view.shown.is_served {
-        out.error_code = KafkaError::NotLeaderOrFollower.code();
-        return out;
+        return out.with_error_code(KafkaError::NotLeaderOrFollower.code());
     }
     let id = SnapshotId { end_offset: asked.snapshot_id.end_offset, epoch: asked.snapshot_id.epoch };
     let opened = std::fs::File::open(view.dir.join(id.file_name())).and_then(|file| Ok((file.metadata()?.len(), file)));
     // What the formatter wrote is no state.
     let Some((size, file)) = opened.ok().filter(|_| id != SnapshotId::BOOTSTRAP) else {
-        out.error_code = KafkaError::SnapshotNotFound.code();
-        return out;
+        return out.with_error_code(KafkaError::SnapshotNotFound.code());
     };
     let Some(rest) = u64::try_from(asked.position).ok().and_then(|at| size.checked_sub(at)).filter(|rest| *rest > 0)
     else {
-        out.error_code = KafkaError::PositionOutOfRange.code();
-        return out;
+        return out.with_error_code(KafkaError::PositionOutOfRange.code());
     };
     let mut bytes = vec![0; usize::try_from(rest.min(limit)).unwrap_or(0)];
     match ottla_os::file::read_exact_at(&file, &mut bytes, size - rest) {

@@ -8,8 +8,7 @@
 //! Versions
 //! - 1: key type, error text. 4: several keys. 6: share coordinators.
 
-use super::{text, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api, with_default_message};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use ottla_coordinator::share_state::SharePartitionKey;
@@ -23,7 +22,6 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-/// Where a coordinator is.
 struct Found {
     id: i32,
     host: String,
@@ -42,9 +40,7 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
         for key in &request.coordinator_keys {
             let allowed = authorize(&context, request.key_type, key);
             let (error, found) = find(&context, request.key_type, key, allowed.and(served)).await;
-            let mut coordinator = Coordinator::default();
-            coordinator.key = text(key.to_string());
-            coordinator.error_code = error.code();
+            let mut coordinator = Coordinator::default().with_key(text(key.to_string())).with_error_code(error.code());
             // Kafka throws at a kind that it does not know, and only then gives a text.
             let is_known =
                 (GROUP..=SHARE).contains(&request.key_type) && error != KafkaError::ClusterAuthorizationFailed;
@@ -65,8 +61,7 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     }
     response.node_id = BrokerId(found.id);
     response.host = text(found.host);
-    response.port = found.port;
-    response
+    response.with_port(found.port)
 }
 
 fn authorize(context: &RequestContext, key_type: i8, key: &str) -> Result<(), KafkaError> {
@@ -84,7 +79,7 @@ fn error_text(error: KafkaError, allowed: Result<(), KafkaError>) -> String {
         KafkaError::TransactionalIdAuthorizationFailed if allowed.is_ok() => {
             "Transactions are not implemented by every broker of this cluster.".into()
         }
-        other => with_own_text(other).message.unwrap_or_default(),
+        other => with_default_message(other).message.unwrap_or_default(),
     }
 }
 

@@ -5,9 +5,7 @@
 //! Versions
 //! - 3: static members.
 
-use super::as_member;
-use super::typed_api;
-use crate::server::context::RequestContext;
+use super::{RequestContext, as_member, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
@@ -28,7 +26,5 @@ async fn handle(context: RequestContext, request: HeartbeatRequest) -> Heartbeat
         Err(KafkaError::CoordinatorLoadInProgress) => KafkaError::None,
         Err(error) => error,
     };
-    let mut response = HeartbeatResponse::default();
-    response.error_code = error.code();
-    response
+    HeartbeatResponse::default().with_error_code(error.code())
 }

@@ -10,8 +10,7 @@
 //! - 1: flexible.
 
 use super::altering_configs::{Alteration, Form, RequestedChange, alter};
-use super::{text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, text, typed_api};
 use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use ottla_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
@@ -19,34 +18,25 @@ use ottla_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterC
 typed_api!("IncrementalAlterConfigs", 0..=1, IncrementalAlterConfigsRequest, handle, Forwarding::HandledByBroker; AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster, ClusterAction Cluster);
 
 async fn handle(context: RequestContext, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
-    let alterations: Vec<Alteration> = request
-        .resources
-        .iter()
-        .map(|resource| Alteration {
-            resource: ConfigResource::new(resource.resource_type, resource.resource_name.as_str()),
-            changes: resource
-                .configs
-                .iter()
-                .map(|config| RequestedChange {
-                    name: config.name.to_string(),
-                    op: config.config_operation,
-                    value: config.value.as_ref().map(|v| v.to_string()),
-                })
-                .collect(),
-        })
-        .collect();
-    let results = alter(&context, Form::Incremental, alterations, request.validate_only).await;
-    let mut response = IncrementalAlterConfigsResponse::default();
-    response.responses = results
-        .into_iter()
-        .map(|(resource, error)| {
-            let mut out = AlterConfigsResourceResponse::default();
-            out.error_code = error.error.code();
-            out.error_message = error.message.map(text);
-            out.resource_type = resource.resource_type;
-            out.resource_name = text(resource.name);
-            out
-        })
-        .collect();
-    response
+    let alterations = request.resources.iter().map(|resource| Alteration {
+        resource: ConfigResource::new(resource.resource_type, resource.resource_name.as_str()),
+        changes: resource
+            .configs
+            .iter()
+            .map(|config| RequestedChange {
+                name: config.name.to_string(),
+                op: config.config_operation,
+                value: config.value.as_ref().map(|v| v.to_string()),
+            })
+            .collect(),
+    });
+    let results = alter(&context, Form::Incremental, alterations.collect(), request.validate_only).await;
+    let responses = results.into_iter().map(|(resource, error)| {
+        AlterConfigsResourceResponse::default()
+            .with_error_code(error.error.code())
+            .with_error_message(error.message.map(text))
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(text(resource.name))
+    });
+    IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
 }

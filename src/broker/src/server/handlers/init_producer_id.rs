@@ -7,8 +7,7 @@
 //! Versions
 //! - 3: the producer's present id and epoch. 4: PRODUCER_FENCED.
 
-use super::{producer_code, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, producer_code, typed_api};
 use crate::server::faults::FaultTarget;
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;

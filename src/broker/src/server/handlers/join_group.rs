@@ -6,9 +6,7 @@
 //! - 0: no rebalance timeout (the session timeout serves). 4: MEMBER_ID_REQUIRED. 5: static members. 7: protocol type
 //!   in the response, whose protocol name may be null. 8: reason. 9: skip_assignment.
 
-use super::as_member;
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, as_member, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::join_group_response::JoinGroupResponseMember;
@@ -41,18 +39,13 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> JoinGroup
     response.leader = text(joined.leader);
     response.skip_assignment = version >= 9 && joined.skip_assignment;
     response.member_id = text(joined.member_id);
-    response.members = joined
-        .members
-        .into_iter()
-        .map(|m| {
-            let mut member = JoinGroupResponseMember::default();
-            member.member_id = text(m.member_id);
-            member.group_instance_id = m.group_instance_id.filter(|_| version >= 5).map(text);
-            member.metadata = m.metadata;
-            member
-        })
-        .collect();
-    response
+    let members = joined.members.into_iter().map(|m| {
+        JoinGroupResponseMember::default()
+            .with_member_id(text(m.member_id))
+            .with_group_instance_id(m.group_instance_id.filter(|_| version >= 5).map(text))
+            .with_metadata(m.metadata)
+    });
+    response.with_members(members.collect())
 }
 
 /// Consumes the request: what a group keeps is copied out of the frame.

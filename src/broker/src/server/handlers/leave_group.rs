@@ -3,9 +3,7 @@
 //! Versions
 //! - 0–2: one member; its error is the response's. 3: several members, each with its own result. 5: reason.
 
-use super::as_member;
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, as_member, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::leave_group_response::MemberResponse;
@@ -35,17 +33,13 @@ async fn handle(context: RequestContext, request: LeaveGroupRequest) -> LeaveGro
         Ok(GroupResponse::LeaveGroup(left)) => {
             response.error_code = left.error.code();
             if version >= 3 {
-                response.members = left
-                    .members
-                    .into_iter()
-                    .map(|m| {
-                        let mut member = MemberResponse::default();
-                        member.member_id = text(m.member_id);
-                        member.group_instance_id = m.group_instance_id.map(text);
-                        member.error_code = m.error.code();
-                        member
-                    })
-                    .collect();
+                let members = left.members.into_iter().map(|m| {
+                    MemberResponse::default()
+                        .with_member_id(text(m.member_id))
+                        .with_group_instance_id(m.group_instance_id.map(text))
+                        .with_error_code(m.error.code())
+                });
+                response.members = members.collect();
             } else if left.error == KafkaError::None {
                 response.error_code = left.members.first().map_or(0, |m| m.error.code());
             }

@@ -6,8 +6,7 @@
 //! Versions
 //! - 0: client metrics subscriptions only (ListClientMetricsResources). 1: every type (KIP-1142).
 
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::list_config_resources_response::ConfigResource as Listed;
@@ -28,18 +27,14 @@ async fn handle(context: RequestContext, request: ListConfigResourcesRequest) ->
     };
     let mut response = ListConfigResourcesResponse::default();
     if request.resource_types.iter().any(|kind| !supported.contains(kind)) {
-        response.error_code = KafkaError::UnsupportedVersion.code();
-        return response;
+        return response.with_error_code(KafkaError::UnsupportedVersion.code());
     }
     let wanted = |kind: i8| {
         supported.contains(&kind) && (request.resource_types.is_empty() || request.resource_types.contains(&kind))
     };
     let image = context.node().metadata.image();
     let mut list = |kind: i8, name: String| {
-        let mut listed = Listed::default();
-        listed.resource_name = text(name);
-        listed.resource_type = kind;
-        response.config_resources.push(listed);
+        response.config_resources.push(Listed::default().with_resource_name(text(name)).with_resource_type(kind));
     };
     for kind in [ConfigResource::GROUP, ConfigResource::CLIENT_METRICS] {
         if wanted(kind) {

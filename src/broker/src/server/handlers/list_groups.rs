@@ -5,8 +5,7 @@
 //! Versions
 //! - 4: filter by state; state in the response. 5: filter by type; type in the response.
 
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_groups_response::ListedGroup;
 use ottla_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};

@@ -10,9 +10,8 @@
 //! Versions
 //! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
 
-use super::typed_api;
+use super::{RequestContext, typed_api};
 use crate::remote::Search;
-use crate::server::context::RequestContext;
 use crate::server::faults::FaultTarget;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
@@ -47,7 +46,8 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
             *times_asked.entry((&topic.name, partition.partition_index)).or_default() += 1;
         }
     }
-    let (mut response, mut searches) = (ListOffsetsResponse::default(), Vec::new());
+    let mut response = ListOffsetsResponse::default();
+    let mut searches = Vec::new();
     let is_isolation_known = (0..=1).contains(&request.isolation_level);
     for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
         let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));

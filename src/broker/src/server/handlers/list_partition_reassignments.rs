@@ -3,8 +3,7 @@
 //! Behaviour
 //! - Partitions whose registration has adding or removing replicas; with a list of topics, those among them.
 
-use super::{broker_ids, topic_name, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, broker_ids, topic_name, typed_api};
 use ottla_metadata::image::TopicImage;
 use ottla_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
@@ -18,8 +17,7 @@ async fn handle(
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
     let image = context.node().metadata.image();
-    let mut response = ListPartitionReassignmentsResponse::default();
-    response.error_message = None;
+    let mut response = ListPartitionReassignmentsResponse::default().with_error_message(None);
     match request.topics {
         None => response.topics.extend(image.topics().filter_map(|t| ongoing(t, |_| true))),
         Some(topics) => {
@@ -39,19 +37,15 @@ fn ongoing(topic: &TopicImage, wanted: impl Fn(i32) -> bool) -> Option<OngoingTo
         .iter()
         .filter(|(index, p)| wanted(**index) && !(p.adding_replicas.is_empty() && p.removing_replicas.is_empty()))
         .map(|(index, p)| {
-            let mut out = OngoingPartitionReassignment::default();
-            out.partition_index = *index;
-            out.replicas = broker_ids(&p.replicas);
-            out.adding_replicas = broker_ids(&p.adding_replicas);
-            out.removing_replicas = broker_ids(&p.removing_replicas);
-            out
+            OngoingPartitionReassignment::default()
+                .with_partition_index(*index)
+                .with_replicas(broker_ids(&p.replicas))
+                .with_adding_replicas(broker_ids(&p.adding_replicas))
+                .with_removing_replicas(broker_ids(&p.removing_replicas))
         })
         .collect();
     if partitions.is_empty() {
         return None;
     }
-    let mut out = OngoingTopicReassignment::default();
-    out.name = topic_name(&*topic.name);
-    out.partitions = partitions;
-    Some(out)
+    Some(OngoingTopicReassignment::default().with_name(topic_name(&*topic.name)).with_partitions(partitions))
 }

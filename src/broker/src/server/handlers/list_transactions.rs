@@ -5,9 +5,8 @@
 //! Versions
 //! - 1: only what began longer ago than a duration. 2: a pattern for the ids.
 
-use super::{text, typed_api};
+use super::{RequestContext, text, typed_api};
 use crate::coordinator::re2;
-use crate::server::context::RequestContext;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::transaction::records::STATE_NAMES;
 use ottla_metadata::acl::{Operation, Resource};
@@ -37,7 +36,8 @@ fn list(context: &RequestContext, request: &ListTransactionsRequest) -> Result<L
     unknown.retain(|name| !STATE_NAMES.contains(&name.as_str()));
     let producers: BTreeSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let states: BTreeSet<String> = states.into_iter().map(str::to_owned).collect();
-    let (now_ms, duration_filter) = (context.node().data_time().wall_ms, request.duration_filter);
+    let now_ms = context.node().data_time().wall_ms;
+    let duration_filter = request.duration_filter;
     let mut listed = context.node().transactions.list(move |transaction| {
         let age_ms = now_ms.saturating_sub(transaction.start_ms);
         (producers.is_empty() || producers.contains(&transaction.producer.id))

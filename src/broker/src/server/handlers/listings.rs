@@ -13,7 +13,7 @@ use bytes::Bytes;
 use ottla_protocol::messages::ApiKey;
 use std::time::Duration;
 
-/// Who has waited so long in the row does not wait at its head too: clients give up after 30 s, and would queue again.
+/// A request that has queued so long does not wait at the head too: clients give up after 30 s, and would queue again.
 const IN_ROW_MAX: Duration = Duration::from_secs(20);
 
 /// The APIs with such responses. Carrying one of them out twice does no harm.

@@ -15,10 +15,9 @@
 
 use super::mutations::Mutations;
 use super::{
-    OPERATIONS_NOT_ASKED, any_controller, broker_ids, cluster_operations, text, topic_name, typed_api,
+    OPERATIONS_NOT_ASKED, RequestContext, any_controller, broker_ids, cluster_operations, text, topic_name, typed_api,
     wait_for_latest_metadata,
 };
-use crate::server::context::RequestContext;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
 use ottla_controller::topics::validate_topic_name;
@@ -45,8 +44,7 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
     wait_for_latest_metadata(&context).await;
     let version = context.version();
     let node = context.node();
-    let mut response = MetadataResponse::default();
-    response.cluster_id = Some(text(node.cluster_id.clone()));
+    let mut response = MetadataResponse::default().with_cluster_id(Some(text(node.cluster_id.clone())));
 
     let all = request.topics.as_ref().is_none_or(|topics| topics.is_empty() && version == 0);
     let asked = request.topics.unwrap_or_default();
@@ -141,19 +139,16 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
 
     // librdkafka forgets the brokers that a response does not name. Left with none, a transactional producer never returns.
     let itself = image.broker(context.node().id).filter(|_| image.alive_brokers().next().is_none());
-    response.brokers = image
-        .alive_brokers()
-        .chain(itself)
-        .filter_map(|broker| {
-            let endpoint = broker.listeners.get(listener)?;
-            let mut entry = MetadataResponseBroker::default();
-            entry.node_id = BrokerId(broker.id);
-            entry.host = text(endpoint.host.clone());
-            entry.port = i32::from(endpoint.port);
-            entry.rack = broker.rack.clone().filter(|_| version >= 1).map(text);
-            Some(entry)
-        })
-        .collect();
+    let brokers = image.alive_brokers().chain(itself).filter_map(|broker| {
+        let endpoint = broker.listeners.get(listener)?;
+        let mut entry = MetadataResponseBroker::default();
+        entry.node_id = BrokerId(broker.id);
+        entry.host = text(endpoint.host.clone());
+        entry.port = i32::from(endpoint.port);
+        entry.rack = broker.rack.clone().filter(|_| version >= 1).map(text);
+        Some(entry)
+    });
+    response.brokers = brokers.collect();
     response.controller_id = any_controller(&context, &image);
     response.cluster_authorized_operations = OPERATIONS_NOT_ASKED;
     if (8..=10).contains(&version) && request.include_cluster_authorized_operations {
@@ -190,25 +185,20 @@ fn refused(asked: &[MetadataRequestTopic], error: KafkaError) -> MetadataRespons
     response.cluster_id = None;
     response.controller_id = BrokerId(-1);
     response.error_code = error.code();
-    response.topics = asked
-        .iter()
-        .map(|t| {
-            let mut topic = error_topic(error, Some(t.name.as_ref().map_or("", |n| n.as_str())), t.topic_id);
-            topic.is_internal = false;
-            topic
-        })
-        .collect();
-    response
+    let topics = asked.iter().map(|t| {
+        let topic = error_topic(error, Some(t.name.as_ref().map_or("", |n| n.as_str())), t.topic_id);
+        topic.with_is_internal(false)
+    });
+    response.with_topics(topics.collect())
 }
 
 fn error_topic(error: KafkaError, name: Option<&str>, id: Uuid) -> MetadataResponseTopic {
-    let mut topic = MetadataResponseTopic::default();
-    topic.error_code = error.code();
-    topic.name = name.map(topic_name);
-    topic.topic_id = id;
-    topic.is_internal = name.is_some_and(is_internal_topic);
-    topic.topic_authorized_operations = OPERATIONS_NOT_ASKED;
-    topic
+    MetadataResponseTopic::default()
+        .with_error_code(error.code())
+        .with_name(name.map(topic_name))
+        .with_topic_id(id)
+        .with_is_internal(name.is_some_and(is_internal_topic))
+        .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 
 fn describe(image: &MetadataImage, topic: &TopicImage, listener: &str, version: i16) -> MetadataResponseTopic {

@@ -52,8 +52,8 @@ impl<'a> Mutations<'a> {
         Ok(())
     }
 
-    /// Of topics that are to be made because `context`'s client asked for them: which the quota allows, and which it does not. The
-    /// client is not told, and does not wait.
+    /// Splits topics to auto-create into those that the quota allows and the rest. The client is not told, and does not
+    /// wait.
     pub async fn affordable(context: &RequestContext, names: Vec<String>) -> (Vec<String>, Vec<String>) {
         if Mutations::of(context, 0).is_none() {
             return (names, Vec::new());
@@ -74,7 +74,8 @@ impl<'a> Mutations<'a> {
         if let Ok(Response::CreateTopics(results)) = context.node().controller.request(request, WAIT_MS).await {
             for result in results.into_iter().filter(|r| !r.error.is_failure()) {
                 if let Err(error) = quota.record(usize::try_from(result.num_partitions).unwrap_or(0)) {
-                    let (topic, error) = (&result.name, error.error.name());
+                    let topic = &result.name;
+                    let error = error.error.name();
                     tracing::warn!("Auto topic creation failed for {topic} with error '{error}': {EXCEEDED}");
                     refused.insert(result.name);
                 }
@@ -83,7 +84,7 @@ impl<'a> Mutations<'a> {
         refused
     }
 
-    /// For how long the client is to wait from now on; has its connection wait.
+    /// Mutes the connection, and returns the remaining throttle time.
     pub fn throttle(self) -> i32 {
         let passed = self.context.node().clock.now().mono_ms.saturating_sub(self.recorded_ms);
         let left = self.throttle_ms.saturating_sub(i32::try_from(passed).unwrap_or(i32::MAX)).max(0);

@@ -5,8 +5,7 @@
 //! Versions
 //! - 2–4: retention time. 6: leader epoch. 7: static members. 9: KIP-848 errors. 10: topic ids (UNKNOWN_TOPIC_ID).
 
-use super::typed_api;
-use crate::server::context::RequestContext;
+use super::{RequestContext, typed_api};
 use crate::server::faults::FaultTarget;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
@@ -26,8 +25,8 @@ async fn handle(context: RequestContext, request: OffsetCommitRequest) -> Offset
     commit(&context, request, context.version() >= 10, Ok(()), ask).await
 }
 
-/// Has the coordinator asked about the partitions that exist and may be read, and answers for all. `allowed` is what the caller has
-/// found of rights.
+/// Asks the coordinator about the partitions that exist and may be read, and answers for all. `allowed` is the result
+/// of the caller's own permission check.
 pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>>(
     context: &RequestContext,
     request: OffsetCommitRequest,
@@ -38,7 +37,8 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
     // An offset belongs to the topic that has the name: one that is just being made may have been read from already, on another node.
     let image = context.node().metadata.latest();
     let allowed = allowed.and_then(|()| context.authorize(Operation::Read, Resource::Group(&request.group_id)));
-    let (mut response, mut known) = (OffsetCommitResponse::default(), Vec::new());
+    let mut response = OffsetCommitResponse::default();
+    let mut known = Vec::new();
     for topic in request.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let found = if has_topic_ids { image.topic_by_id(topic.topic_id) } else { image.topic(&topic.name) };
         let mut out =
@@ -85,7 +85,7 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
         Ok(GroupResponse::OffsetCommit(done)) => (done.topics, KafkaError::UnknownServerError),
         other => (Vec::new(), other.err().unwrap_or(KafkaError::UnknownServerError)),
     };
-    // It answers in the order in which it was asked.
+    // The coordinator answers in the order of the request.
     let mut errors = done.into_iter().flat_map(|topic| topic.partitions).map(|(_, error)| error);
     // Kafka names first the topics of which the coordinator was asked nothing. The others keep their order.
     response.topics.sort_by_key(|topic| topic.partitions.iter().any(|p| p.error_code == 0));

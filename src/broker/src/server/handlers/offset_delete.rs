@@ -4,8 +4,7 @@
 //! - Partitions that do not exist are UNKNOWN_TOPIC_OR_PARTITION, each; the rest goes to the group's coordinator.
 //! - GROUP_SUBSCRIBED_TO_TOPIC for a topic that a member reads; NON_EMPTY_GROUP for a group with members that are no consumers.
 
-use super::{topic_name, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetDeleteRequest as Deletion};
 use ottla_metadata::acl::{Operation, Resource};
@@ -51,9 +50,7 @@ async fn handle(context: RequestContext, request: OffsetDeleteRequest) -> Offset
         Err(error) => error,
     };
     // As `OffsetDeleteResponse.Builder.merge`: an error of the whole takes the place of everything else.
-    let mut response = OffsetDeleteResponse::default();
-    response.error_code = failed.code();
-    response
+    OffsetDeleteResponse::default().with_error_code(failed.code())
 }
 
 fn add(response: &mut OffsetDeleteResponse, topic: &str, results: impl Iterator<Item = (i32, KafkaError)>) {
@@ -62,15 +59,11 @@ fn add(response: &mut OffsetDeleteResponse, topic: &str, results: impl Iterator<
         return;
     }
     let at = response.topics.iter().position(|t| t.name.as_str() == topic).unwrap_or_else(|| {
-        let mut out = OffsetDeleteResponseTopic::default();
-        out.name = topic_name(topic);
-        response.topics.push(out);
+        response.topics.push(OffsetDeleteResponseTopic::default().with_name(topic_name(topic)));
         response.topics.len() - 1
     });
     for (index, error) in results {
-        let mut out = OffsetDeleteResponsePartition::default();
-        out.partition_index = index;
-        out.error_code = error.code();
+        let out = OffsetDeleteResponsePartition::default().with_partition_index(index).with_error_code(error.code());
         response.topics[at].partitions.push(out);
     }
 }

@@ -8,9 +8,7 @@
 //! - 1: one group. 2: null topics mean all; group-level error. 5: leader epochs. 7: require_stable. 8: several groups.
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
 
-use super::ResponseBudget;
-use super::typed_api;
-use crate::server::context::RequestContext;
+use super::{RequestContext, ResponseBudget, typed_api};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;

@@ -1,9 +1,9 @@
-//! What nodes of ours tell each other (an API of our own, on controller listeners only; never advertised).
+//! Messages between Ottla's nodes (Ottla's own API, on controller listeners only; never advertised).
 //!
 //! Behaviour
-//! - It needs CLUSTER_ACTION. A broker has asked for the rights of its client before it asks here.
+//! - The caller needs CLUSTER_ACTION. A broker has authorized its client before it asks here.
 //! - Messages of raft go to the controller's thread and are not answered.
-//! - Questions are answered by this node's controller, the active one or not: who asks looks for the active one.
+//! - Questions are answered by this node's controller, the active one or not: the caller looks for the active one.
 
 use crate::controller::peers::FromPeer;
 use crate::server::context::{Api, Forwarding, Permissions, RequestContext};

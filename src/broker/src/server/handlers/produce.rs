@@ -52,7 +52,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Registry entry.
 pub const API: Api = Api {
     key: PRODUCE_KEY,
     name: "Produce",
@@ -109,7 +108,7 @@ struct Turn {
 }
 
 impl Turn {
-    /// To be awaited before each partition.
+    /// Yields if the turn is over. Called before each partition.
     async fn take(&mut self) {
         if std::mem::replace(&mut self.has_begun, true) {
             let now = Instant::now();
@@ -419,13 +418,13 @@ async fn append(
         return Outcome::Done(response);
     };
     if !replica.is_leader() && node.metadata.latest().partition(topic.id, index).is_some_and(|p| p.leader == node.id) {
-        // It is about to: whoever heard of that first is not sent away.
+        // This broker is about to lead: a client that learned of it first is not sent away.
         wait_for_latest_metadata(context).await;
     }
     if let Some(error) = node.refusal(&replica, if acks == -1 { Acks::All } else { Acks::Leader }) {
         return refuse(error);
     }
-    let txn = match verdict.map_err(|error| transactional::told(context, error)) {
+    let txn = match verdict.map_err(|error| transactional::client_error(context, error)) {
         Ok(txn) => txn,
         Err((error, why)) => {
             let mut response = whole_response(index, error.code(), why.as_deref());
@@ -573,7 +572,8 @@ fn concluded(
     }
 }
 
-/// Says who leads. With a newer epoch than its own a client goes there at once, without one it comes back after `retry.backoff.ms` (KIP-951).
+/// Names the leader. With a newer epoch than its own a client goes there at once, else after `retry.backoff.ms`
+/// (KIP-951).
 fn name_leader(context: &RequestContext, topic_id: Uuid, response: &mut PartitionProduceResponse) {
     context.node().sends_on();
     if let Some(partition) = context.node().metadata.latest().partition(topic_id, response.index) {

@@ -1,21 +1,20 @@
-//! The answers to requests that fail as a whole: the client lacks the right on the cluster that the API needs, or no controller
-//! answers (Kafka's `getErrorResponse` of each request).
+//! The answers to requests that fail as a whole: the client lacks the permission on the cluster that the API needs, or
+//! no controller answers (Kafka's `getErrorResponse` of each request).
 //!
 //! Some have the text of the refusal, some the text of its code, and some none: that is as in Kafka.
 
-use super::{text, with_own_text};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, with_default_message};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::ApiError;
 use ottla_protocol::messages::*;
 use std::collections::BTreeSet;
 
-fn said(error: &ApiError) -> Option<StrBytes> {
+fn own_message(error: &ApiError) -> Option<StrBytes> {
     error.message.clone().map(text)
 }
 
-fn of_code(error: &ApiError) -> Option<StrBytes> {
-    said(&with_own_text(error.error))
+fn default_message(error: &ApiError) -> Option<StrBytes> {
+    own_message(&with_default_message(error.error))
 }
 
 /// Responses that have nothing but the code, and perhaps a text.
@@ -32,21 +31,21 @@ macro_rules! plain {
 }
 
 plain! {
-    add_raft_voter: AddRaftVoterRequest => AddRaftVoterResponse, of_code;
+    add_raft_voter: AddRaftVoterRequest => AddRaftVoterResponse, default_message;
     allocate_producer_ids: AllocateProducerIdsRequest => AllocateProducerIdsResponse;
     alter_partition: AlterPartitionRequest => AlterPartitionResponse;
     assign_replicas_to_dirs: AssignReplicasToDirsRequest => AssignReplicasToDirsResponse;
     broker_heartbeat: BrokerHeartbeatRequest => BrokerHeartbeatResponse;
     broker_registration: BrokerRegistrationRequest => BrokerRegistrationResponse;
-    controller_registration: ControllerRegistrationRequest => ControllerRegistrationResponse, of_code;
-    describe_acls: DescribeAclsRequest => DescribeAclsResponse, said;
-    describe_quorum: DescribeQuorumRequest => DescribeQuorumResponse, of_code;
+    controller_registration: ControllerRegistrationRequest => ControllerRegistrationResponse, default_message;
+    describe_acls: DescribeAclsRequest => DescribeAclsResponse, own_message;
+    describe_quorum: DescribeQuorumRequest => DescribeQuorumResponse, default_message;
     fetch_snapshot: FetchSnapshotRequest => FetchSnapshotResponse;
     list_config_resources: ListConfigResourcesRequest => ListConfigResourcesResponse;
-    remove_raft_voter: RemoveRaftVoterRequest => RemoveRaftVoterResponse, of_code;
-    unregister_broker: UnregisterBrokerRequest => UnregisterBrokerResponse, said;
-    unregister_controller: UnregisterControllerRequest => UnregisterControllerResponse, said;
-    update_features: UpdateFeaturesRequest => UpdateFeaturesResponse, said;
+    remove_raft_voter: RemoveRaftVoterRequest => RemoveRaftVoterResponse, default_message;
+    unregister_broker: UnregisterBrokerRequest => UnregisterBrokerResponse, own_message;
+    unregister_controller: UnregisterControllerRequest => UnregisterControllerResponse, own_message;
+    update_features: UpdateFeaturesRequest => UpdateFeaturesResponse, own_message;
     update_raft_voter: UpdateRaftVoterRequest => UpdateRaftVoterResponse;
 }
 
@@ -57,7 +56,7 @@ pub fn envelope(_: &RequestContext, _: EnvelopeRequest, error: ApiError) -> Enve
 pub fn create_topics(request: &CreateTopicsRequest, error: &ApiError) -> CreateTopicsResponse {
     let each = create_topics_response::CreatableTopicResult::default()
         .with_error_code(error.error.code())
-        .with_error_message(said(error));
+        .with_error_message(own_message(error));
     let topics = request.topics.iter().map(|topic| each.clone().with_name(topic.name.clone()));
     CreateTopicsResponse::default().with_topics(topics.collect())
 }
@@ -100,14 +99,14 @@ pub fn describe_client_quotas(
 pub fn create_acls(_: &RequestContext, request: CreateAclsRequest, error: ApiError) -> CreateAclsResponse {
     let result = create_acls_response::AclCreationResult::default()
         .with_error_code(error.error.code())
-        .with_error_message(said(&error));
+        .with_error_message(own_message(&error));
     CreateAclsResponse::default().with_results(vec![result; request.creations.len()])
 }
 
 pub fn delete_acls(_: &RequestContext, request: DeleteAclsRequest, error: ApiError) -> DeleteAclsResponse {
     let result = delete_acls_response::DeleteAclsFilterResult::default()
         .with_error_code(error.error.code())
-        .with_error_message(said(&error));
+        .with_error_message(own_message(&error));
     DeleteAclsResponse::default().with_filter_results(vec![result; request.filters.len()])
 }
 
@@ -117,7 +116,7 @@ pub fn alter_client_quotas(
     error: ApiError,
 ) -> AlterClientQuotasResponse {
     use alter_client_quotas_response::{EntityData, EntryData};
-    let refused = EntryData::default().with_error_code(error.error.code()).with_error_message(of_code(&error));
+    let refused = EntryData::default().with_error_code(error.error.code()).with_error_message(default_message(&error));
     let entries = request.entries.into_iter().map(|entry| {
         let parts = entry.entity.into_iter();
         refused.clone().with_entity(
@@ -155,7 +154,7 @@ pub fn alter_user_scram_credentials(
         .map(|it| it.name)
         .chain(request.upsertions.into_iter().map(|it| it.name))
         .collect();
-    let each = Each::default().with_error_code(error.error.code()).with_error_message(said(&error));
+    let each = Each::default().with_error_code(error.error.code()).with_error_message(own_message(&error));
     AlterUserScramCredentialsResponse::default()
         .with_results(users.into_iter().map(|user| each.clone().with_user(user)).collect())
 }
@@ -178,7 +177,7 @@ pub fn alter_replica_log_dirs(
 
 pub fn elect_leaders(context: &RequestContext, request: ElectLeadersRequest, error: ApiError) -> ElectLeadersResponse {
     use elect_leaders_response::{PartitionResult, ReplicaElectionResult as Topic};
-    let each = PartitionResult::default().with_error_code(error.error.code()).with_error_message(said(&error));
+    let each = PartitionResult::default().with_error_code(error.error.code()).with_error_message(own_message(&error));
     let partition = |index| each.clone().with_partition_id(index);
     let topics = request.topic_partitions.into_iter().flatten();
     let topics = topics.map(|it| {
@@ -196,7 +195,7 @@ pub fn alter_partition_reassignments(
     use alter_partition_reassignments_response::{
         ReassignablePartitionResponse as Partition, ReassignableTopicResponse as Topic,
     };
-    let each = Partition::default().with_error_code(error.error.code()).with_error_message(said(&error));
+    let each = Partition::default().with_error_code(error.error.code()).with_error_message(own_message(&error));
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|it| each.clone().with_partition_index(it.partition_index));
         Topic::default().with_partitions(partitions.collect()).with_name(topic.name)
@@ -219,5 +218,5 @@ pub fn list_partition_reassignments(
         Topic::default().with_name(it.name).with_partitions(it.partition_indexes.into_iter().map(partition).collect())
     });
     let response = ListPartitionReassignmentsResponse::default().with_topics(topics.collect());
-    response.with_error_code(error.error.code()).with_error_message(said(&error))
+    response.with_error_code(error.error.code()).with_error_message(own_message(&error))
 }

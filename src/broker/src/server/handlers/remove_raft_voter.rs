@@ -7,9 +7,8 @@
 //!   until then.
 //! - A broker passes it on to the leader; a controller that does not lead answers NOT_LEADER_OR_FOLLOWER.
 
-use super::{change_voters, text, typed_api};
+use super::{Forwarding, RequestContext, change_voters, text, typed_api};
 use crate::controller::handle::CHANGE_VOTERS_TIMEOUT_MS;
-use crate::server::context::{Forwarding, RequestContext};
 use ottla_controller::voters::RemoveVoter;
 use ottla_controller::wire::VoterRequest;
 use ottla_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
@@ -23,8 +22,5 @@ async fn handle(context: RequestContext, request: RemoveRaftVoterRequest) -> Rem
         directory_id: request.voter_directory_id,
     };
     let error = change_voters(&context, VoterRequest::Remove(asked)).await;
-    let mut response = RemoveRaftVoterResponse::default();
-    response.error_code = error.error.code();
-    response.error_message = error.message.map(text);
-    response
+    RemoveRaftVoterResponse::default().with_error_code(error.error.code()).with_error_message(error.message.map(text))
 }

@@ -4,9 +4,7 @@
 //! - A login is not served here but by `server::login`. These answer where nobody has to log in, or no more: ILLEGAL_SASL_STATE, as in
 //!   Kafka. A client that was told to use SASL learns that from the answer, and asks again for ever when it is hung up on.
 
-use super::text;
-use super::typed_api;
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -17,14 +15,11 @@ typed_api!(HANDSHAKE: "SaslHandshake", 0..=1, SaslHandshakeRequest, handshake; e
 typed_api!(AUTHENTICATE: "SaslAuthenticate", 0..=2, SaslAuthenticateRequest, authenticate; everybody);
 
 async fn handshake(_: RequestContext, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
-    let mut response = SaslHandshakeResponse::default();
-    response.error_code = KafkaError::IllegalSaslState.code();
-    response
+    SaslHandshakeResponse::default().with_error_code(KafkaError::IllegalSaslState.code())
 }
 
 async fn authenticate(_: RequestContext, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
-    let mut response = SaslAuthenticateResponse::default();
-    response.error_code = KafkaError::IllegalSaslState.code();
-    response.error_message = Some(text("SaslAuthenticate request received after successful authentication"));
-    response
+    SaslAuthenticateResponse::default()
+        .with_error_code(KafkaError::IllegalSaslState.code())
+        .with_error_message(Some(text("SaslAuthenticate request received after successful authentication")))
 }

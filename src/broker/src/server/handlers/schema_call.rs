@@ -1,8 +1,8 @@
 //! A call of the schema registry that is passed on (the API of our own, on a broker's listener; never advertised).
 //!
 //! Behaviour
-//! - It needs CLUSTER_ACTION, or READ and WRITE on `_schemas`, with which any client could do the same. Whoever passes a
-//!   call on has asked for the rights of its user.
+//! - The caller needs CLUSTER_ACTION, or READ and WRITE on `_schemas`, with which any client could do the same. A node
+//!   that passes a call on has authorized its user.
 //! - A broker's call goes no further. That of `ottla schema-registry` goes on to the leader.
 
 use super::permissions;

@@ -6,8 +6,7 @@
 //! Versions
 //! - 2: renewing locks (KIP-1222).
 
-use super::{text, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api, with_default_message};
 use crate::share::partitions::{self, Acknowledged};
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
@@ -25,29 +24,30 @@ use std::sync::Arc;
 
 typed_api!("ShareAcknowledge", 1..=2, ShareAcknowledgeRequest, handle; Read Group, Read Topic);
 
-/// What a request says of each partition. Of one that is named twice, the last counts.
-pub(super) type Said = IndexMap<PartitionId, Vec<Acknowledgement>>;
+/// The acknowledgements by partition. If one is named twice, the last counts.
+pub(super) type Acknowledgements = IndexMap<PartitionId, Vec<Acknowledgement>>;
 
 async fn handle(context: RequestContext, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
-    let (node, epoch) = (context.node(), request.share_session_epoch);
-    let member = sender(&context, request.group_id.as_ref(), request.member_id.as_ref())
+    let node = context.node();
+    let epoch = request.share_session_epoch;
+    let member = authorized_member(&context, request.group_id.as_ref(), request.member_id.as_ref())
         .and_then(|member| node.shares.sessions.lock().acknowledge(&member, epoch).map(|()| member));
     let member = match member {
         Ok(member) => member,
         Err(error) => return ShareAcknowledgeResponse { error_code: error.code(), ..Default::default() },
     };
-    let mut said = Said::new();
+    let mut acknowledgements = Acknowledgements::new();
     for topic in request.topics {
         for partition in topic.partitions {
             let batches = partition.acknowledgement_batches.into_iter();
             let batches = batches.map(|it| acknowledgement(it.first_offset, it.last_offset, it.acknowledge_types));
-            said.insert((topic.topic_id, partition.partition_index), batches.collect());
+            acknowledgements.insert((topic.topic_id, partition.partition_index), batches.collect());
         }
     }
     let settings = partitions::settings(node, &member.group_id);
     let mut response = ShareAcknowledgeResponse { acquisition_lock_timeout_ms: settings.lock_ms, ..Default::default() };
     let mut topics = IndexMap::<Uuid, Vec<PartitionData>>::new();
-    for (id, acknowledged) in begin(&context, &member, said, request.is_renew_ack, &settings) {
+    for (id, acknowledged) in begin(&context, &member, acknowledgements, request.is_renew_ack, &settings) {
         let ApiError { error, message } = acknowledged.decided().await.err().unwrap_or(ApiError::NONE);
         topics.entry(id.0).or_default().push(PartitionData {
             partition_index: id.1,
@@ -67,8 +67,8 @@ pub(super) fn acknowledgement(first: i64, last: i64, types: Vec<i8>) -> Acknowle
     Acknowledgement { offsets: Span { first, last }, types }
 }
 
-/// Who asks, if it may.
-pub(super) fn sender(
+/// Authorizes the request and returns the member.
+pub(super) fn authorized_member(
     context: &RequestContext,
     group_id: Option<&StrBytes>,
     member_id: Option<&StrBytes>,
@@ -91,17 +91,19 @@ pub(super) fn readable(context: &RequestContext, (topic_id, index): PartitionId)
     image.partition(topic_id, index).map(|_| Arc::clone(name)).ok_or(KafkaError::UnknownTopicOrPartition)
 }
 
-/// Takes what a member has said to its partitions.
+/// Applies a member's acknowledgements to its partitions.
 pub(super) fn begin(
     context: &RequestContext,
     member: &MemberKey,
-    said: Said,
+    acknowledgements: Acknowledgements,
     may_renew: bool,
     settings: &Settings,
 ) -> Vec<(PartitionId, Acknowledged)> {
-    let (mut all, mut empty, mut is_any_taken) = (Vec::new(), Vec::new(), false);
+    let mut all = Vec::new();
+    let mut empty = Vec::new();
+    let mut is_any_taken = false;
     let refused = |error| Acknowledged::Decided(Err(error));
-    for (id, batches) in said {
+    for (id, batches) in acknowledgements {
         let acknowledged = match readable(context, id) {
             Err(error @ KafkaError::UnknownTopicId) => refused(ApiError::bare(error)),
             _ if !are_well_formed(&batches, may_renew) => refused(ApiError::bare(KafkaError::InvalidRequest)),
@@ -113,7 +115,7 @@ pub(super) fn begin(
             Ok(_) => {
                 is_any_taken = true;
                 partitions::acknowledge(context.node(), member, id, &batches, settings)
-                    .unwrap_or_else(|| refused(with_own_text(KafkaError::UnknownTopicOrPartition)))
+                    .unwrap_or_else(|| refused(with_default_message(KafkaError::UnknownTopicOrPartition)))
             }
         };
         all.push((id, acknowledged));
@@ -123,7 +125,7 @@ pub(super) fn begin(
     all
 }
 
-/// Who leads, if `error` says that this broker does not. Adds where it is found.
+/// Returns the leader if `error` says that this broker is not it, and adds its endpoint.
 pub(super) fn leader(
     context: &RequestContext,
     (topic_id, index): PartitionId,

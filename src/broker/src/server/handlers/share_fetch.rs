@@ -2,7 +2,7 @@
 //!
 //! Behaviour
 //! - Acknowledgements that come with it are taken first. It then waits up to `max_wait_ms` for records that nobody holds.
-//! - Rights are asked at every fetch, also for the partitions that only its session names.
+//! - Permissions are checked at every fetch, also for the partitions that only its session names.
 //! - A member that exceeds its quota gets its records, and then has to wait. Kafka holds them back, locked and counted as delivered.
 //! Versions
 //! - 2: `share.acquire.mode` (KIP-1206), renewing locks (KIP-1222).
@@ -11,7 +11,7 @@ mod encode;
 mod gather;
 
 use super::permissions;
-use super::share_acknowledge::{Said, acknowledgement, begin, leader, sender};
+use super::share_acknowledge::{Acknowledgements, acknowledgement, authorized_member, begin, leader};
 use crate::server::context::{Api, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::share::partitions;
@@ -26,7 +26,6 @@ use ottla_replication::share_partition::sessions::{CLOSE_EPOCH, OPEN_EPOCH, Part
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Registry entry.
 pub const API: Api = Api {
     key: ShareFetchRequest::API_KEY,
     name: "ShareFetch",
@@ -55,23 +54,25 @@ fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
 }
 
 async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Result<Response, KafkaError> {
-    let (node, epoch) = (context.node(), request.share_session_epoch);
+    let node = context.node();
+    let epoch = request.share_session_epoch;
     // They are slices of the frame, which is not kept during the wait.
-    let member = sender(context, request.group_id.take().as_ref(), request.member_id.take().as_ref())?;
-    let (mut said, mut named) = (Said::new(), Vec::new());
+    let member = authorized_member(context, request.group_id.take().as_ref(), request.member_id.take().as_ref())?;
+    let mut acknowledgements = Acknowledgements::new();
+    let mut named = Vec::new();
     for topic in request.topics {
         for partition in topic.partitions {
             let batches = partition.acknowledgement_batches.into_iter();
             let batches = batches.map(|it| acknowledgement(it.first_offset, it.last_offset, it.acknowledge_types));
             named.push((topic.topic_id, partition.partition_index));
-            said.insert((topic.topic_id, partition.partition_index), batches.collect());
+            acknowledgements.insert((topic.topic_id, partition.partition_index), batches.collect());
         }
     }
-    if said.values().all(Vec::is_empty) {
-        said.clear();
+    if acknowledgements.values().all(Vec::is_empty) {
+        acknowledgements.clear();
     }
     let limits = [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms];
-    if request.is_renew_ack && limits != [0; 4] || epoch == OPEN_EPOCH && !said.is_empty() {
+    if request.is_renew_ack && limits != [0; 4] || epoch == OPEN_EPOCH && !acknowledgements.is_empty() {
         return Err(KafkaError::InvalidRequest);
     }
     let forgotten = request.forgotten_topics_data.iter();
@@ -87,9 +88,10 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
         // The client would ask again at once.
         time::sleep_until(deadline).await;
     }
-    let (ids, settings) = (opened?, partitions::settings(node, &member.group_id));
+    let ids = opened?;
+    let settings = partitions::settings(node, &member.group_id);
     partitions::on_entered(node, &member.group_id, &entering, &settings);
-    let acknowledged = begin(context, &member, said, request.is_renew_ack, &settings);
+    let acknowledged = begin(context, &member, acknowledgements, request.is_renew_ack, &settings);
     if !ids.is_empty() && ![BATCH_OPTIMIZED, RECORD_LIMIT].contains(&request.share_acquire_mode) {
         return Err(KafkaError::UnknownServerError);
     }

@@ -5,8 +5,9 @@
 
 use super::consumer_group_describe::describe;
 use super::described_groups::DescribedGroups;
-use super::{RESPONSE_TOO_LARGE, ResponseBudget, share_groups, text, topic_name, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{
+    RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message,
+};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::modern::{Described, DescribedMember, Undescribed};
 use ottla_metadata::acl::{Operation, Resource};
@@ -16,7 +17,8 @@ use ottla_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDes
 typed_api!("ShareGroupDescribe", 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> DescribedGroups {
-    let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));
+    let mut groups = DescribedGroups::default();
+    let mut budget = ResponseBudget::new(&context);
     for id in &request.group_ids {
         let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
         if let Err(error) = share_groups::admit(&context, Operation::Describe, id) {
@@ -29,11 +31,14 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
         let add = || {
             match found.and_then(|found| describe(&context, found, &mut budget)) {
                 Err(failure) => {
-                    (group.error_code, group.error_message) = (failure.error.code(), failure.message.map(text))
+                    group.error_code = failure.error.code();
+                    group.error_message = failure.message.map(text);
                 }
                 Ok(Described { state, group_epoch, assignment_epoch, assignor, members }) => {
-                    (group.group_state, group.assignor_name) = (text(state.name()), text(assignor));
-                    (group.group_epoch, group.assignment_epoch) = (group_epoch, assignment_epoch);
+                    group.group_state = text(state.name());
+                    group.assignor_name = text(assignor);
+                    group.group_epoch = group_epoch;
+                    group.assignment_epoch = assignment_epoch;
                     group.members = members.into_iter().map(member).collect();
                     if request.include_authorized_operations {
                         group.authorized_operations = context.authorized_operations(Resource::Group(id));
@@ -53,14 +58,15 @@ async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -
     } else if !budget.is_left().await {
         return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
     }
-    context.node().groups.describe_share_group(id).await.map_err(with_own_text)?
+    context.node().groups.describe_share_group(id).await.map_err(with_default_message)?
 }
 
 fn member(described: DescribedMember) -> Member {
     let mut member =
         Member::default().with_member_id(text(described.member_id)).with_member_epoch(described.member_epoch);
     member.rack_id = described.rack_id.map(text);
-    (member.client_id, member.client_host) = (text(described.client_id), text(described.client_host));
+    member.client_id = text(described.client_id);
+    member.client_host = text(described.client_host);
     member.subscribed_topic_names = described.topic_names.into_iter().map(topic_name).collect();
     for topic in described.assignment {
         let named = TopicPartitions::default().with_topic_id(topic.topic_id).with_topic_name(topic_name(topic.name));

@@ -7,15 +7,14 @@
 //! - Now and then a heartbeat has the group's states checked, and those that were lost begin anew. Kafka does not.
 
 use super::share_groups::{self, PersisterRequest};
-use super::{text, typed_api};
+use super::{RequestContext, text, typed_api};
 use crate::node::Node;
-use crate::server::context::RequestContext;
 use crate::time;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::modern::Assigned;
 use ottla_coordinator::group::share::api::{Heartbeat, HeartbeatResult, Operation, OperationResult, Start};
 use ottla_coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
-use ottla_metadata::acl::{Operation as Right, Resource};
+use ottla_metadata::acl::{Operation as AclOperation, Resource};
 use ottla_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::sync::Arc;
@@ -26,7 +25,8 @@ async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) ->
     let mut response = ShareGroupHeartbeatResponse::default();
     match ask(&context, &request).await {
         Err(failure) => {
-            (response.error_code, response.error_message) = (failure.error.code(), failure.message.map(text))
+            response.error_code = failure.error.code();
+            response.error_message = failure.message.map(text);
         }
         Ok(heartbeat_result) => {
             let topic = |(id, partitions)| TopicPartitions::default().with_topic_id(id).with_partitions(partitions);
@@ -37,11 +37,13 @@ async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) ->
             response.member_epoch = heartbeat_result.member_epoch;
             response.heartbeat_interval_ms = heartbeat_result.heartbeat_interval_ms;
             if heartbeat_result.checks_states {
-                let (node, group_id) = (Arc::clone(context.node()), request.group_id.to_string());
+                let node = Arc::clone(context.node());
+                let group_id = request.group_id.to_string();
                 tokio::spawn(restore_lost_states(node, group_id, heartbeat_result.state_epoch));
             }
             if !heartbeat_result.to_initialize.is_empty() {
-                let (node, group_id) = (Arc::clone(context.node()), request.group_id.to_string());
+                let node = Arc::clone(context.node());
+                let group_id = request.group_id.to_string();
                 tokio::spawn(initialize(node, group_id, heartbeat_result.state_epoch, heartbeat_result.to_initialize));
             }
         }
@@ -50,13 +52,13 @@ async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) ->
 }
 
 async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> Result<HeartbeatResult, ApiError> {
-    share_groups::admit(context, Right::Read, &request.group_id).map_err(ApiError::bare)?;
+    share_groups::admit(context, AclOperation::Read, &request.group_id).map_err(ApiError::bare)?;
     if !share_groups::is_member_id(&request.member_id) {
         return Err(ApiError::bare(KafkaError::InvalidRequest));
     }
     let names = request.subscribed_topic_names.as_ref();
     for name in names.into_iter().flatten() {
-        context.authorize(Right::Describe, Resource::Topic(name)).map_err(ApiError::bare)?;
+        context.authorize(AclOperation::Describe, Resource::Topic(name)).map_err(ApiError::bare)?;
     }
     if request.member_epoch == 0 {
         share_groups::check_cluster(context.node()).await?;
@@ -80,7 +82,8 @@ async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts:
     // It must not go on beside the next attempt, and set back what is being consumed by then.
     let patience = node.groups.initialize_retry_interval();
     let Ok(failure) = time::timeout(patience, begin_states(&node, &group_id, state_epoch, &starts)).await else {
-        return tracing::warn!("The states of share group {group_id} were not initialized in time.");
+        tracing::warn!("The states of share group {group_id} were not initialized in time.");
+        return;
     };
     let result = match failure {
         None => Operation::Initialized,

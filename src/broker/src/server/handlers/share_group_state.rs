@@ -8,8 +8,7 @@
 //! Versions
 //! - 1 (85 and 87): how many records above the start offset are done, for the lag (KIP-1226).
 
-use super::{text, typed_api, with_own_text};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api, with_default_message};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_base::java;
@@ -28,7 +27,7 @@ typed_api!(WRITE: "WriteShareGroupState", 0..=1, WriteShareGroupStateRequest, wr
 typed_api!(DELETE: "DeleteShareGroupState", 0..=0, DeleteShareGroupStateRequest, delete; ClusterAction Cluster);
 typed_api!(SUMMARY: "ReadShareGroupStateSummary", 0..=1, ReadShareGroupStateSummaryRequest, summary; ClusterAction Cluster);
 
-/// So many wait side by side. A request names each in a few bytes, and an answer may take a megabyte.
+/// The most partitions in flight. A request names each in a few bytes, and an answer may take a megabyte.
 const AT_ONCE: usize = 64;
 
 /// Something for each partition of each topic.
@@ -51,7 +50,8 @@ macro_rules! handler {
                 topic.topic_id = topic_id;
                 for (index, answer) in answers {
                     let mut partition = $api::PartitionResult::default();
-                    (partition.partition, partition.error_message) = (index, None);
+                    partition.partition = index;
+                    partition.error_message = None;
                     match answer {
                         $(Ok($answer) => {
                             let $out = &mut partition;
@@ -59,7 +59,8 @@ macro_rules! handler {
                         })?
                         Ok(_) => {}
                         Err(ApiError { error, message }) => {
-                            (partition.error_code, partition.error_message) = (error.code(), message.map(text));
+                            partition.error_code = error.code();
+                            partition.error_message = message.map(text);
                         }
                     }
                     topic.partitions.push(partition);
@@ -83,7 +84,8 @@ handler! {
     "read share group state",
     |asked| Operation::Read { leader_epoch: asked.leader_epoch },
     |out, Answer::State(state)| {
-        (out.state_epoch, out.start_offset) = (state.state_epoch, state.start_offset);
+        out.state_epoch = state.state_epoch;
+        out.start_offset = state.start_offset;
         out.state_batches = state_batches!(state.batches => read_share_group_state_response::StateBatch);
     }
 }
@@ -112,8 +114,10 @@ handler! {
     "read share group state summary",
     |asked| Operation::Summary,
     |out, Answer::Summary(summary)| {
-        (out.state_epoch, out.leader_epoch) = (summary.state_epoch, summary.leader_epoch);
-        (out.start_offset, out.delivery_complete_count) = (summary.start_offset, summary.delivery_complete_count);
+        out.state_epoch = summary.state_epoch;
+        out.leader_epoch = summary.leader_epoch;
+        out.start_offset = summary.start_offset;
+        out.delivery_complete_count = summary.delivery_complete_count;
     }
 }
 
@@ -124,7 +128,7 @@ async fn carry_out(
     what: &str,
 ) -> ByTopic<ShareStateResponse> {
     if let Err(error) = context.authorize(acl::Operation::ClusterAction, Resource::Cluster) {
-        let refused = |(index, _)| (index, Err(with_own_text(error)));
+        let refused = |(index, _)| (index, Err(with_default_message(error)));
         return asked.into_iter().map(|(id, partitions)| (id, partitions.into_iter().map(refused).collect())).collect();
     }
     let may_be_empty = context.header.api_key == INITIALIZE.key;
@@ -134,7 +138,8 @@ async fn carry_out(
     let group_id: Arc<str> = group_id.into();
     let mut each =
         asked.into_iter().flat_map(|(id, partitions)| partitions.into_iter().map(move |one| (id, one))).peekable();
-    let (mut answers, mut waiting) = (BTreeMap::<Uuid, BTreeMap<_, _>>::new(), Vec::new());
+    let mut answers = BTreeMap::<Uuid, BTreeMap<_, _>>::new();
+    let mut waiting = Vec::new();
     while let Some((topic_id, (partition, operation))) = each.next() {
         let key = SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition };
         waiting.push((topic_id, partition, context.node().share_coordinators.begin(key, operation).await));
@@ -158,10 +163,11 @@ fn with_text(failure: ApiError, what: &str) -> ApiError {
         _ if failure.message.is_some() => failure,
         error
         @ (KafkaError::FencedLeaderEpoch | KafkaError::FencedStateEpoch | KafkaError::UnknownTopicOrPartition) => {
-            with_own_text(error)
+            with_default_message(error)
         }
-        error => {
-            ApiError::new(error, format!("Unable to {what}: {}", with_own_text(error).message.unwrap_or_default()))
-        }
+        error => ApiError::new(
+            error,
+            format!("Unable to {what}: {}", with_default_message(error).message.unwrap_or_default()),
+        ),
     }
 }

@@ -1,17 +1,17 @@
 //! What the APIs of share groups have in common: the steps between the group coordinator and the share coordinator
 //! (`GroupCoordinatorService`).
 
-use super::with_own_text;
+use super::{RequestContext, with_default_message};
 use crate::coordinator::persister;
 use crate::node::Node;
-use crate::server::context::RequestContext;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_coordinator::group::share::api::{Operation, OperationResult, Request, Start};
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::share_state::{SharePartitionKey, StateSummary};
-use ottla_metadata::acl::{Operation as Right, Resource};
+use ottla_metadata::acl::{Operation as AclOperation, Resource};
 use ottla_metadata::features::SHARE_VERSION;
+use ottla_protocol::messages::ApiKey;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
@@ -23,23 +23,23 @@ pub(super) fn is_member_id(id: &str) -> bool {
     (1..=36).contains(&id.encode_utf16().count())
 }
 
-/// Whether `share.version` allows share groups, and the caller has a right on this one.
-pub(super) fn admit(context: &RequestContext, right: Right, group_id: &str) -> Result<(), KafkaError> {
+/// Whether `share.version` allows share groups, and the caller has a permission on this one.
+pub(super) fn admit(context: &RequestContext, operation: AclOperation, group_id: &str) -> Result<(), KafkaError> {
     if context.node().metadata.latest().feature_level(SHARE_VERSION) < 1 || context.predates(SHARE_VERSION) {
         return Err(KafkaError::UnsupportedVersion);
     }
-    context.authorize(right, Resource::Group(group_id))
+    context.authorize(operation, Resource::Group(group_id))
 }
 
-/// Before a group may be made.
+/// Checks that all brokers support share groups, before one is created.
 pub(super) async fn check_cluster(node: &Node) -> Result<(), ApiError> {
     // Some releases have ShareGroupHeartbeat, but only to refuse it.
-    node.api_support.require(super::share_group_describe::API.key, "A share group").await
+    node.api_support.require(ApiKey::ShareGroupDescribe as i16, "A share group").await
 }
 
 /// Kafka fills in the text of the code in the answers on offsets.
 pub(super) fn with_text(error: ApiError) -> ApiError {
-    if error.message.is_some() { error } else { with_own_text(error.error) }
+    if error.message.is_some() { error } else { with_default_message(error.error) }
 }
 
 pub(super) async fn ask(node: &Node, group_id: &str, operation: Operation) -> Result<OperationResult, ApiError> {
@@ -59,23 +59,24 @@ pub(super) enum PersisterRequest {
     Summary,
 }
 
-/// The result for each, in their order.
+/// Sends the requests, and returns their results in order.
 pub(super) async fn run(
     node: &Arc<Node>,
     group_id: &str,
     requests: Vec<(Uuid, i32, PersisterRequest)>,
 ) -> Vec<Result<Option<StateSummary>, ApiError>> {
-    let mut results = vec![Err(with_own_text(KafkaError::CoordinatorNotAvailable)); requests.len()];
-    let (group_id, mut waiting, mut running) =
-        (Arc::<str>::from(group_id), requests.into_iter().enumerate(), JoinSet::new());
+    let mut results = vec![Err(with_default_message(KafkaError::CoordinatorNotAvailable)); requests.len()];
+    let group_id = Arc::<str>::from(group_id);
+    let mut waiting = requests.into_iter().enumerate();
+    let mut running = JoinSet::new();
     let mut goes_on = true;
     loop {
         while goes_on
             && running.len() < CONCURRENT_MAX
             && let Some((at, (topic_id, partition, request))) = waiting.next()
         {
-            let (node, key) =
-                (Arc::clone(node), SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition });
+            let node = Arc::clone(node);
+            let key = SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition };
             running.spawn(async move { (at, request.run(&node, &key).await) });
         }
         let Some(Ok((at, result))) = running.join_next().await else { return results };
@@ -99,7 +100,8 @@ impl PersisterRequest {
     }
 }
 
-/// The failure of each, if any. Precondition: the group has recorded that they are being initialized.
+/// Initializes states, and returns the failure of each. Precondition: the group has recorded that they are being
+/// initialized.
 pub(super) async fn initialize(
     node: &Arc<Node>,
     group_id: &str,

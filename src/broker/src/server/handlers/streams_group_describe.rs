@@ -7,8 +7,7 @@
 //! - 1: the assignor; the description of the topology, of which none is ever stored (KIP-1331).
 
 use super::described_groups::DescribedGroups;
-use super::{RESPONSE_TOO_LARGE, ResponseBudget, text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::java;
@@ -17,7 +16,7 @@ use ottla_coordinator::group::streams::tasks::Tasks;
 use ottla_coordinator::group::streams::topology::{InternalTopic, Subtopology, topic_names};
 use ottla_coordinator::group::streams::{ConfiguredTopology, StreamsGroup, StreamsGroupMember, assignor};
 use ottla_metadata::acl::{Operation, Resource};
-use ottla_protocol::messages::streams_group_describe_response::{self as told, DescribedGroup};
+use ottla_protocol::messages::streams_group_describe_response::{self as wire_response, DescribedGroup};
 use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
 typed_api!("StreamsGroupDescribe", 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
@@ -26,7 +25,8 @@ typed_api!("StreamsGroupDescribe", 0..=1, StreamsGroupDescribeRequest, handle; D
 const NOT_STORED: i8 = 1;
 
 async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> DescribedGroups {
-    let (mut groups, mut budget) = (DescribedGroups::default(), ResponseBudget::new(&context));
+    let mut groups = DescribedGroups::default();
+    let mut budget = ResponseBudget::new(&context);
     for id in &request.group_ids {
         let found = Box::pin(find(&context, id, &mut budget)).await;
         let steps = found.as_ref().map_or(0, StreamsGroup::steps_to_describe);
@@ -70,7 +70,7 @@ async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -
     groups.describe_streams_group(id).await
 }
 
-/// Refused unless the caller may know of its topics. It takes room.
+/// Charges a group to `budget`. The caller must be allowed to describe its topics.
 fn admit(context: &RequestContext, group: StreamsGroup, budget: &mut ResponseBudget) -> Result<StreamsGroup, ApiError> {
     budget.use_up(group.bytes());
     for name in group.topology().into_iter().flat_map(|topology| topic_names(topology)) {
@@ -85,7 +85,7 @@ fn described(group: &StreamsGroup) -> DescribedGroup {
     let topology = group.topology().map(|topology| {
         let ids = topology.subtopologies.iter().map(|part| part.subtopology_id.as_str());
         let parts = order(ids.collect()).map(|at| subtopology(&topology.subtopologies[at], group.ready_topology()));
-        told::Topology { epoch: topology.epoch, subtopologies: Some(parts.collect()) }
+        wire_response::Topology { epoch: topology.epoch, subtopologies: Some(parts.collect()) }
     });
     DescribedGroup {
         group_state: text(group.state().name()),
@@ -105,7 +105,7 @@ fn order(names: Vec<&str>) -> impl Iterator<Item = usize> {
     places.into_iter().map(|(_, at)| at)
 }
 
-fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> told::Subtopology {
+fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> wire_response::Subtopology {
     let names = |names: &[String]| {
         let mut names: Vec<StrBytes> =
             order(names.iter().map(String::as_str).collect()).map(|at| text(&names[at])).collect();
@@ -120,7 +120,7 @@ fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> t
             java::hash_order(&mut topic_configs, key_hash);
         }
         let partitions = configured.map_or(topic.partitions, |configured| configured.partitions_of(topic));
-        told::TopicInfo {
+        wire_response::TopicInfo {
             name: text(&topic.name),
             partitions,
             replication_factor: topic.replication_factor,
@@ -129,7 +129,7 @@ fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> t
     };
     let topics =
         |all: &[InternalTopic]| order(all.iter().map(|it| &*it.name).collect()).map(|at| topic(&all[at])).collect();
-    told::Subtopology {
+    wire_response::Subtopology {
         subtopology_id: text(&part.subtopology_id),
         source_topics: names(&part.source_topics),
         repartition_sink_topics: names(&part.repartition_sink_topics),
@@ -138,11 +138,12 @@ fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> t
     }
 }
 
-fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> told::Member {
-    let (profile, reported) = (&member.metadata, group.task_offsets(&member.id));
+fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> wire_response::Member {
+    let profile = &member.metadata;
+    let reported = group.task_offsets(&member.id);
     let mut client_tags: Vec<_> = profile.client_tags.iter().map(|tag| pair(&tag.key, &tag.value)).collect();
     java::hash_order(&mut client_tags, key_hash);
-    told::Member {
+    wire_response::Member {
         member_id: text(&*member.id),
         member_epoch: member.current.epoch,
         instance_id: profile.instance_id.as_ref().map(text),
@@ -151,7 +152,10 @@ fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> told::Member {
         client_host: text(&profile.client_host),
         topology_epoch: profile.topology_epoch,
         process_id: text(&profile.process_id),
-        user_endpoint: profile.user_endpoint.as_ref().map(|it| told::Endpoint { host: text(&it.host), port: it.port }),
+        user_endpoint: profile
+            .user_endpoint
+            .as_ref()
+            .map(|it| wire_response::Endpoint { host: text(&it.host), port: it.port }),
         client_tags,
         task_offsets: offsets(reported.map_or(&[], |it| &it.offsets)),
         task_end_offsets: offsets(reported.map_or(&[], |it| &it.end_offsets)),
@@ -161,14 +165,14 @@ fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> told::Member {
     }
 }
 
-fn assignment(tasks: &Tasks) -> told::Assignment {
-    let entry = |(id, partitions): (String, _)| told::TaskIds { subtopology_id: text(id), partitions };
+fn assignment(tasks: &Tasks) -> wire_response::Assignment {
+    let entry = |(id, partitions): (String, _)| wire_response::TaskIds { subtopology_id: text(id), partitions };
     let [active_tasks, standby_tasks, warmup_tasks] = tasks.lists().map(|list| list.into_iter().map(entry).collect());
-    told::Assignment { active_tasks, standby_tasks, warmup_tasks }
+    wire_response::Assignment { active_tasks, standby_tasks, warmup_tasks }
 }
 
-fn offsets(all: &[TaskOffset]) -> Vec<told::TaskOffset> {
-    let one = |TaskOffset { subtopology, partition, offset }: &TaskOffset| told::TaskOffset {
+fn offsets(all: &[TaskOffset]) -> Vec<wire_response::TaskOffset> {
+    let one = |TaskOffset { subtopology, partition, offset }: &TaskOffset| wire_response::TaskOffset {
         subtopology_id: text(subtopology),
         partition: *partition,
         offset: *offset,
@@ -176,10 +180,10 @@ fn offsets(all: &[TaskOffset]) -> Vec<told::TaskOffset> {
     all.iter().map(one).collect()
 }
 
-fn pair(key: &str, value: &str) -> told::KeyValue {
-    told::KeyValue { key: text(key), value: text(value) }
+fn pair(key: &str, value: &str) -> wire_response::KeyValue {
+    wire_response::KeyValue { key: text(key), value: text(value) }
 }
 
-fn key_hash(pair: &told::KeyValue) -> i32 {
+fn key_hash(pair: &wire_response::KeyValue) -> i32 {
     java::string_hash(&pair.key)
 }

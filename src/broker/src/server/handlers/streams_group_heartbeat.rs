@@ -3,13 +3,13 @@
 //! Behaviour
 //! - See `ottla_coordinator::group::streams`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
 //!   cluster runs a release without it.
-//! - Missing internal topics are made after the answer, with the rights and within the quota of the member that was answered.
+//! - Missing internal topics are made after the answer, with the permissions and within the quota of the member that
+//!   was answered.
 //! Versions
 //! - 1: the acceptable recovery lag; a member is told of client tags that it lacks.
 
 use super::mutations::{EXCEEDED, Mutations};
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
@@ -24,8 +24,8 @@ use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_protocol::messages::{
-    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat_request as said,
-    streams_group_heartbeat_response as told,
+    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat_request as wire_request,
+    streams_group_heartbeat_response as wire_response,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -60,7 +60,9 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
 }
 
 async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<HeartbeatResult>, ApiError> {
-    let (node, group_id, epoch) = (context.node(), heartbeat.group_id.clone(), heartbeat.member_epoch);
+    let node = context.node();
+    let group_id = heartbeat.group_id.clone();
+    let epoch = heartbeat.member_epoch;
     if !node.groups.has_streams_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
     }
@@ -77,7 +79,8 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
 }
 
 fn check_topics(context: &RequestContext, topology: &Topology) -> Result<(), ApiError> {
-    let (mut names, mut seen) = (topic_names(topology), BTreeSet::new());
+    let mut names = topic_names(topology);
+    let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(*name));
     let those = |holds: fn(&str) -> bool| {
         let found: Vec<&str> = names.iter().copied().filter(|name| holds(name)).collect();
@@ -107,7 +110,7 @@ fn begin_to_create(mut context: RequestContext, topics: Vec<CreatableTopic>, pau
     let time = 2 * Duration::from_millis(CREATE_MS.unsigned_abs().into());
     let (topics, failures) = context.node().creating.for_streams.claim(topics, time);
     if !topics.is_empty() {
-        // It is a slice of the frame.
+        // The client id is a slice of the frame, which the task must not pin.
         context.header.client_id = context.header.client_id.map(|id| text(id.as_str()));
         tokio::spawn(create(context, topics, pause));
     }
@@ -141,9 +144,9 @@ fn owned(text: &StrBytes) -> String {
 }
 
 fn heartbeat(request: StreamsGroupHeartbeatRequest) -> Heartbeat {
-    let tasks = |it: said::TaskIds| (owned(&it.subtopology_id), it.partitions);
-    let tag = |it: &said::KeyValue| KeyValue { key: owned(&it.key), value: owned(&it.value) };
-    let offset = |it: &said::TaskOffset| TaskOffset {
+    let tasks = |it: wire_request::TaskIds| (owned(&it.subtopology_id), it.partitions);
+    let tag = |it: &wire_request::KeyValue| KeyValue { key: owned(&it.key), value: owned(&it.value) };
+    let offset = |it: &wire_request::TaskOffset| TaskOffset {
         subtopology: owned(&it.subtopology_id),
         partition: it.partition,
         offset: it.offset,
@@ -172,17 +175,17 @@ fn heartbeat(request: StreamsGroupHeartbeatRequest) -> Heartbeat {
     }
 }
 
-fn subtopology(part: &said::Subtopology) -> Subtopology {
+fn subtopology(part: &wire_request::Subtopology) -> Subtopology {
     let names = |names: &[StrBytes]| names.iter().map(owned).collect();
-    let config = |it: &said::KeyValue| TopicConfig { key: owned(&it.key), value: owned(&it.value) };
-    let topic = |it: &said::TopicInfo| InternalTopic {
+    let config = |it: &wire_request::KeyValue| TopicConfig { key: owned(&it.key), value: owned(&it.value) };
+    let topic = |it: &wire_request::TopicInfo| InternalTopic {
         name: owned(&it.name),
         partitions: it.partitions,
         replication_factor: it.replication_factor,
         topic_configs: it.topic_configs.iter().map(config).collect(),
     };
-    let topics = |topics: &[said::TopicInfo]| topics.iter().map(topic).collect();
-    let group = |it: &said::CopartitionGroup| CopartitionGroup {
+    let topics = |topics: &[wire_request::TopicInfo]| topics.iter().map(topic).collect();
+    let group = |it: &wire_request::CopartitionGroup| CopartitionGroup {
         source_topics: it.source_topics.clone(),
         source_topic_regex: it.source_topic_regex.clone(),
         repartition_source_topics: it.repartition_source_topics.clone(),
@@ -199,23 +202,24 @@ fn subtopology(part: &said::Subtopology) -> Subtopology {
 }
 
 fn response(heartbeat_result: HeartbeatResult) -> StreamsGroupHeartbeatResponse {
-    let tasks = |(id, partitions): (String, _)| told::TaskIds { subtopology_id: text(id), partitions };
+    let tasks = |(id, partitions): (String, _)| wire_response::TaskIds { subtopology_id: text(id), partitions };
     let [active_tasks, standby_tasks, warmup_tasks] = heartbeat_result
         .tasks
         .map(|lists| lists.map(|list| Some(list.into_iter().map(tasks).collect())))
         .unwrap_or_default();
-    let topic = |(name, partitions): &(String, Vec<i32>)| told::TopicPartition {
+    let topic = |(name, partitions): &(String, Vec<i32>)| wire_response::TopicPartition {
         topic: text(name),
         partitions: partitions.clone(),
     };
-    let served =
-        |EndpointToPartitions { endpoint, active, standby }: &EndpointToPartitions| told::EndpointToPartitions {
-            user_endpoint: told::Endpoint { host: text(&endpoint.host), port: endpoint.port },
+    let served = |EndpointToPartitions { endpoint, active, standby }: &EndpointToPartitions| {
+        wire_response::EndpointToPartitions {
+            user_endpoint: wire_response::Endpoint { host: text(&endpoint.host), port: endpoint.port },
             active_partitions: active.iter().map(topic).collect(),
             standby_partitions: standby.iter().map(topic).collect(),
-        };
+        }
+    };
     let status = heartbeat_result.status.into_iter();
-    let status = status.map(|it| told::Status { status_code: it.code as i8, status_detail: text(it.detail) });
+    let status = status.map(|it| wire_response::Status { status_code: it.code as i8, status_detail: text(it.detail) });
     StreamsGroupHeartbeatResponse {
         member_id: text(heartbeat_result.member_id),
         member_epoch: heartbeat_result.member_epoch,

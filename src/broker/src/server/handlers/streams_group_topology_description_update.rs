@@ -3,8 +3,7 @@
 //! Behaviour
 //! - Always refused, as by a Kafka without a plugin that keeps such descriptions. No member is asked to send one.
 
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::{

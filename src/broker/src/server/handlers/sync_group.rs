@@ -5,9 +5,7 @@
 //! Versions
 //! - 3: static members. 5: protocol type and name, which must then both be given (INCONSISTENT_GROUP_PROTOCOL).
 
-use super::as_member;
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, as_member, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
@@ -29,12 +27,11 @@ async fn handle(context: RequestContext, request: SyncGroupRequest) -> SyncGroup
             Err(error) => api::SyncGroupResponse::error(error),
         }
     };
-    let mut response = SyncGroupResponse::default();
-    response.error_code = synced.error.code();
-    response.protocol_type = synced.protocol_type.filter(|_| version >= 5).map(text);
-    response.protocol_name = synced.protocol_name.filter(|_| version >= 5).map(text);
-    response.assignment = synced.assignment;
-    response
+    SyncGroupResponse::default()
+        .with_error_code(synced.error.code())
+        .with_protocol_type(synced.protocol_type.filter(|_| version >= 5).map(text))
+        .with_protocol_name(synced.protocol_name.filter(|_| version >= 5).map(text))
+        .with_assignment(synced.assignment)
 }
 
 /// Consumes the request: what a group keeps is copied out of the frame.

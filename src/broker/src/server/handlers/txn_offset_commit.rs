@@ -6,9 +6,8 @@
 //! - 2: leader epoch. 3: member and generation (KIP-447). 4: TRANSACTION_ABORTABLE. 5: without AddOffsetsToTxn (KIP-890). 6: topic ids.
 
 use super::offset_commit::commit;
-use super::typed_api;
+use super::{RequestContext, typed_api};
 use crate::coordinator::ClientProtocol;
-use crate::server::context::RequestContext;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_coordinator::group::api::{self, DEFAULT_RETENTION_TIME_MS, GroupRequest, GroupResponse};
@@ -30,7 +29,8 @@ async fn handle(context: RequestContext, request: TxnOffsetCommitRequest) -> Txn
     if request.topics.is_empty() {
         return TxnOffsetCommitResponse::default();
     }
-    let (id, version) = (request.transactional_id.clone(), context.version());
+    let id = request.transactional_id.clone();
+    let version = context.version();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let allowed = context.authorize(Operation::Write, Resource::TransactionalId(&id));
     let answered =
@@ -57,7 +57,8 @@ async fn ask(
     producer: Producer,
     asked: api::OffsetCommitRequest,
 ) -> Result<GroupResponse, KafkaError> {
-    let (node, group_id) = (context.node(), asked.group_id.clone());
+    let node = context.node();
+    let group_id = asked.group_id.clone();
     node.revive_transactions().await;
     if group_id.is_empty() {
         return Err(KafkaError::InvalidGroupId);

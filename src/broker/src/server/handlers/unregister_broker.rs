@@ -1,7 +1,6 @@
 //! UnregisterBroker (key 64), version 0: a broker that will not come back leaves the metadata.
 
-use super::{text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, text, typed_api};
 use ottla_metadata::requests::Request;
 use ottla_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
@@ -12,8 +11,7 @@ pub(super) const TIMEOUT_MS: i32 = 30_000;
 
 async fn handle(context: RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let asked = Request::UnregisterBroker { broker_id: request.broker_id.0 };
-    let mut response = UnregisterBrokerResponse::default();
-    response.error_message = None;
+    let mut response = UnregisterBrokerResponse::default().with_error_message(None);
     if let Err(error) = context.node().controller.request_and_apply(asked, TIMEOUT_MS).await {
         response.error_code = error.error.code();
         response.error_message = error.message.map(text);

@@ -4,10 +4,9 @@
 //! - It keeps its vote, if it has one. One that still runs registers again.
 
 use super::unregister_broker::TIMEOUT_MS;
-use super::{text, typed_api};
+use super::{Forwarding, RequestContext, text, typed_api};
 use crate::earlier_releases::check_controllers_can_unregister;
 use crate::node::Node;
-use crate::server::context::{Forwarding, RequestContext};
 use ottla_base::errors::ApiError;
 use ottla_metadata::requests::Request;
 use ottla_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};

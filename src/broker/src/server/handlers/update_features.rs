@@ -7,8 +7,7 @@
 //! - 0: `allowDowngrade` has no effect (as in Kafka 4): every update is an upgrade. 1: kinds of downgrades, validate only.
 //! - 2: no result for each feature. Below, a success lists them, with the text `NONE`.
 
-use super::{text, typed_api};
-use crate::server::context::{Forwarding, RequestContext};
+use super::{Forwarding, RequestContext, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::{FeatureUpdate, Request, UpdateFeatures, UpgradeType};
 use ottla_protocol::messages::update_features_response::UpdatableFeatureResult;
@@ -28,20 +27,15 @@ async fn handle(context: RequestContext, request: UpdateFeaturesRequest) -> Upda
     });
     let asked = UpdateFeatures { updates: updates.collect(), validate_only: request.validate_only };
     let decided = context.node().controller.request_and_apply(Request::UpdateFeatures(asked), TIMEOUT_MS).await;
-    let mut response = UpdateFeaturesResponse::default();
-    response.error_message = None;
+    let mut response = UpdateFeaturesResponse::default().with_error_message(None);
     match decided {
         Ok(_) if version <= 1 => {
-            response.results = request
-                .feature_updates
-                .into_iter()
-                .map(|update| {
-                    let mut result = UpdatableFeatureResult::default();
-                    result.feature = update.feature;
-                    result.error_message = Some(text(KafkaError::None.name()));
-                    result
-                })
-                .collect();
+            let results = request.feature_updates.into_iter().map(|update| {
+                UpdatableFeatureResult::default()
+                    .with_feature(update.feature)
+                    .with_error_message(Some(text(KafkaError::None.name())))
+            });
+            response.results = results.collect();
         }
         Ok(_) => {}
         Err(error) => {

@@ -6,8 +6,7 @@
 //! - The answer names the leader, at its endpoint for the listener that was asked. It does not wait until what is new is committed.
 //! - In a static quorum nothing is noted: what the controllers register says the same.
 
-use super::{text, typed_api};
-use crate::server::context::RequestContext;
+use super::{RequestContext, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_controller::voters::UpdateVoter;
 use ottla_protocol::messages::update_raft_voter_response::CurrentLeader;
@@ -26,9 +25,7 @@ async fn handle(context: RequestContext, request: UpdateRaftVoterRequest) -> Upd
         kraft_versions: (range.min_supported_version, range.max_supported_version),
     };
     let mut response = UpdateRaftVoterResponse::default();
-    let mut leader = CurrentLeader::default();
-    leader.leader_id = BrokerId(-1);
-    leader.leader_epoch = -1;
+    let mut leader = CurrentLeader::default().with_leader_id(BrokerId(-1)).with_leader_epoch(-1);
     let own = context.node().controller.own().map(|own| own.inbox.clone());
     let updated = match own {
         Some(controller) => controller.update_voter(asked).await,
@@ -48,6 +45,5 @@ async fn handle(context: RequestContext, request: UpdateRaftVoterRequest) -> Upd
         }
         None => response.error_code = KafkaError::NotLeaderOrFollower.code(),
     }
-    response.current_leader = leader;
-    response
+    response.with_current_leader(leader)
 }

@@ -5,8 +5,7 @@
 //! Versions
 //! - 2: the transaction version, which says how strictly the epoch is checked (KIP-1228).
 
-use super::typed_api;
-use crate::server::context::RequestContext;
+use super::{RequestContext, typed_api};
 use ottla_coordinator::entries::Marker;
 use ottla_coordinator::runtime::TransactionResult;
 use ottla_metadata::acl::{Operation, Resource};
@@ -19,12 +18,13 @@ use std::collections::BTreeMap;
 
 typed_api!("WriteTxnMarkers", 1..=2, WriteTxnMarkersRequest, handle; Alter Cluster, ClusterAction Cluster);
 
-/// So many are written side by side. A request names each in four bytes.
+/// The most markers in flight. A request names each in four bytes.
 const AT_ONCE: usize = 1024;
 
 async fn handle(context: RequestContext, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let transactions = &context.node().transactions;
-    let (mut markers, mut errors) = (Vec::new(), Vec::new());
+    let mut markers = Vec::new();
+    let mut errors = Vec::new();
     let allowed = match context.may(Operation::Alter, Resource::Cluster) {
         true => Ok(()),
         false => context.authorize(Operation::ClusterAction, Resource::Cluster),

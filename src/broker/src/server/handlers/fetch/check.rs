@@ -18,12 +18,15 @@ pub(super) async fn check(context: &RequestContext, params: &Params, opened: &mu
             let asked = &opened.partitions[at].request;
             Some((at, read.replica.clone()?, asked.fetch_offset, asked.max_bytes.min(params.max_bytes)))
         });
-        let (unchecked, replicas) = (Vec::from_iter(unchecked), Arc::clone(&context.node().replicas));
-        let (bound, mut room) = (params.bound, u64::try_from(params.max_bytes).unwrap_or(0));
+        let unchecked = Vec::from_iter(unchecked);
+        let replicas = Arc::clone(&context.node().replicas);
+        let bound = params.bound;
+        let mut room = u64::try_from(params.max_bytes).unwrap_or(0);
         let checking = tokio::task::spawn_blocking(move || {
             let mut failed = Vec::new();
             for (at, replica, offset, max_bytes) in unchecked {
-                let (view, max_bytes) = (replica.view(), u32::try_from(max_bytes).unwrap_or(0));
+                let view = replica.view();
+                let max_bytes = u32::try_from(max_bytes).unwrap_or(0);
                 // What lies between may be empty in remote storage.
                 let offset = if view.log.is_remote(offset) { view.log.local_start_offset } else { offset };
                 match view.log.check_read(offset, max_bytes, view.bound(bound), bound == ReadBound::LastStableOffset) {

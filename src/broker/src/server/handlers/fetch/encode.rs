@@ -8,11 +8,9 @@ use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
 
-/// One partition of the response.
 #[derive(Clone, Debug)]
 pub struct Partition {
     pub index: i32,
-    /// Kafka's error code.
     pub error: i16,
     /// −1 on error.
     pub high_watermark: i64,
@@ -64,7 +62,6 @@ impl Partition {
     }
 }
 
-/// One topic of the response.
 #[derive(Clone, Debug)]
 pub struct Topic {
     /// Name, sent up to version 12.
@@ -74,7 +71,6 @@ pub struct Topic {
     pub partitions: Vec<Partition>,
 }
 
-/// The whole response.
 #[derive(Clone, Debug, Default)]
 pub struct Response {
     /// How long the client should back off.

@@ -56,8 +56,9 @@ pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         let now = context.node().clock.now();
         let partition = read(&view, asked, request.max_bytes, now.mono_ms);
         if id.0 >= 0 && partition.error == 0 && partition.diverging_epoch.is_none() {
-            let (directory_id, offset, end) =
-                (asked.replica_directory_id, asked.fetch_offset, view.shown.log.log_end_offset);
+            let directory_id = asked.replica_directory_id;
+            let offset = asked.fetch_offset;
+            let end = view.shown.log.log_end_offset;
             own.observers.fetched(view.leader.epoch, id.0, directory_id, offset, end, now);
         }
         let is_empty = partition.error == 0

@@ -57,7 +57,7 @@ pub(super) enum Found {
     Records,
     /// Records in remote storage, which end a wait however few they are.
     Remote,
-    /// The same, and they are not at hand yet.
+    /// Records in remote storage that are not loaded yet.
     Pending,
     /// Local records that have to be checked first.
     Unchecked,
@@ -86,12 +86,14 @@ impl Reads {
         self.all.resize_with(opened.partitions.len(), || None);
         self.order = opened.order();
         self.bytes = 0;
-        (self.respond_now, self.awaits_store, self.awaits_check) = (false, false, false);
+        self.respond_now = false;
+        self.awaits_store = false;
+        self.awaits_check = false;
         // In Kafka's order: what was read, ids that are unknown, partitions that are unknown or denied.
         let mut unknown_ids = Vec::new();
         let mut unknown_partitions = Vec::new();
         let mut allowance = Allowance { bytes: params.max_bytes, min_one_message: true, is_read_again: false };
-        let mut rights = Rights::of(context, params);
+        let mut authorizer = TopicAuthorizer::of(context, params);
         self.order.retain(|&at| {
             if self.all[at].as_ref().is_some_and(|read| read.found == Found::Settled) {
                 allowance.bytes = allowance.bytes.max(0);
@@ -99,7 +101,7 @@ impl Reads {
             }
             allowance.is_read_again = self.all[at].as_ref().is_some_and(|read| read.response.size() > 0);
             let wanted = &mut opened.partitions[at];
-            let replica = rights.check(&wanted.partition).and_then(|()| replica_of(context, wanted));
+            let replica = authorizer.check(&wanted.partition).and_then(|()| replica_of(context, wanted));
             if let Err(
                 error @ (KafkaError::UnknownTopicId
                 | KafkaError::UnknownTopicOrPartition
@@ -137,7 +139,7 @@ impl Reads {
         self.order.extend(unknown_partitions);
     }
 
-    /// Has the next pass read the partition at this position.
+    /// Makes the next pass read the partition at this position.
     pub fn forget(&mut self, at: usize) {
         if let Some(read) = self.all.get_mut(at) {
             *read = None;
@@ -151,20 +153,20 @@ impl Reads {
 }
 
 /// Asks the authorizer once for each run of partitions of one topic.
-struct Rights<'a> {
+struct TopicAuthorizer<'a> {
     context: &'a RequestContext,
-    /// A follower needs one right for all partitions.
+    /// A follower needs one permission for all partitions.
     of_follower: Option<Result<(), KafkaError>>,
     last: Option<(Arc<str>, Result<(), KafkaError>)>,
 }
 
-impl<'a> Rights<'a> {
-    fn of(context: &'a RequestContext, params: &Params) -> Rights<'a> {
+impl<'a> TopicAuthorizer<'a> {
+    fn of(context: &'a RequestContext, params: &Params) -> TopicAuthorizer<'a> {
         let of_follower = (params.replica_id >= 0).then(|| {
             let allowed = context.authorize(Operation::ClusterAction, Resource::Cluster);
             allowed.map_err(|_| KafkaError::TopicAuthorizationFailed)
         });
-        Rights { context, of_follower, last: None }
+        TopicAuthorizer { context, of_follower, last: None }
     }
 
     fn check(&mut self, partition: &FetchPartition) -> Result<(), KafkaError> {
@@ -272,7 +274,8 @@ fn read_one(
     if let Some(end) = view.diverging(asked.last_fetched_epoch, asked.fetch_offset)? {
         out.diverging_epoch = Some((end.epoch, end.offset));
     } else if from_follower && view.log.is_remote(asked.fetch_offset) {
-        (out.error, out.high_watermark) = (KafkaError::OffsetMovedToTieredStorage.code(), view.log.high_watermark);
+        out.error = KafkaError::OffsetMovedToTieredStorage.code();
+        out.high_watermark = view.log.high_watermark;
         return Ok((out, found));
     } else if let Some(near) = near_replica(context, params, replica, &view, asked.fetch_offset) {
         out.preferred_read_replica = near;
@@ -283,7 +286,8 @@ fn read_one(
             return Err(KafkaError::UnknownServerError);
         }
         let max_bytes = u32::try_from(limit).unwrap_or(0);
-        let (is_committed, min_one) = (params.bound == ReadBound::LastStableOffset, allowance.min_one_message);
+        let is_committed = params.bound == ReadBound::LastStableOffset;
+        let min_one = allowance.min_one_message;
         let mut aborted = Vec::new();
         let plan = match context.node().source(
             replica,

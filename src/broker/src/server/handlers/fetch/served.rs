@@ -23,7 +23,6 @@ pub(in crate::server::handlers) fn parts_of(plan: FetchPlan, node: &Arc<Node>, r
     plan.parts.into_iter().map(part).collect()
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct ServedFile {
     file: Arc<dyn File>,
@@ -44,7 +43,7 @@ impl ServedFile {
         })
     }
 
-    fn told<T>(&self, result: io::Result<T>) -> io::Result<T> {
+    fn report_error<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result {
             let source = match error.raw_os_error() {
                 Some(code) => io::Error::from_raw_os_error(code),
@@ -69,12 +68,12 @@ fn within_file(read: usize, buf: &[u8]) -> io::Result<usize> {
 
 impl File for ServedFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.told(self.file.read_at(buf, offset).and_then(|read| within_file(read, buf)))
+        self.report_error(self.file.read_at(buf, offset).and_then(|read| within_file(read, buf)))
     }
 
     fn read_at_now(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
         let read = self.file.read_at_now(buf, offset);
-        self.told(read.and_then(|read| read.map(|read| within_file(read, buf)).transpose()))
+        self.report_error(read.and_then(|read| read.map(|read| within_file(read, buf)).transpose()))
     }
 
     fn write_vectored_at(&self, _: &[IoSlice<'_>], _: u64) -> io::Result<()> {

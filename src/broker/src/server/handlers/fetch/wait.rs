@@ -66,7 +66,9 @@ pub(super) async fn wait(
 pub(super) async fn wait_for_store(context: &RequestContext, params: &Params, opened: &mut Opened, reads: &mut Reads) {
     let Some(remote) = &context.node().remote else { return };
     let waits = |reads: &Reads| reads.awaits_store && !reads.respond_now && reads.bytes < params.min_bytes.max(1);
-    let (mut loads, deadline, mut is_over) = (remote.loads(), Instant::now() + remote.fetch_wait_max(), false);
+    let mut loads = remote.loads();
+    let deadline = Instant::now() + remote.fetch_wait_max();
+    let mut is_over = false;
     // The first pass is for a load that has ended before anybody listened.
     while waits(reads) {
         reads.pass(context, params, opened);

@@ -17,11 +17,14 @@ fn protocol(context: &RequestContext) -> ClientProtocol {
     ClientProtocol::of(context.version(), 11)
 }
 
-/// One for each partition of the request, in its order. `None` when it has batches of several producers.
+/// Returns a verdict for each partition, in the request's order. `None` if it has batches of several producers.
 pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str) -> Option<Vec<Verdict>> {
     let node = context.node();
     node.revive_transactions().await;
-    let (mut verdicts, mut places, mut batches, mut producer) = (Vec::new(), Vec::new(), Vec::new(), None);
+    let mut verdicts = Vec::new();
+    let mut places = Vec::new();
+    let mut batches = Vec::new();
+    let mut producer = None;
     for topic in &request.topic_data {
         let topic_id = find_topic(&node.metadata.image(), &topic.name, topic.topic_id).map(|topic| topic.id);
         for partition in &topic.partition_data {
@@ -59,7 +62,7 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
 }
 
 /// What a producer is told of a refusal. All of them retry NOT_ENOUGH_REPLICAS, without asking for metadata.
-pub fn told(context: &RequestContext, error: KafkaError) -> (KafkaError, Option<String>) {
+pub fn client_error(context: &RequestContext, error: KafkaError) -> (KafkaError, Option<String>) {
     use KafkaError::{
         ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable, NetworkException, NotCoordinator,
     };

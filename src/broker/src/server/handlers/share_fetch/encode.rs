@@ -54,7 +54,8 @@ impl Partition {
     }
 
     fn encode(self, frame: &mut FrameBuilder) -> Result<(), WireError> {
-        let (out, size) = (frame.buf(), self.size());
+        let out = frame.buf();
+        let size = self.size();
         out.put_i16(self.error.code());
         out.put_nullable_text(FLEXIBLE, None)?;
         let ApiError { error, message } = self.acknowledge_error.unwrap_or(ApiError::NONE);
@@ -79,7 +80,7 @@ impl Partition {
 }
 
 impl Response {
-    /// Adds it if it is not there.
+    /// Returns the entry of a partition, which is added if it is missing.
     pub fn partition(&mut self, (topic_id, index): PartitionId) -> &mut Partition {
         self.topics.entry(topic_id).or_default().entry(index).or_default()
     }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// What the request says.
 pub(super) struct Asked<'a> {
     pub member: &'a MemberKey,
-    /// Its epoch, and its connection.
+    /// The session epoch and the connection of the request.
     pub turn: (i32, u64),
     pub wanted: AcquireRequest,
     pub min_bytes: u64,
@@ -51,7 +51,8 @@ pub(super) async fn gather(
     ids: &[PartitionId],
 ) -> Vec<(PartitionId, Partition)> {
     let node = context.node();
-    let (mut sources, mut found) = (Vec::with_capacity(ids.len()), Vec::new());
+    let mut sources = Vec::with_capacity(ids.len());
+    let mut found = Vec::new();
     for &id in ids {
         let opened = readable(context, id).and_then(|name| {
             if asked.wanted.max_records <= 0 || asked.max_bytes == 0 {
@@ -152,7 +153,9 @@ async fn check(node: &Node, asked: &Asked<'_>, sources: &[Source], seen: &[Seen]
     for (source, Seen { view, next }) in sources.iter().zip(seen) {
         let bound = view.bound(asked.settings.bound);
         if let Some(next) = next.filter(|next| view.log.needs_check(*next, max_bytes, bound, is_committed)) {
-            let (replicas, replica, view) = (Arc::clone(&node.replicas), Arc::clone(&source.replica), Arc::clone(view));
+            let replicas = Arc::clone(&node.replicas);
+            let replica = Arc::clone(&source.replica);
+            let view = Arc::clone(view);
             let checking = tokio::task::spawn_blocking(move || {
                 drop(view.log.check_read(next, max_bytes, bound, is_committed));
                 replicas.note_findings(&replica);
@@ -168,7 +171,8 @@ fn take(
     sources: &[Source],
     seen: &[Seen],
 ) -> Vec<(PartitionId, Partition)> {
-    let (node, wanted) = (context.node(), asked.wanted.clone());
+    let node = context.node();
+    let wanted = asked.wanted.clone();
     let mut reading = Reading { node, settings: asked.settings, wanted, max_bytes: asked.max_bytes, is_first: true };
     let one = |(Source { id, replica, handle }, seen): (&Source, &Seen)| {
         let read = reading.take(handle, replica, &seen.view).map(|Taken { acquired, records }| {

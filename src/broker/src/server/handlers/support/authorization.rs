@@ -1,4 +1,4 @@
-//! Rights that several handlers ask for in the same way.
+//! Permissions that several handlers check in the same way.
 
 use crate::server::context::RequestContext;
 use ottla_base::errors::KafkaError;
@@ -25,7 +25,7 @@ pub async fn as_member(
     context.node().groups.request(group_id, request).await
 }
 
-/// The resource on which rights to a configuration are checked.
+/// The resource on which permissions to a configuration are checked.
 pub fn owner_of_config(resource_type: i8, name: &str) -> Resource<'_> {
     match resource_type {
         ConfigResource::TOPIC => Resource::Topic(name),

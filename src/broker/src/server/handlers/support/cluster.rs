@@ -40,6 +40,11 @@ pub async fn decide_for_broker(
     result
 }
 
+/// The error for a result of the controller that is not the expected response.
+pub fn failure_of(result: Result<Response, ApiError>) -> ApiError {
+    result.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError))
+}
+
 /// Changes the voters. A broker asks the active controller; a controller answers by itself.
 pub async fn change_voters(context: &RequestContext, request: VoterRequest) -> ApiError {
     let node = context.node();

@@ -8,8 +8,8 @@ use ottla_protocol::messages::{BrokerId, TopicName};
 /// `Errors.INVALID_REQUEST.message()`, for requests that Kafka refuses as a whole.
 pub const INVALID_REQUEST_TEXT: &str = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details.";
 
-/// An error with the text that Kafka has for its code.
-pub fn with_own_text(error: KafkaError) -> ApiError {
+/// Returns the error with Kafka's default message for its code.
+pub fn with_default_message(error: KafkaError) -> ApiError {
     ApiError::new(error, ottla_client::Error::of(error.code()).message)
 }
 

@@ -7,8 +7,8 @@ macro_rules! permissions {
         $crate::server::context::Permissions::Everybody
     };
     ($operation:ident Cluster else $refusal:ident) => {
-        $crate::server::context::Permissions::Cluster(ottla_metadata::acl::Operation::$operation, |context, body, error| {
-            $crate::server::dispatch::refused(context, body, |request| super::refusals::$refusal(context, request, error))
+        $crate::server::context::Permissions::Cluster(ottla_metadata::acl::Operation::$operation, |context, body, why| {
+            $crate::server::dispatch::refused(context, body, |request| super::refusals::$refusal(context, request, why))
         })
     };
     ($($operation:ident $resource:ident),+) => {
@@ -26,10 +26,12 @@ macro_rules! typed_api {
         typed_api!(API: $name, $($rest)*);
     };
     ($entry:ident: $name:literal, $min:literal ..= $max:literal, $request:ty, $handle:path; $($needs:tt)+) => {
-        typed_api!($entry: $name, $min..=$max, $request, $handle, $crate::server::context::Forwarding::Never; $($needs)+);
+        typed_api!($entry: $name, $min..=$max, $request, $handle, super::Forwarding::Never; $($needs)+);
     };
-    ($entry:ident: $name:literal, $min:literal ..= $max:literal, $request:ty, $handle:path, $forwarding:expr; $($needs:tt)+) => {
-        /// Registry entry.
+    (
+        $entry:ident: $name:literal, $min:literal ..= $max:literal, $request:ty, $handle:path, $forwarding:expr;
+        $($needs:tt)+
+    ) => {
         pub const $entry: $crate::server::context::Api = $crate::server::context::Api {
             key: <$request as kafka_protocol::protocol::Request>::KEY,
             name: $name,
@@ -39,7 +41,8 @@ macro_rules! typed_api {
             rights: super::permissions!($($needs)+),
             forwarding: $forwarding,
             handle: |context, body| {
-                super::listings::start(|context, body| $crate::server::dispatch::typed::<$request, _, _>(context, body, $handle), context, body)
+                let run = |context, body| $crate::server::dispatch::typed::<$request, _, _>(context, body, $handle);
+                super::listings::start(run, context, body)
             },
         };
     };
