@@ -1,4 +1,4 @@
-//! A request of HTTP and its response, as far as the registry needs them, and their form between nodes.
+//! An HTTP request and its response, reduced to what the registry needs, and their encoding between nodes.
 
 use crate::errors::Error;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -15,10 +15,10 @@ pub struct Call {
     pub body: Bytes,
 }
 
-/// Who has passed a call on. The numbers are part of the protocol between releases.
+/// The kind of node that forwarded a call. The numbers are part of the protocol between releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sender {
-    /// One that takes the receiver for the leader, so the call goes no further.
+    /// A broker that takes the receiver for the leader, so the call is not forwarded again.
     Broker = 0x51,
     /// `ottla schema-registry`, which asks any broker.
     Port = 0x52,
@@ -29,13 +29,13 @@ impl Call {
         Call { method: "GET".to_owned(), target, body: Bytes::new() }
     }
 
-    /// Whether it may be sent again when nobody knows what has become of it. A second deletion would be refused, or
-    /// take the next version for the latest.
+    /// Whether the call may be retried when its outcome is unknown. A second deletion would fail, or would take the
+    /// next version for the latest.
     pub fn is_repeatable(&self) -> bool {
         self.method != "DELETE"
     }
 
-    /// The sender, a line of method and target, the body.
+    /// Writes the sender's byte, a line with the method and the target, and the body.
     pub fn encode(&self, sender: Sender) -> Vec<u8> {
         [&[sender as u8], self.method.as_bytes(), b" ", self.target.as_bytes(), b"\n", &self.body].concat()
     }

@@ -1,24 +1,24 @@
-//! Which versions a new schema is compared with, in which direction, and what is said when it does not fit.
+//! Compatibility checks: which versions a new schema is compared with, in which direction, and the error messages.
 
 use crate::errors::{Code, Result};
 use crate::parsed::Parsed;
 use crate::records::Stored;
-use crate::register::{Brought, Sent};
+use crate::register::{SchemaRequest, SubmittedSchema};
 use crate::request::{Request, Version};
-use crate::settings::Level;
+use crate::settings::CompatibilityLevel;
 use crate::state::State;
 use ottla_schema::{Difference, Work};
 use serde_json::{Value, json};
 
-/// The comparison with each version has a [`Work`] of its own. This bounds their sum, and so how long other calls wait.
+/// Bounds the sum of the [`Work`] for all versions, and so how long other requests wait.
 const HISTORY_STEPS_MAX: u64 = 10 * Work::STEPS_MAX;
 
-/// What stands against `brought`, from the newest version that it does not fit. `only` is in place of the level's choice.
-fn objections(
+/// Returns the incompatibilities with the newest version that has any. `only` replaces the level's choice of versions.
+fn incompatibilities(
     state: &State,
     subject: &str,
-    brought: &Brought,
-    level: Level,
+    submitted: &SubmittedSchema,
+    level: CompatibilityLevel,
     only: Option<(i32, &Stored)>,
 ) -> Result<Vec<String>> {
     if !level.is_backward() && !level.is_forward() {
@@ -26,7 +26,7 @@ fn objections(
     }
     let text = |name| state.setting(subject, name).and_then(Value::as_str).filter(|text| !text.is_empty());
     let is_lenient = text("compatibilityPolicy").is_some_and(|policy| policy.eq_ignore_ascii_case("LENIENT"));
-    let group = text("compatibilityGroup").map(|name| (name, brought.content.property(name)));
+    let group = text("compatibilityGroup").map(|name| (name, submitted.content.property(name)));
     let is_in_group = |it: &Stored| group.as_ref().is_none_or(|(name, own)| it.content.property(name) == *own);
     let by_level = state.versions(subject, false).rev().filter(|(_, it)| only.is_none() && is_in_group(it));
     let named = only.filter(|(_, it)| is_in_group(it));
@@ -44,7 +44,8 @@ fn objections(
             why.code
                 .says(format!("Version {version} of the subject {subject} cannot be compared with. {}", why.message))
         };
-        let (old, new) = (Parsed::of(&stored.content, state, &mut work).map_err(unread)?, &brought.parsed);
+        let old = Parsed::of(&stored.content, state, &mut work).map_err(unread)?;
+        let new = &submitted.parsed;
         let directions = [
             (level.is_backward(), new, &old, format!("the new schema as reader of version {version}")),
             (level.is_forward(), &old, new, format!("version {version} as reader of the new schema")),
@@ -62,9 +63,14 @@ fn objections(
     Ok(Vec::new())
 }
 
-pub fn require(state: &State, subject: &str, brought: &Brought, default_level: Level) -> Result<()> {
+pub fn require(
+    state: &State,
+    subject: &str,
+    submitted: &SubmittedSchema,
+    default_level: CompatibilityLevel,
+) -> Result<()> {
     let level = state.level(subject, default_level);
-    match objections(state, subject, brought, level, None)?.join("; ") {
+    match incompatibilities(state, subject, submitted, level, None)?.join("; ") {
         none if none.is_empty() => Ok(()),
         details => Err(Code::Incompatible.says(format!(
             "Schema being registered is incompatible with an earlier schema for subject \"{subject}\" ({}): {details}",
@@ -73,23 +79,23 @@ pub fn require(state: &State, subject: &str, brought: &Brought, default_level: L
     }
 }
 
-/// `POST /compatibility/…`.
+/// Handles `POST /compatibility/…`.
 pub fn check(
     state: &State,
     request: &Request,
     subject: &str,
     version: Option<Version>,
-    default_level: Level,
+    default_level: CompatibilityLevel,
 ) -> Result<Value> {
     let only = match version {
         None => None,
         Some(Version::Latest) => state.versions(subject, false).next_back(),
         Some(version) => Some(state.find(subject, version, false)?),
     };
-    let mut brought = Sent::of(state, request, subject, false)?.parse(state)?;
-    brought.check_text(state, subject)?;
-    brought.inherit(state, subject);
-    let messages = objections(state, subject, &brought, state.level(subject, default_level), only)?;
+    let mut submitted = SchemaRequest::of(state, request, subject, false)?.parse(state)?;
+    submitted.check_text(state, subject)?;
+    submitted.inherit(state, subject);
+    let messages = incompatibilities(state, subject, &submitted, state.level(subject, default_level), only)?;
     let mut answer = json!({ "is_compatible": messages.is_empty() });
     if request.parameters.verbose {
         answer["messages"] = messages.into();

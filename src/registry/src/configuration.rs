@@ -1,4 +1,4 @@
-//! `/config` and `/mode`, of a subject or of a context.
+//! The routes `/config` and `/mode`, for a subject or a context.
 
 use crate::deletion::tombstones;
 use crate::errors::{Code, Error, Result};
@@ -6,7 +6,7 @@ use crate::machine::Decision;
 use crate::names::{self, DEFAULT, GLOBAL};
 use crate::records::Record;
 use crate::request::Request;
-use crate::settings::{IMPORT, LEVEL, Level, MODES, scopes};
+use crate::settings::{CompatibilityLevel, IMPORT, LEVEL, MODES, scopes};
 use crate::state::State;
 use serde_json::{Map, Value, json};
 
@@ -25,7 +25,7 @@ pub fn config(
     state: &State,
     subject: &Option<String>,
     defaults_to_global: bool,
-    default_level: Level,
+    default_level: CompatibilityLevel,
 ) -> Result<Value> {
     if let Some(name) = subject.as_ref().filter(|name| !defaults_to_global && *name != GLOBAL) {
         return state.configs.get(subject).cloned().map(Value::Object).ok_or_else(|| no_level(name));
@@ -37,23 +37,24 @@ pub fn config(
     Ok(settings.into())
 }
 
-/// Settings that the request does not name stay.
+/// Merges the request's settings into the stored ones.
 pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
-    let (mut asked, mut settings) = (request.body()?, state.configs.get(&subject).cloned().unwrap_or_default());
+    let mut asked = request.body()?;
+    let mut settings = state.configs.get(&subject).cloned().unwrap_or_default();
     let (context, own_name) = names::split(subject.as_deref().unwrap_or(DEFAULT));
     for (name, value) in &mut asked {
         let shown = value.to_string();
         let invalid = |allowed: &str| Code::InvalidLevel.says(format!("{name} is {shown}: {allowed}"));
         match (name.as_str(), &*value) {
             ("compatibility" | LEVEL, level) => {
-                *value = Level::parse(level.as_str().unwrap_or_default())
+                *value = CompatibilityLevel::parse(level.as_str().unwrap_or_default())
                     .map_err(|allowed| invalid(&allowed))?
                     .name()
                     .into();
                 settings.insert(LEVEL.to_owned(), value.clone());
                 continue;
             }
-            // An empty alias ends the one that was set.
+            // An empty alias removes the alias.
             ("alias", Value::String(alias)) if !own_name.is_empty() && alias.is_empty() => {}
             ("alias", Value::String(alias)) if !own_name.is_empty() => *value = names::target(context, alias)?.into(),
             ("normalize", Value::Bool(_)) => {}
@@ -66,7 +67,7 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
             ("normalize", _) => return Err(invalid("allowed are true and false")),
             ("compatibilityGroup", _) => return Err(invalid("allowed is the name of a property of the metadata")),
             ("compatibilityPolicy", _) => return Err(invalid("allowed are STRICT and LENIENT")),
-            // Clients send the settings that they know, switched off.
+            // Clients send every setting that they know, even if it is off.
             (_, Value::Bool(false)) => continue,
             _ => return Err(invalid(&format!("that setting is not supported; allowed are {SETTINGS}"))),
         }
@@ -81,8 +82,8 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
     Ok(Decision { records: records.into_iter().collect(), reply: Value::Object(asked).into() })
 }
 
-/// Answers with what has held until now.
-pub fn delete_config(state: &State, subject: Option<String>, default_level: Level) -> Result<Decision> {
+/// Replies with the previous configuration.
+pub fn delete_config(state: &State, subject: Option<String>, default_level: CompatibilityLevel) -> Result<Decision> {
     let before = config(state, &subject, false, default_level).map_err(|it| Code::SubjectNotFound.says(it.message))?;
     state.check_writable(subject.as_deref())?;
     let records = state.configs.contains_key(&subject).then_some(Record::Config { subject, settings: None });
@@ -109,7 +110,7 @@ pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Re
             return Err(Code::NotPermitted
                 .says(format!("Cannot import while there are schemas, as in the subject {name}, unless force=true")));
         }
-        // What is soft-deleted would stand in the way of the ids and versions that are to come.
+        // Soft-deleted versions would collide with the imported ids and versions.
         let is_free = |place: &_| state.referrers(Clone::clone(place)).all(|((name, _), _)| names::covers(scope, name));
         records = tombstones(state, &Vec::from_iter(all().map(|(place, _)| place).filter(is_free)));
     }

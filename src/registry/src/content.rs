@@ -1,4 +1,4 @@
-//! A schema as it is stored: what has one id, in whichever subjects it stands.
+//! The content of a stored schema: text, references, metadata and rule set. Equal content has one id in a context.
 
 use crate::contract::{self, Fingerprints, METADATA, RULE_SET};
 use crate::errors::Result;
@@ -22,53 +22,53 @@ pub struct Reference {
 impl Reference {
     pub fn of(value: &Value) -> Option<Reference> {
         let text = |field: &str| value[field].as_str().map(str::to_owned);
-        Some(Reference { name: text("name")?, subject: text("subject")?, version: whole(&value["version"])? })
+        Some(Reference { name: text("name")?, subject: text("subject")?, version: as_i32(&value["version"])? })
     }
 }
 
-/// An id or a version. Java's reader takes one in quotes too.
-pub fn whole(value: &Value) -> Option<i32> {
+/// Reads an id or a version. Like Jackson, this accepts a number in quotes.
+pub fn as_i32(value: &Value) -> Option<i32> {
     value.as_i64().and_then(|number| number.try_into().ok()).or_else(|| value.as_str()?.parse().ok())
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Content {
-    /// `schemaType`. A topic may have types that are not known here.
-    pub kind: String,
+    /// `_schemas` may hold types that Ottla does not know.
+    pub schema_type: String,
     pub text: String,
     pub references: Vec<Reference>,
-    /// The context of its subjects, in which its references are resolved. Comparisons leave it out.
+    /// The context in which the references are resolved. Comparisons ignore it.
     pub context: String,
-    /// As compact JSON. The registry only keeps it, as it does the rules: clients act on both.
+    /// Compact JSON. The registry only stores the metadata and the rule set: clients act on them.
     pub metadata: Option<String>,
     pub rules: Option<String>,
     /// The GUID that Confluent's registry has stored with a schema whose sensitive metadata it has encrypted.
     pub stored_guid: Option<Uuid>,
-    /// Computed by the first look-up that needs it. It holds `None` for a text that cannot be parsed.
+    /// Cached by the first look-up that needs it, as `None` if the text cannot be parsed.
     pub identity: OnceLock<Option<Identity>>,
-    /// Computed in the same way, and only for a stored version, whose metadata and rules no longer change.
+    /// Cached too, but only for a stored version, whose metadata and rules no longer change.
     pub fingerprints: OnceLock<Fingerprints>,
 }
 
 impl PartialEq for Content {
     fn eq(&self, other: &Content) -> bool {
-        (&self.kind, &self.text, &self.references) == (&other.kind, &other.text, &other.references)
+        (&self.schema_type, &self.text, &self.references) == (&other.schema_type, &other.text, &other.references)
             && METADATA.is_same(self.metadata.as_deref(), other.metadata.as_deref())
             && RULE_SET.is_same(self.rules.as_deref(), other.rules.as_deref())
     }
 }
 
 impl Content {
-    /// The fields that a request and a record share. `None` if one has the wrong type.
+    /// Reads the fields that a request and a record share. Returns `None` if one has the wrong type.
     pub fn of(fields: &Map<String, Value>) -> Option<Content> {
         let field = |name: &str| fields.get(name).filter(|value| !value.is_null());
         let references = field("references").map_or(Some(&[][..]), |all| all.as_array().map(Vec::as_slice))?;
         let object =
             |name: &str| field(name).map_or(Some(None), |value| value.is_object().then(|| Some(value.to_string())));
         Some(Content {
-            kind: field("schemaType")
+            schema_type: field("schemaType")
                 .map_or(Some(AVRO), Value::as_str)
-                .map(|kind| if kind.is_empty() { AVRO } else { kind })?
+                .map(|schema_type| if schema_type.is_empty() { AVRO } else { schema_type })?
                 .to_owned(),
             text: field("schema").map_or(Some(""), Value::as_str)?.to_owned(),
             references: references.iter().map(Reference::of).collect::<Option<_>>()?,
@@ -81,7 +81,7 @@ impl Content {
         })
     }
 
-    /// As [`Content::of`], for the value of a record in `_schemas`.
+    /// Reads the value of a record in `_schemas`.
     pub fn of_record(fields: &Map<String, Value>) -> Option<Content> {
         let bytes = fields.get("md5").and_then(Value::as_str).and_then(|digits| STANDARD.decode(digits).ok());
         let stored_guid = bytes.and_then(|bytes| Uuid::from_slice(&bytes).ok());
@@ -101,7 +101,7 @@ impl Content {
         self.rules.iter().try_for_each(|json| contract::check_rules(&RULE_SET.canonical("ruleSet", json)?))
     }
 
-    /// Gives the metadata and rules of a new version their one spelling, or refuses them if clients cannot read them.
+    /// Makes the metadata and rules of a new version canonical, or refuses them if clients cannot read them.
     pub fn canonicalize_contract(&mut self) -> Result<()> {
         for (name, shape, json) in [("metadata", METADATA, &mut self.metadata), ("ruleSet", RULE_SET, &mut self.rules)]
         {
@@ -112,9 +112,9 @@ impl Content {
         Ok(())
     }
 
-    /// Adds those fields, with `text` for the schema. What is empty is left out.
+    /// Adds the fields that [`Content::of`] reads, with `text` as the schema. Empty fields are left out.
     pub fn write(&self, text: &str, to: &mut Value) {
-        to["schemaType"] = self.kind.as_str().into();
+        to["schemaType"] = self.schema_type.as_str().into();
         if !self.references.is_empty() {
             let each = |it: &Reference| json!({ "name": it.name, "subject": it.subject, "version": it.version });
             to["references"] = self.references.iter().map(each).collect();
@@ -127,12 +127,12 @@ impl Content {
         to["schema"] = text.into();
     }
 
-    /// The GUID that Confluent's registry gives to the same stored text.
+    /// Returns the GUID that Confluent's registry gives to the same stored text.
     pub fn guid(&self) -> Uuid {
         self.stored_guid.unwrap_or_else(|| self.digest(contract::Shape::hash))
     }
 
-    /// All GUIDs that records may name it by. Earlier releases hashed metadata and rules as JSON text.
+    /// Returns all GUIDs by which records may name the schema. Earlier releases hashed metadata and rules as JSON text.
     pub fn guids(&self) -> impl Iterator<Item = Uuid> + use<> {
         let has_contract = self.metadata.is_some() || self.rules.is_some();
         let former = has_contract.then(|| self.digest(|_, json, hash| hash.update(json)));
@@ -153,7 +153,7 @@ impl Content {
         Uuid::from_bytes(hash.finalize().into())
     }
 
-    /// One of the `properties` in its metadata.
+    /// Returns one of the `properties` in the metadata.
     pub fn property(&self, name: &str) -> Option<Value> {
         serde_json::from_str::<Value>(self.metadata.as_ref()?).ok()?.get("properties")?.get(name).cloned()
     }

@@ -1,4 +1,4 @@
-//! A schema's `metadata` and `ruleSet`, which Confluent calls its data contract, as the values that clients read.
+//! A schema's `metadata` and `ruleSet`, which Confluent calls its data contract.
 //!
 //! Clients read them into sorted maps and sets of strings. So the order of keys and tags, an empty list and a default
 //! that is spelled out make no difference, neither for a look-up nor for the GUID. The registry does not run rules.
@@ -20,8 +20,8 @@ const MIGRATION_MODES: [&str; 3] = ["UPGRADE", "DOWNGRADE", "UPDOWN"];
 pub enum Shape {
     Text,
     Flag,
-    /// One of these words, and the word that counts if there is none.
-    Word(&'static [&'static str], Option<&'static str>),
+    /// An enum: the allowed words, and the default.
+    Enum(&'static [&'static str], Option<&'static str>),
     Set,
     List(&'static Shape),
     Map(&'static Shape),
@@ -39,14 +39,14 @@ pub const RULE_SET: Shape = Shape::Object(&[
     ("migrationRules", Shape::List(&RULE)),
     ("domainRules", Shape::List(&RULE)),
     ("encodingRules", Shape::List(&RULE)),
-    ("enableAt", Shape::Word(&["ALL", "CLIENT", "GATEWAY", "SERVER", "NONE"], None)),
+    ("enableAt", Shape::Enum(&["ALL", "CLIENT", "GATEWAY", "SERVER", "NONE"], None)),
 ]);
 
 const RULE: Shape = Shape::Object(&[
     ("name", Shape::Text),
     ("doc", Shape::Text),
-    ("kind", Shape::Word(&["TRANSFORM", "CONDITION"], Some("TRANSFORM"))),
-    ("mode", Shape::Word(&["UPGRADE", "DOWNGRADE", "UPDOWN", "WRITE", "READ", "WRITEREAD"], Some("WRITEREAD"))),
+    ("kind", Shape::Enum(&["TRANSFORM", "CONDITION"], Some("TRANSFORM"))),
+    ("mode", Shape::Enum(&["UPGRADE", "DOWNGRADE", "UPDOWN", "WRITE", "READ", "WRITEREAD"], Some("WRITEREAD"))),
     ("type", Shape::Text),
     ("tags", Shape::Set),
     ("params", Shape::Map(&Shape::Text)),
@@ -56,7 +56,7 @@ const RULE: Shape = Shape::Object(&[
     ("disabled", Shape::Flag),
 ]);
 
-/// The hashes of the values of a schema's metadata and rules, so that a look-up need not parse those of each version.
+/// Hashes of a schema's metadata and rule set, so that a look-up need not parse those of each version.
 #[derive(Clone, Copy, Debug)]
 pub struct Fingerprints {
     metadata: Option<[u8; 16]>,
@@ -83,7 +83,7 @@ impl Fingerprints {
 }
 
 impl Shape {
-    /// Returns the one spelling of this JSON text's value, or refuses a value that clients cannot read.
+    /// Returns the canonical value of this JSON text, or refuses a value that clients cannot read.
     pub fn canonical(self, name: &str, json: &str) -> Result<Value> {
         let value = serde_json::from_str(json).map_err(|why| Code::BadRequest.says(format!("{name}: {why}")))?;
         self.read(&[name], value)
@@ -133,7 +133,7 @@ impl Shape {
             (Shape::Text, scalar @ (Value::Number(_) | Value::Bool(_))) => scalar.to_string().into(),
             (Shape::Flag, flag @ Value::Bool(_)) => flag,
             (Shape::Flag, Value::String(text)) if text == "true" || text == "false" => (text == "true").into(),
-            (Shape::Word(words, _), Value::String(word)) if words.contains(&word.as_str()) => word.into(),
+            (Shape::Enum(words, _), Value::String(word)) if words.contains(&word.as_str()) => word.into(),
             (Shape::List(inner), Value::Array(all)) if all.len() <= RULES_MAX => items(*inner, all)?.into(),
             (Shape::Set, Value::Array(all)) => {
                 let mut all = items(Shape::Text, all)?;
@@ -151,7 +151,7 @@ impl Shape {
                 let mut known = Map::new();
                 for &(name, shape) in fields {
                     let value = match (members.shift_remove(name), shape) {
-                        (None | Some(Value::Null), Shape::Word(_, Some(default))) => default.into(),
+                        (None | Some(Value::Null), Shape::Enum(_, Some(default))) => default.into(),
                         (None | Some(Value::Null), Shape::Flag) => false.into(),
                         (None | Some(Value::Null), _) => continue,
                         (Some(value), _) => inside(name, shape, value)?,
@@ -174,7 +174,7 @@ impl Shape {
         match self {
             Shape::Text => "a string".to_owned(),
             Shape::Flag => "true or false".to_owned(),
-            Shape::Word(words, _) => format!("one of {}", words.join(", ")),
+            Shape::Enum(words, _) => format!("one of {}", words.join(", ")),
             Shape::Set => "a list of strings".to_owned(),
             Shape::List(_) => format!("a list of at most {RULES_MAX} objects"),
             Shape::Map(inner) => format!("an object in which each value is {}", inner.allowed()),

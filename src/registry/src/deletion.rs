@@ -1,4 +1,4 @@
-//! Soft and permanent deletion. A soft one hides versions and leaves their ids in force; a permanent one needs it first.
+//! Deletion. A soft deletion hides versions and keeps their ids readable. A permanent deletion must follow a soft one.
 
 use crate::call::Reply;
 use crate::errors::{Code, Result, no_subject};
@@ -6,7 +6,7 @@ use crate::machine::Decision;
 use crate::names::{self, DEFAULT, GLOBAL};
 use crate::records::{Record, Stored};
 use crate::request::Version;
-use crate::state::{Place, State};
+use crate::state::{State, SubjectVersion};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -26,12 +26,12 @@ pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Resul
     }
     let versions: Vec<i32> = state.versions(subject, is_permanent).map(|(version, _)| version).collect();
     // The newest goes first, because it may refer to an older one.
-    let places: Vec<Place> = versions.iter().rev().map(|version| (subject.into(), *version)).collect();
+    let places: Vec<SubjectVersion> = versions.iter().rev().map(|version| (subject.into(), *version)).collect();
     places.iter().try_for_each(|place| check_unreferenced(state, place, is_permanent, Some(subject)))?;
     let records = if is_permanent {
-        tombstones(state, &places).into_iter().chain(without_settings(state, subject)).collect()
+        tombstones(state, &places).into_iter().chain(setting_tombstones(state, subject)).collect()
     } else {
-        // Of all its versions: this record takes the place of an earlier one, which may have reached further.
+        // Count soft-deleted versions too: compaction lets this record replace an earlier one, which covered them.
         let version = state.versions(subject, true).next_back().map_or(0, |(highest, _)| highest);
         vec![Record::DeleteSubject { subject: subject.to_owned(), version }]
     };
@@ -58,7 +58,7 @@ pub fn delete_version(state: &State, subject: &str, version: Version, is_permane
     check_unreferenced(state, &place, is_permanent, None)?;
     let records = if is_permanent {
         let is_last = state.versions(subject, true).nth(1).is_none();
-        tombstones(state, &[place]).into_iter().chain(without_settings(state, subject).filter(|_| is_last)).collect()
+        tombstones(state, &[place]).into_iter().chain(setting_tombstones(state, subject).filter(|_| is_last)).collect()
     } else {
         let stored = Some(Stored { is_deleted: true, ..stored.clone() });
         vec![Record::Schema { subject: subject.to_owned(), version, stored }]
@@ -77,14 +77,19 @@ pub fn delete_context(state: &State, context: String) -> Result<Decision> {
             names::shown(&context)
         )));
     }
-    let records = state.context(&context).is_recorded.then_some(Record::Context { context, exists: false });
+    let records = state.context(&context).has_record.then_some(Record::Context { context, exists: false });
     Ok(Decision { records: records.into_iter().collect(), reply: Reply { status: 204, body: "".into() } })
 }
 
-/// A soft-deleted version still has to be read by its id, so it keeps what it refers to from a permanent deletion.
-/// References from the subject `going` do not count, because it is deleted too.
-fn check_unreferenced(state: &State, place: &Place, is_permanent: bool, going: Option<&str>) -> Result<()> {
-    let mut staying = state.referrers(place.clone()).filter(|((subject, _), _)| going != Some(&**subject));
+/// Refuses to delete a referenced version. A soft-deleted referrer is still read by its id, so it prevents a permanent
+/// deletion. References from `deleted_subject` do not count.
+fn check_unreferenced(
+    state: &State,
+    place: &SubjectVersion,
+    is_permanent: bool,
+    deleted_subject: Option<&str>,
+) -> Result<()> {
+    let mut staying = state.referrers(place.clone()).filter(|((subject, _), _)| deleted_subject != Some(&**subject));
     match staying.find(|(_, it)| is_permanent || !it.is_deleted) {
         None => Ok(()),
         Some(((subject, version), _)) => Err(Code::Referenced.says(format!(
@@ -94,21 +99,24 @@ fn check_unreferenced(state: &State, place: &Place, is_permanent: bool, going: O
     }
 }
 
-/// The highest ids come first: they must not be lost, wherever the records are divided into batches.
-pub fn tombstones(state: &State, places: &[Place]) -> Vec<Record> {
+/// Returns the records of a permanent deletion. The highest ids come first, so that no split of the batch loses them.
+pub fn tombstones(state: &State, places: &[SubjectVersion]) -> Vec<Record> {
     let contexts = BTreeSet::from_iter(places.iter().map(|(subject, _)| names::context_of(subject)));
     let kept = contexts.into_iter().filter_map(|name| {
         let context = state.context(name);
         let id = context.highest_id;
-        (context.kept_id < id).then(|| Record::HighestId { context: name.to_owned(), id })
+        (context.highest_id_at_deletion < id).then(|| Record::HighestId { context: name.to_owned(), id })
     });
-    let tombstone =
-        |(subject, version): &Place| Record::Schema { subject: subject.to_string(), version: *version, stored: None };
+    let tombstone = |(subject, version): &SubjectVersion| Record::Schema {
+        subject: subject.to_string(),
+        version: *version,
+        stored: None,
+    };
     kept.chain(places.iter().map(tombstone)).collect()
 }
 
-/// A subject whose last version is deleted permanently loses its configuration and its mode.
-fn without_settings(state: &State, subject: &str) -> impl Iterator<Item = Record> + use<> {
+/// Returns the tombstones for a subject's configuration and mode, which go with its last version.
+fn setting_tombstones(state: &State, subject: &str) -> impl Iterator<Item = Record> + use<> {
     let subject = Some(subject.to_owned());
     let config =
         state.configs.contains_key(&subject).then(|| Record::Config { subject: subject.clone(), settings: None });

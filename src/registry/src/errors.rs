@@ -1,8 +1,8 @@
-//! Refusals, with the codes that Confluent's clients know.
+//! Errors, with the codes that Confluent's clients know.
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Of a message, which may repeat what a client has sent.
+/// Error messages are cut at this length, because they may repeat what a client has sent.
 const MESSAGE_BYTES_MAX: usize = 32 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum Code {
     VersionNotSoftDeleted = 40407,
     NoLevel = 40408,
     NoMode = 40409,
-    /// Ottla's own code: several contexts have a schema that fits.
+    /// Ottla's own code: several contexts have a matching schema.
     Ambiguous = 40490,
     Incompatible = 40901,
     InvalidSchema = 42201,
@@ -44,7 +44,7 @@ pub enum Code {
 }
 
 impl Code {
-    /// The first three digits.
+    /// Returns the HTTP status, which is the code's first three digits.
     pub fn status(self) -> u16 {
         let code = self as u16;
         if code < 1000 { code } else { code / 100 }

@@ -1,16 +1,15 @@
-//! The schema registry, with Confluent's REST API and the records of its topic `_schemas`. Pure: a coordinator's state
-//! machine, which the broker runs at the leader of that topic's one partition.
+//! The schema registry: Confluent's REST API, and the records of the topic `_schemas`. The crate is pure. It is a
+//! coordinator's state machine, which the broker runs at the leader of that topic's one partition.
 //!
-//! In reading order: [`call`] (what comes and goes), [`names`] (subjects and contexts), [`request`] (the routes),
-//! [`parameters`], [`errors`], [`content`] (a schema as it is stored), [`contract`], [`records`], [`state`] (what they
-//! add up to), [`settings`], [`parsed`] (the three languages), then what decides: [`search`], [`reads`], [`lookup`],
-//! [`register`], [`version_property`], [`compatibility`], [`deletion`], [`configuration`]; and [`machine`].
-//! [`validation`] is for a broker that checks the schema ids of records.
+//! A [`call::Call`] is parsed into a [`request::Request`]. [`machine`] passes it to a handler in `reads`, `register`,
+//! `compatibility`, `deletion` or `configuration`, which reads the `state` and returns [`records`] and a reply.
+//! `search` finds a schema by id, GUID or version, and `lookup` by its text. [`parsed`] leads to the three schema
+//! languages. [`validation`] serves a broker that checks the schema ids of records.
 //!
 //! Invariants
-//! - The state changes only when a record is replayed. What decides returns records.
-//! - Every answer, a refusal too, waits until all that it rests on is committed.
-//! - An id that was answered is never given to another schema of its context, unless an import asks for that id.
+//! - The state changes only when a record is replayed. Handlers return records.
+//! - Every reply, an error too, waits until the records that it depends on are committed.
+//! - An id that a client has received is never given to another schema of its context, unless an import asks for it.
 
 pub mod call;
 mod compatibility;

@@ -1,7 +1,7 @@
-//! Which version of a subject is the schema that a client has sent.
+//! Finds the version of a subject that has a submitted schema.
 //!
-//! The same text is looked for first, and only then the same meaning. So a version is always found by its own text,
-//! even if another registry has stored it and it cannot be parsed here.
+//! The search is by text first, and only then by meaning. So a version is always found by its own text, even if another
+//! registry has stored it and Ottla cannot parse it.
 
 use crate::content::{AVRO, Content, Reference};
 use crate::contract::Fingerprints;
@@ -12,19 +12,18 @@ use crate::records::Stored;
 use crate::state::State;
 use ottla_schema::Work;
 
-/// A version's number, and the version.
 type Found<'a> = Option<(i32, &'a Stored)>;
 
 /// Finds `sent` by its text, without parsing. `versions` has the newest first.
 pub fn by_text<'a>(sent: &Content, versions: impl Iterator<Item = (i32, &'a Stored)>) -> Found<'a> {
-    let is_alike = alike_to(sent);
+    let is_match = matcher(sent);
     let mut newest = None;
     for (version, stored) in versions {
         let content = &*stored.content;
-        if content.text == sent.text && has_same_references(content, sent) && is_alike(content) {
-            // Earlier releases made another version for another spelling of metadata and rules.
-            let is_spelled_alike = |own: &Option<String>, other: &Option<String>| own.is_none() || own == other;
-            if is_spelled_alike(&sent.metadata, &content.metadata) && is_spelled_alike(&sent.rules, &content.rules) {
+        if content.text == sent.text && has_same_references(content, sent) && is_match(content) {
+            // Earlier releases created a new version if metadata or rules were only spelled differently.
+            let has_same_spelling = |own: &Option<String>, other: &Option<String>| own.is_none() || own == other;
+            if has_same_spelling(&sent.metadata, &content.metadata) && has_same_spelling(&sent.rules, &content.rules) {
                 return Some((version, stored));
             }
             newest = newest.or(Some((version, stored)));
@@ -41,8 +40,8 @@ pub fn by_meaning<'a>(
     versions: impl Iterator<Item = (i32, &'a Stored)>,
     work: &mut Work,
 ) -> Result<Found<'a>> {
-    let is_alike = alike_to(own);
-    let mut alike = versions.filter(|(_, stored)| is_alike(&stored.content)).peekable();
+    let is_match = matcher(own);
+    let mut alike = versions.filter(|(_, stored)| is_match(&stored.content)).peekable();
     if alike.peek().is_none() {
         return Ok(None);
     }
@@ -54,7 +53,7 @@ pub fn by_meaning<'a>(
         let content = &*stored.content;
         if content.identity.get().is_none() {
             let parsed = match Parsed::of(content, state, work) {
-                // The identities that are known by now are kept, so the next attempt gets further.
+                // The identities that were computed so far are cached, so the next attempt gets further.
                 Err(error) if error.code == Code::TooLarge && referenced(content, state).is_ok() => {
                     return Err(Code::Unavailable.says("The subject's old versions are being read: try again"));
                 }
@@ -72,13 +71,13 @@ pub fn by_meaning<'a>(
     Ok(None)
 }
 
-/// Returns a test that compares all but the text.
-fn alike_to(sent: &Content) -> impl Fn(&Content) -> bool {
+/// Returns a predicate that compares everything but the text.
+fn matcher(sent: &Content) -> impl Fn(&Content) -> bool {
     let fingerprints = Fingerprints::of(sent);
     move |stored| {
         // Avro may come with its references written out.
-        stored.kind == sent.kind
-            && (has_same_references(stored, sent) || sent.kind == AVRO && sent.references.is_empty())
+        stored.schema_type == sent.schema_type
+            && (has_same_references(stored, sent) || sent.schema_type == AVRO && sent.references.is_empty())
             && fingerprints.are_found_in(stored)
     }
 }

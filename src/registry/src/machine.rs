@@ -1,11 +1,11 @@
-//! The registry as a coordinator: a request is decided, its records are written, and its answer waits for them.
+//! The registry as a coordinator: it decides a request, writes the records, and replies once they are committed.
 
 use crate::call::Reply;
 use crate::errors::{Code, Result};
 use crate::names;
 use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
-use crate::settings::Level;
+use crate::settings::CompatibilityLevel;
 use crate::state::State;
 use crate::{TOPIC, compatibility, configuration, deletion, reads, register, search};
 use ottla_base::errors::KafkaError;
@@ -15,14 +15,14 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 
-/// Of schemas and settings. Beyond it only deletions are taken.
+/// The memory limit for schemas and settings. Beyond it, only deletions are accepted.
 const BYTES_MAX: usize = 1 << 30;
 
 #[derive(Clone, Debug, Default)]
 pub struct RegistryConfig {
     pub cluster_id: String,
-    /// While none is stored.
-    pub default_level: Level,
+    /// The compatibility level that applies where none is stored.
+    pub default_level: CompatibilityLevel,
     pub commit: &'static str,
 }
 
@@ -33,11 +33,11 @@ pub struct Registry {
     /// How many records could not be read, and the offset of the first.
     unreadable: Option<(u64, i64)>,
     high_watermark: i64,
-    /// Contexts and ids, with the offset of the record that has given each id.
+    /// The offset of the record that assigned each uncommitted id, by context and id.
     uncommitted_ids: BTreeMap<(String, i32), i64>,
 }
 
-/// What is to be written, and answered once that is committed.
+/// The records to write, and the reply to send once they are committed.
 #[derive(Debug)]
 pub struct Decision {
     pub records: Vec<Record>,
@@ -67,7 +67,7 @@ impl Registry {
         self.is_settled_if(request, self.has_contexts())
     }
 
-    /// The same for a replica that may be behind, and so may not know that there are contexts.
+    /// Like [`Registry::is_settled`], for a replica that may lag, and so may not know that there are contexts.
     pub fn is_settled_on_follower(&self, request: &Request) -> bool {
         self.is_settled_if(request, true)
     }
@@ -108,8 +108,9 @@ impl Registry {
     }
 
     fn route(&self, request: &Request) -> Result<Decision> {
-        let (state, level) = (&self.state, self.config.default_level);
-        let real = |subject: &str| state.unaliased(subject);
+        let state = &self.state;
+        let level = self.config.default_level;
+        let unaliased = |subject: &str| state.unaliased(subject);
         let answer = |value: Result<Value>| value.map(Decision::answer);
         match request.route.clone() {
             Route::Fixed(text) => Ok(Decision::answer(Reply { status: 200, body: text.into() })),
@@ -126,20 +127,20 @@ impl Registry {
             Route::Subjects => reads::subjects(state, request).map(Decision::answer),
             Route::Schemas => reads::schemas(state, request).map(Decision::answer),
             Route::Schema(key, aspect) => reads::schema(state, request, &key, aspect).map(Decision::answer),
-            Route::Versions(subject) => reads::versions(state, request, &real(&subject)).map(Decision::answer),
+            Route::Versions(subject) => reads::versions(state, request, &unaliased(&subject)).map(Decision::answer),
             Route::Version(subject, version, aspect) => {
-                reads::version(state, request, &real(&subject), version, aspect).map(Decision::answer)
+                reads::version(state, request, &unaliased(&subject), version, aspect).map(Decision::answer)
             }
-            Route::LookUp(subject) => answer(register::look_up(state, request, &real(&subject))),
-            Route::Register(subject) => register::register(state, request, &real(&subject), level),
+            Route::LookUp(subject) => answer(register::look_up(state, request, &unaliased(&subject))),
+            Route::Register(subject) => register::register(state, request, &unaliased(&subject), level),
             Route::Check(subject, version) => {
-                answer(compatibility::check(state, request, &real(&subject), version, level))
+                answer(compatibility::check(state, request, &unaliased(&subject), version, level))
             }
             Route::Delete(subject, None) => {
-                deletion::delete_subject(state, &real(&subject), request.parameters.permanent)
+                deletion::delete_subject(state, &unaliased(&subject), request.parameters.permanent)
             }
             Route::Delete(subject, Some(version)) => {
-                deletion::delete_version(state, &real(&subject), version, request.parameters.permanent)
+                deletion::delete_version(state, &unaliased(&subject), version, request.parameters.permanent)
             }
             Route::Config(subject) => {
                 answer(configuration::config(state, &subject, request.parameters.default_to_global, level))
@@ -156,14 +157,14 @@ impl Registry {
 impl StateMachine for Registry {
     type Record = Record;
     type Request = Request;
-    /// The error is that of the log.
+    /// The error comes from writing to the log.
     type Response = Result<Reply, KafkaError>;
     type TimerKey = Infallible;
     type TimerTask = ();
     type Followup = Infallible;
     type Call = Infallible;
 
-    /// Small is what neither reads a schema nor walks over many.
+    /// A request is small if it neither parses a schema nor iterates over many.
     fn steps(&self, request: &Request, _: ottla_base::clock::Now) -> usize {
         match request.route {
             Route::Schema(_, Aspect::Whole) | Route::Version(_, _, Aspect::Whole)
@@ -181,7 +182,7 @@ impl StateMachine for Registry {
         if self.is_settled(&request) {
             return cx.reply(token, Ok(reply));
         }
-        // Each record makes sense without those behind it.
+        // Each record is valid without the later ones, so a batch may be split anywhere.
         let cuts = (1..records.len()).collect();
         cx.write_entries(Entries::Divisible(records, cuts), Replay::Yes, None);
         cx.reply_when_committed(token, Ok(reply));

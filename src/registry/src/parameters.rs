@@ -1,8 +1,8 @@
 //! The query parameters of a request.
 //!
 //! Invariant: a parameter that Confluent's server honours has a field here or is refused, and the compiler reports a
-//! field that nothing reads. Others are passed over, as there: kafkajs sends `name`, and Karapace `includeSubjects`.
-//! A route passes over the fields that mean nothing to it, because franz-go sends a client's parameters on every call.
+//! field that nothing reads. Others are ignored, as there: kafkajs sends `name`, and Karapace `includeSubjects`.
+//! A route ignores the fields that do not apply to it, because franz-go sends a client's parameters on every call.
 
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
@@ -34,7 +34,7 @@ pub struct Parameters {
     /// The prefix has the context of the base path. Each route has its own default.
     pub subject_prefix: Option<String>,
     pub verbose: bool,
-    /// Ottla's own parameter, for decoding: the answer has the texts of all that the schema refers to.
+    /// Ottla's own parameter, for decoding: the reply includes the texts of all transitive references.
     pub with_referenced: bool,
     offset: usize,
     limit: Option<usize>,
@@ -44,7 +44,7 @@ impl Parameters {
     /// `base` is the context of the base path.
     pub fn of(query: &str, base: &str) -> Result<Parameters> {
         let mut all = Parameters { base: base.to_owned(), ..Parameters::default() };
-        // Backwards, so that the first value of a repeated parameter counts.
+        // Iterate backwards, so that the first value of a repeated parameter wins.
         for pair in query.rsplit('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             all.set(&decoded(name)?, decoded(&value.replace('+', " "))?)?;
@@ -94,7 +94,7 @@ impl Parameters {
             "subjectPrefix" => self.subject_prefix = Some(value),
             "verbose" => self.verbose = is_true,
             "withReferenced" => self.with_referenced = is_true,
-            // Clients send the parameters that they know, switched off.
+            // Clients send every parameter that they know, even if it is off.
             _ if value.is_empty() || value.eq_ignore_ascii_case("false") => {}
             _ if UNSUPPORTED.contains(&name) => return Err(refused("that parameter is not supported")),
             _ => {}

@@ -1,4 +1,4 @@
-//! A schema in whichever of the three languages, read with all that it refers to.
+//! A schema in any of the three languages, parsed together with its references.
 
 use crate::content::{AVRO, Content, Reference, hash};
 use crate::errors::{Code, Error, Result};
@@ -8,10 +8,10 @@ use ottla_schema::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Wo
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Of all that a schema refers to, directly or not.
+/// The most schemas that one schema may refer to, directly or not.
 const REFERENCES_MAX: usize = 1000;
 const REFERENCED_BYTES_MAX: usize = 16 * TEXT_BYTES_MAX;
-/// Reading so many bytes of a stored schema counts as one step of a comparison.
+/// Parsing this many bytes of a stored schema counts as one step of a comparison.
 const BYTES_PER_STEP: usize = 8;
 
 #[derive(Debug)]
@@ -41,24 +41,24 @@ macro_rules! each {
 }
 
 impl Parsed {
-    fn new(kind: &str, text: &str, references: &[Referenced<'_>]) -> Result<Parsed, Invalid> {
-        match kind {
+    fn new(schema_type: &str, text: &str, references: &[Referenced<'_>]) -> Result<Parsed, Invalid> {
+        match schema_type {
             AVRO => avro::Schema::parse(text, references).map(Parsed::Avro),
             "PROTOBUF" => protobuf::Schema::parse(text, references).map(Box::new).map(Parsed::Protobuf),
             "JSON" => json::Schema::parse(text, references).map(Parsed::Json),
-            _ => Err(Invalid(format!("schemaType is {kind:?}: allowed are AVRO, PROTOBUF and JSON"))),
+            _ => Err(Invalid(format!("schemaType is {schema_type:?}: allowed are AVRO, PROTOBUF and JSON"))),
         }
     }
 
     pub(crate) fn of(content: &Content, state: &State, work: &mut Work) -> Result<Parsed> {
         let references = referenced(content, state)?;
         let bytes = content.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
-        work.spend(bytes / BYTES_PER_STEP).map_err(too_much)?;
-        let parsed = Parsed::new(&content.kind, &content.text, &references);
+        work.spend(bytes / BYTES_PER_STEP).map_err(over_budget)?;
+        let parsed = Parsed::new(&content.schema_type, &content.text, &references);
         parsed.map_err(invalid)
     }
 
-    /// Returns the schema that a client means which has asked for normalization itself. See
+    /// Returns the schema that a client means if it has asked for normalization itself. See
     /// [`protobuf::Schema::normalized_for_java`].
     pub(crate) fn for_normalizing_client(self, content: &Content, state: &State, work: &mut Work) -> Result<Parsed> {
         match &self {
@@ -69,7 +69,7 @@ impl Parsed {
         }
     }
 
-    /// Refuses what a new version may not have, although older ones may.
+    /// Runs the checks that only new versions must pass.
     pub(crate) fn check_new(&self) -> Result<()> {
         match self {
             Parsed::Avro(schema) => schema.check_defaults().map_err(invalid),
@@ -77,7 +77,7 @@ impl Parsed {
         }
     }
 
-    /// From the answer for a schema with `withReferenced=true`.
+    /// Parses the reply to a request for a schema with `withReferenced=true`.
     pub fn of_answer(answer: &Value) -> Result<Parsed, Invalid> {
         fn text<'a>(value: &'a Value, field: &str) -> &'a str {
             value[field].as_str().unwrap_or_default()
@@ -109,7 +109,7 @@ impl Parsed {
         each!(self, schema => schema.decode(payload))
     }
 
-    /// Why this reader cannot read what `writer` writes.
+    /// Returns the reasons why this schema cannot read data of `writer`.
     pub(crate) fn differences(&self, writer: &Parsed, is_lenient: bool, work: &mut Work) -> Result<Vec<Difference>> {
         let found = match (self, writer) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.differences(writer, work),
@@ -121,7 +121,7 @@ impl Parsed {
                 Ok(vec![Difference { rule: "SCHEMA_TYPE_CHANGED", path: "/".to_owned(), text }])
             }
         };
-        found.map_err(too_much)
+        found.map_err(over_budget)
     }
 }
 
@@ -129,15 +129,18 @@ fn invalid(why: Invalid) -> Error {
     Code::InvalidSchema.says(format!("Invalid schema: {why}"))
 }
 
-fn too_much(why: Invalid) -> Error {
+fn over_budget(why: Invalid) -> Error {
     Code::TooLarge
         .says(format!("The schema is too large to be checked: {why}. Delete old versions, or choose another level"))
 }
 
-/// Each name once, and each schema behind those that it refers to. Of two versions under one name the nearer one counts.
+/// Returns the transitive references: each name once, and each schema after those that it refers to. If a name stands
+/// for two versions, the nearer one wins.
 pub(crate) fn referenced<'a>(content: &'a Content, state: &'a State) -> Result<Vec<Referenced<'a>>> {
     let references_of = |it: &'a Content| it.references.iter().map(move |reference| (&it.context, reference));
-    let (mut by_name, mut waiting, mut bytes) = (BTreeMap::new(), VecDeque::from_iter(references_of(content)), 0);
+    let mut by_name = BTreeMap::new();
+    let mut waiting = VecDeque::from_iter(references_of(content));
+    let mut bytes = 0;
     while let Some((context, Reference { name, subject, version })) = waiting.pop_front() {
         if by_name.contains_key(name.as_str()) {
             continue;
@@ -155,7 +158,8 @@ pub(crate) fn referenced<'a>(content: &'a Content, state: &'a State) -> Result<V
             )));
         }
     }
-    let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut ordered = Vec::new();
+    let mut seen = BTreeSet::new();
     let mut path = vec![(None, content.references.iter())];
     while let Some((own, references)) = path.last_mut() {
         match references.next().and_then(|next| by_name.get_key_value(next.name.as_str())) {

@@ -1,4 +1,4 @@
-//! The answers that only look: subjects, versions, and schemas by id or GUID.
+//! The read-only routes: contexts, subjects, versions, and schemas by id or GUID.
 
 use crate::call::{REPLY_BYTES_MAX, Reply};
 use crate::content::Content;
@@ -13,7 +13,7 @@ use ottla_schema::Work;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// In the `format` that is asked for.
+/// Returns the schema's text in the requested `format`.
 fn text(state: &State, request: &Request, content: &Content) -> Result<String> {
     let parsed = request
         .parameters
@@ -22,15 +22,15 @@ fn text(state: &State, request: &Request, content: &Content) -> Result<String> {
     Ok(parsed.transpose()?.flatten().unwrap_or_else(|| content.text.clone()))
 }
 
-/// A version, as most routes answer.
-pub fn described(state: &State, request: &Request, subject: &str, version: i32, stored: &Stored) -> Result<Value> {
+/// Returns a version in the JSON form that most routes reply with.
+pub fn version_json(state: &State, request: &Request, subject: &str, version: i32, stored: &Stored) -> Result<Value> {
     let mut value = with_text(subject, version, stored, &text(state, request, &stored.content)?);
     qualify_references(request, &stored.content, &mut value)?;
     Ok(value)
 }
 
-/// Clients for Python, Go and Node.js ask for a reference's subject as it is served, so they get that of their base
-/// path's context, whichever context the schema is in.
+/// Adds the context to the subjects of references. Clients for Python, Go and Node.js request such a subject as it is
+/// served, and would otherwise get the one in their base path's context.
 fn qualify_references(request: &Request, content: &Content, answer: &mut Value) -> Result<()> {
     let base = &request.parameters.base;
     if content.context == *base && !request.parameters.qualifies_references {
@@ -61,7 +61,7 @@ fn with_text(subject: &str, version: i32, stored: &Stored, text: &str) -> Value 
     value
 }
 
-fn bare(state: &State, request: &Request, content: &Content) -> Result<Reply> {
+fn text_reply(state: &State, request: &Request, content: &Content) -> Result<Reply> {
     Ok(Reply { status: 200, body: text(state, request, content)?.into() })
 }
 
@@ -77,7 +77,7 @@ pub fn subjects(state: &State, request: &Request) -> Result<Reply> {
     list(parameters.page(wanted).map(|(name, _)| Ok(json!(&**name))))
 }
 
-/// Always in the stored form: another `format` would have every schema parsed for one request.
+/// Lists schemas in their stored form. Another `format` would make one request parse every schema.
 pub fn schemas(state: &State, request: &Request) -> Result<Reply> {
     let parameters = &request.parameters;
     let count = if parameters.latest_only { 1 } else { usize::MAX };
@@ -88,7 +88,7 @@ pub fn schemas(state: &State, request: &Request) -> Result<Reply> {
     list(parameters.page(all).map(|(name, version, stored)| Ok(with_text(name, version, stored, &stored.content.text))))
 }
 
-/// Written as it goes: the values of a long list would take many times its text.
+/// Serializes item by item, because a long list takes many times more memory as values than as text.
 fn list(items: impl Iterator<Item = Result<Value>>) -> Result<Reply> {
     let mut text = "[".to_owned();
     for (at, item) in items.enumerate() {
@@ -114,13 +114,13 @@ pub fn version(state: &State, request: &Request, subject: &str, version: Version
     let parameters = &request.parameters;
     let Found { subject, version, stored } = search::by_version(state, subject, version, parameters.deleted)?;
     match aspect {
-        Aspect::Text => bare(state, request, &stored.content),
+        Aspect::Text => text_reply(state, request, &stored.content),
         Aspect::ReferencedBy => {
             let wanted = state.referrers((subject.into(), version)).filter(|(_, it)| parameters.wants(it.is_deleted));
             let ids = BTreeSet::from_iter(wanted.map(|(_, it)| it.id));
             list(parameters.page(ids.into_iter()).map(|id| Ok(id.into())))
         }
-        _ => described(state, request, &subject, version, stored).map(Reply::from),
+        _ => version_json(state, request, &subject, version, stored).map(Reply::from),
     }
 }
 
@@ -128,13 +128,13 @@ pub fn schema(state: &State, request: &Request, key: &SchemaKey, aspect: Aspect)
     let parameters = &request.parameters;
     let found = search::by_key(state, key, &parameters.subject)?;
     let Stored { id, content, .. } = found.stored;
-    let holders = || match key {
+    let versions = || match key {
         SchemaKey::Id(_) => Vec::from_iter(state.of_id(&content.context, *id)),
         SchemaKey::Guid(_) => Vec::from_iter(state.of_guid(content.guid())),
     };
-    let places = || holders().into_iter().filter(|(_, it)| parameters.wants(it.is_deleted)).map(|(place, _)| place);
+    let places = || versions().into_iter().filter(|(_, it)| parameters.wants(it.is_deleted)).map(|(place, _)| place);
     match aspect {
-        Aspect::Text => bare(state, request, content),
+        Aspect::Text => text_reply(state, request, content),
         Aspect::Subjects => {
             let subjects = BTreeSet::from_iter(places().map(|(subject, _)| &**subject));
             list(parameters.page(subjects.into_iter()).map(|name| Ok(name.into())))
@@ -145,7 +145,7 @@ pub fn schema(state: &State, request: &Request, key: &SchemaKey, aspect: Aspect)
         }
         Aspect::Ids => {
             let ids =
-                BTreeSet::from_iter(holders().into_iter().map(|(_, it)| (names::shown(&it.content.context), it.id)));
+                BTreeSet::from_iter(versions().into_iter().map(|(_, it)| (names::shown(&it.content.context), it.id)));
             list(parameters.page(ids.into_iter()).map(|(context, id)| Ok(json!({ "context": context, "id": id }))))
         }
         Aspect::Whole | Aspect::ReferencedBy => whole_schema(state, request, key, &found).map(Reply::from),

@@ -1,6 +1,6 @@
-//! The records of `_schemas`, in Confluent's format. Keys have their fields in its order, because compaction compares bytes.
+//! The records of `_schemas`, in Confluent's format. Keys keep its order of fields, because compaction compares bytes.
 
-use crate::content::{AVRO, Content, whole};
+use crate::content::{AVRO, Content, as_i32};
 use crate::names::{self, DEFAULT};
 use bytes::Bytes;
 use ottla_base::wire::WireError;
@@ -8,8 +8,8 @@ use ottla_record::codec::CoordinatorRecordError;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-/// The configuration of this subject has the highest id that its context has given. After a permanent deletion and
-/// compaction no other record would. Other registries take it for the configuration of a subject without schemas.
+/// The configuration of this subject holds the highest id that its context has assigned. After a permanent deletion and
+/// compaction no other record would. Other registries see the configuration of a subject without schemas.
 const HIGHEST_ID_SUBJECT: &str = "__ottla_highest_id";
 /// Only Confluent's cloud has other tenants.
 const TENANT: &str = "default";
@@ -38,13 +38,13 @@ pub enum Record {
         subject: Option<String>,
         mode: Option<String>,
     },
-    /// Its versions up to this one are soft-deleted.
+    /// Soft-deletes the subject's versions up to this one.
     DeleteSubject {
         subject: String,
         version: i32,
     },
-    /// The soft-deleted versions of a subject, of a context, or with `None` of all contexts, are forgotten. This record
-    /// is read, and never written: compaction can bring them back.
+    /// Removes the soft-deleted versions of a subject, of a context, or with `None` of all contexts. Ottla reads this
+    /// record but never writes it, because compaction can bring the versions back.
     ClearSubject {
         subject: Option<String>,
     },
@@ -57,9 +57,9 @@ pub enum Record {
         context: String,
         id: i32,
     },
-    /// A record of another kind. It stays in the topic.
+    /// A record of another key type, which stays in the topic.
     Foreign,
-    /// If the record names an id, that id counts as given.
+    /// A malformed record. If it names an id, that id counts as assigned.
     Unreadable {
         context: String,
         id: Option<i32>,
@@ -79,15 +79,16 @@ impl Record {
         Some(match (kind, value.transpose().ok()?.flatten()) {
             ("SCHEMA", value) => {
                 let read = |value: Map<String, Value>| {
-                    let (id, is_deleted) = (whole(value.get("id")?)?, value.get("deleted") == Some(&Value::Bool(true)));
+                    let id = as_i32(value.get("id")?)?;
+                    let is_deleted = value.get("deleted") == Some(&Value::Bool(true));
                     let content = Content { context: context.to_owned(), ..Content::of_record(&value)? };
                     Some(Stored { id, content: Arc::new(content), is_deleted })
                 };
                 let stored = value.map_or(Some(None), |value| read(value).map(Some))?;
-                Record::Schema { subject: subject?, version: whole(&key["version"])?, stored }
+                Record::Schema { subject: subject?, version: as_i32(&key["version"])?, stored }
             }
             ("CONFIG", Some(value)) if name == HIGHEST_ID_SUBJECT => {
-                Record::HighestId { context: context.to_owned(), id: whole(value.get("highestId")?)? }
+                Record::HighestId { context: context.to_owned(), id: as_i32(value.get("highestId")?)? }
             }
             ("CONFIG", mut settings) => {
                 let is_setting = |name: &str| !["subject", "offset", "ts"].contains(&name);
@@ -98,7 +99,7 @@ impl Record {
                 Record::Mode { subject, mode: value.and_then(|it| Some(it.get("mode")?.as_str()?.to_owned())) }
             }
             ("DELETE_SUBJECT", Some(value)) => {
-                Record::DeleteSubject { subject: subject?, version: whole(value.get("version")?)? }
+                Record::DeleteSubject { subject: subject?, version: as_i32(value.get("version")?)? }
             }
             ("CLEAR_SUBJECT", Some(_)) => Record::ClearSubject { subject },
             ("CONTEXT", value) if key["tenant"] == TENANT => {
@@ -108,8 +109,8 @@ impl Record {
         })
     }
 
-    /// `None` for those that are only read.
-    fn written(&self) -> Option<(Value, Option<Value>)> {
+    /// Returns the key and the value, or `None` for a record that Ottla never writes.
+    fn key_and_value(&self) -> Option<(Value, Option<Value>)> {
         let key = |kind: &str, subject: Option<&str>| json!({ "keytype": kind, "subject": subject, "magic": 0 });
         let of_subject = |subject: &Option<String>, fields: Map<String, Value>| {
             Value::Object(
@@ -121,7 +122,7 @@ impl Record {
                 let value = stored.as_ref().map(|Stored { id, content, is_deleted }| {
                     let mut value = json!({ "subject": subject, "version": version, "id": id });
                     content.write_record(&mut value);
-                    if let Some(fields) = value.as_object_mut().filter(|_| content.kind == AVRO) {
+                    if let Some(fields) = value.as_object_mut().filter(|_| content.schema_type == AVRO) {
                         fields.shift_remove("schemaType");
                     }
                     value["deleted"] = (*is_deleted).into();
@@ -157,16 +158,16 @@ impl Record {
 
 impl ottla_coordinator::entries::Record for Record {
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
-        let (key, value) = self.written().unwrap_or_else(|| (json!({ "keytype": "NOOP", "magic": 0 }), None));
+        let (key, value) = self.key_and_value().unwrap_or_else(|| (json!({ "keytype": "NOOP", "magic": 0 }), None));
         Ok((key.to_string().into(), value.map(|value| value.to_string().into())))
     }
 
-    /// Anybody may write to the topic, so a record that makes no sense does not take the registry away.
+    /// Any client may write to the topic, so a malformed record must not stop the registry from loading.
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, CoordinatorRecordError> {
         let json = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).unwrap_or_default();
         Ok(Record::read(key, value).unwrap_or_else(|| Record::Unreadable {
             context: json(key)["subject"].as_str().map_or(DEFAULT, names::context_of).to_owned(),
-            id: value.and_then(|value| whole(&json(value)["id"])),
+            id: value.and_then(|value| as_i32(&json(value)["id"])),
         }))
     }
 

@@ -1,4 +1,4 @@
-//! The routes of the REST API: what a call asks for, and the right that it needs.
+//! The routes of the REST API: what a call asks for, and the permission that it needs.
 
 use crate::call::{BODY_BYTES_MAX, Call};
 use crate::errors::{Code, Result};
@@ -10,7 +10,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
-/// A value takes far more memory than its text. A schema is one string, so this bounds references, metadata and rules.
+/// A JSON value takes far more memory than its text. This bounds references, metadata and rules; a schema is a string.
 const BODY_VALUES_MAX: usize = 50_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum SchemaKey {
     Guid(String),
 }
 
-/// What is asked of a version, or of a schema.
+/// The part of a version or a schema that a request asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aspect {
     Whole,
@@ -39,7 +39,7 @@ pub enum Aspect {
 /// Subjects are qualified. A configuration or a mode is that of a subject or a context; `None` is the default context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// An answer that needs no state.
+    /// A constant reply.
     Fixed(&'static str),
     ClusterId,
     ServerVersion,
@@ -67,7 +67,7 @@ pub struct Request {
     pub route: Route,
     pub(crate) parameters: Parameters,
     body: Bytes,
-    /// Why nothing may be written now, which the broker knows. What writes nothing is answered all the same.
+    /// The broker's reason why nothing may be written now. Requests that write nothing are still answered.
     pub write_refusal: Option<String>,
 }
 
@@ -79,7 +79,7 @@ impl Request {
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let mut segments = &segments[..];
         let mut base = DEFAULT.to_owned();
-        // A call that another node has passed on may have several base paths: see `for_any_release`.
+        // A forwarded call may have several base paths: see `for_any_release`.
         while let ["contexts", context, _, ..] = segments {
             base = names::context(context)?;
             segments = &segments[2..];
@@ -140,7 +140,7 @@ impl Request {
         matches!(self.route, Route::Schema(_, Aspect::Whole | Aspect::Text)) && !self.parameters.fetch_max_id
     }
 
-    /// Returns `call` as it is passed on to another node. A release without contexts ignores `?subject=` and would
+    /// Returns `call` in the form in which it is forwarded. A release without contexts ignores `?subject=` and would
     /// answer with the default context's schema, but it refuses a base path. The last base path counts, so the second
     /// one keeps the meaning of the call.
     pub fn for_any_release(&self, call: &Call) -> Call {
@@ -151,9 +151,14 @@ impl Request {
         Call { target: format!("/contexts/{context}/contexts/.{}", call.target), ..call.clone() }
     }
 
-    /// Returns the right that a node with an authorizer asks for; `None` for what changes nothing. The subjects `T-key`
-    /// and `T-value` belong to the topic `T`, in every context. Modes are the cluster's, because an import takes any id.
+    #[doc(hidden)]
     pub fn right(&self) -> Option<(Operation, Resource<'_>)> {
+        self.permission()
+    }
+
+    /// Returns the permission that the request needs, or `None` for a read. The subjects `T-key` and `T-value` belong
+    /// to the topic `T`, in every context. Modes belong to the cluster, because an import can take any id.
+    pub fn permission(&self) -> Option<(Operation, Resource<'_>)> {
         fn topic(subject: &str) -> Resource<'_> {
             match names::split(subject).1 {
                 "" => Resource::Cluster,
@@ -178,10 +183,10 @@ impl Request {
         }
     }
 
-    /// Returns the body, and refuses an `unsupported` field that asks for something.
+    /// Returns the body, or an error if it sets one of the `unsupported` fields.
     pub(crate) fn body_without(&self, unsupported: &[&str]) -> Result<Map<String, Value>> {
         let body = self.body()?;
-        // Clients send the fields that they know, switched off or empty.
+        // Clients send every field that they know, even if it is off or empty.
         let is_off = |value: &Value| *value == false || *value == "" || value.as_array().is_some_and(Vec::is_empty);
         match body.iter().find(|(name, value)| unsupported.contains(&name.as_str()) && !is_off(value)) {
             None => Ok(body),
@@ -191,7 +196,7 @@ impl Request {
         }
     }
 
-    /// Without the fields that are `null`.
+    /// Returns the body without its `null` fields.
     pub(crate) fn body(&self) -> Result<Map<String, Value>> {
         let text = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
         if text.len() > BODY_BYTES_MAX || values_in(text) > BODY_VALUES_MAX {
@@ -217,7 +222,7 @@ fn route(method: &str, base: &str, segments: &[&str]) -> Result<Option<Route>> {
         ("GET" | "POST", [] | ["contexts", _]) => Route::Fixed("{}"),
         ("GET", ["contexts"]) => Route::Contexts,
         ("DELETE", ["contexts", name]) => Route::DeleteContext(names::context(name)?),
-        // Serializers ask for them by default, and none can be made here.
+        // Serializers ask for associations by default, and Ottla cannot create any.
         ("GET", ["associations", _, ..]) => Route::Fixed("[]"),
         ("GET", ["schemas", "types"]) => Route::Fixed(r#"["JSON","PROTOBUF","AVRO"]"#),
         ("GET", ["v1", "metadata", "id"]) => Route::ClusterId,

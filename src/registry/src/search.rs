@@ -1,15 +1,18 @@
-//! Finds the schema that an id, a GUID or a version stands for. Each context counts its own ids, and a consumer often
-//! names no context. So a subject that the default context cannot answer for is searched in the others, as in Confluent.
+//! Finds the schema for an id, a GUID or a version. Each context assigns its own ids, and a consumer often names no
+//! context. So a subject that the default context cannot answer for is searched in the others, as in Confluent.
 //!
-//! Invariant: where several contexts could answer with different schemas, none does. Confluent takes the first.
-//! A context that may have deleted the id permanently counts as one of them, because records outlive their schemas.
+//! Invariant: if several contexts could answer with different schemas, the request fails. Confluent takes the first. A
+//! context that may have deleted the id permanently counts as one of them, because records outlive their schemas.
+//!
+//! Not detected: a context has permanently deleted the id from the consumer's subject, but keeps it under another one.
+//! If a second context has that subject and id, it answers.
 
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
 use crate::parsed::referenced;
 use crate::records::Stored;
 use crate::request::{SchemaKey, Version};
-use crate::state::{Place, State};
+use crate::state::{State, SubjectVersion};
 use ottla_base::ids::Uuid;
 
 #[derive(Clone, Debug)]
@@ -20,7 +23,7 @@ pub struct Found<'a> {
 }
 
 impl<'a> Found<'a> {
-    fn at(((subject, version), stored): (&Place, &'a Stored)) -> Found<'a> {
+    fn at(((subject, version), stored): (&SubjectVersion, &'a Stored)) -> Found<'a> {
         Found { subject: subject.to_string(), version: *version, stored }
     }
 }
@@ -50,57 +53,58 @@ fn by_id<'a>(state: &'a State, id: i32, subject: &str) -> Result<Option<Found<'a
         (None, (DEFAULT, name), None) => (name, false),
         (None, _, found) => return Ok(found),
     };
-    let found = match only(state, state.contexts().filter_map(|context| in_subject(&format!("{context}{name}"))))? {
-        None if is_any => only(state, state.contexts().filter_map(in_context))?,
-        // A consumer names its own topic's subject, also for a record that was copied from another topic.
-        None => in_context(DEFAULT),
-        found => found,
-    };
-    match found.as_ref().and_then(|found| Some((found, rival_context(state, found, name)?))) {
+    let found =
+        match unambiguous(state, state.contexts().filter_map(|context| in_subject(&format!("{context}{name}"))))? {
+            None if is_any => unambiguous(state, state.contexts().filter_map(in_context))?,
+            // A consumer names its own topic's subject, also for a record that was copied from another topic.
+            None => in_context(DEFAULT),
+            found => found,
+        };
+    match found.as_ref().and_then(|found| Some((found, competing_context(state, found, name)?))) {
         None => Ok(found),
-        Some((found, rival)) => Err(Code::Ambiguous.says(format!(
+        Some((found, competitor)) => Err(Code::Ambiguous.says(format!(
             "The context has to be named: the subject {} has the id {id}, and the context {} may have given that id \
              to another schema for {name}",
             found.subject,
-            names::shown(rival)
+            names::shown(competitor)
         ))),
     }
 }
 
 /// Returns another context from which a record with the id of `found` may come, if its reader has named only `name`.
 ///
-/// No record of `_schemas` says which subject had a deleted id, so this goes by what compaction keeps: the highest ids.
-fn rival_context<'a>(state: &'a State, found: &Found<'_>, name: &str) -> Option<&'a str> {
+/// `_schemas` does not say which subject had a deleted id, so this relies on what compaction keeps: the highest ids.
+fn competing_context<'a>(state: &'a State, found: &Found<'_>, name: &str) -> Option<&'a str> {
     if found.subject == name {
         return None;
     }
     let Stored { id, content, .. } = found.stored;
-    let is_namesake = names::split(&found.subject).1 == name;
-    let mut others = state.contexts_up_to(*id).filter(|(context, _)| *context != content.context);
-    let rival = others.find(|(context, ids)| {
-        let may_be_deleted = *id <= ids.kept_id;
+    let has_same_name = names::split(&found.subject).1 == name;
+    let mut others = state.contexts_that_reached(*id).filter(|(context, _)| *context != content.context);
+    let competitor = others.find(|(context, ids)| {
+        let may_be_deleted = *id <= ids.highest_id_at_deletion;
         match state.of_id(context, *id).next() {
             // Imports leave gaps too, so a gap alone does not outweigh a subject of the right name.
-            None => may_be_deleted || !is_namesake,
-            Some(_) if is_namesake => false,
+            None => may_be_deleted || !has_same_name,
+            Some(_) if has_same_name => false,
             Some((_, other)) => {
-                let has_namesake = state.versions(&format!("{context}{name}"), true).next().is_some();
-                (may_be_deleted || has_namesake) && !is_same(state, other, found.stored)
+                let has_subject = state.versions(&format!("{context}{name}"), true).next().is_some();
+                (may_be_deleted || has_subject) && !is_same(state, other, found.stored)
             }
         }
     });
-    rival.map(|(context, _)| context)
+    competitor.map(|(context, _)| context)
 }
 
-/// A GUID stands for one text everywhere, but the references of that text lead to other schemas in each context.
+/// A GUID has the same text in every context, but its references resolve to different schemas in each.
 fn by_guid<'a>(state: &'a State, guid: Uuid, subject: &str) -> Result<Option<Found<'a>>> {
     let all = || state.of_guid(guid);
     let Some(name) = subject.strip_prefix(ANY) else {
         let near = all().find(|(_, it)| it.content.context == names::context_of(subject));
         return Ok(near.or_else(|| all().next()).map(Found::at));
     };
-    match only(state, all().filter(|((own, _), _)| names::split(own).1 == name).map(Found::at))? {
-        None => only(state, all().map(Found::at)),
+    match unambiguous(state, all().filter(|((own, _), _)| names::split(own).1 == name).map(Found::at))? {
+        None => unambiguous(state, all().map(Found::at)),
         found => Ok(found),
     }
 }
@@ -109,18 +113,19 @@ pub fn by_version<'a>(state: &'a State, subject: &str, version: Version, with_de
     let find = |subject: String| {
         state.find(&subject, version, with_deleted).map(|(version, stored)| Found { subject, version, stored })
     };
-    find(subject.to_owned())
-        .or_else(|missing| only(state, namesakes(state, subject).filter_map(|other| find(other).ok()))?.ok_or(missing))
+    find(subject.to_owned()).or_else(|missing| {
+        unambiguous(state, in_other_contexts(state, subject).filter_map(|other| find(other).ok()))?.ok_or(missing)
+    })
 }
 
 /// Returns the subjects of the same name in the other contexts. A subject that names its context has none.
-pub fn namesakes<'a>(state: &'a State, subject: &'a str) -> impl Iterator<Item = String> {
+pub fn in_other_contexts<'a>(state: &'a State, subject: &'a str) -> impl Iterator<Item = String> {
     let others = state.contexts().skip(1).take_while(move |_| names::context_of(subject) == DEFAULT);
     others.map(move |context| format!("{context}{subject}"))
 }
 
 /// Returns the first candidate, unless another one is a different schema.
-fn only<'a>(state: &State, mut candidates: impl Iterator<Item = Found<'a>>) -> Result<Option<Found<'a>>> {
+fn unambiguous<'a>(state: &State, mut candidates: impl Iterator<Item = Found<'a>>) -> Result<Option<Found<'a>>> {
     let Some(first) = candidates.next() else { return Ok(None) };
     let mut compared = &first.stored.content.context;
     for other in candidates {
@@ -143,7 +148,7 @@ fn is_same(state: &State, one: &Stored, other: &Stored) -> bool {
     one.content == other.content && texts(state, one) == texts(state, other)
 }
 
-/// Returns the texts of all that a schema refers to.
+/// Returns the texts of a schema's transitive references.
 fn texts<'a>(state: &'a State, stored: &'a Stored) -> Option<Vec<&'a str>> {
     Some(referenced(&stored.content, state).ok()?.iter().map(|it| it.text).collect())
 }

@@ -1,4 +1,4 @@
-//! Levels of compatibility and modes, and which of them hold for a subject.
+//! Compatibility levels and modes, and which of them apply to a subject.
 
 use crate::errors::{Code, Result};
 use crate::names::{self, DEFAULT, GLOBAL};
@@ -18,26 +18,29 @@ const LEVELS: [&str; 7] =
     ["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Level(&'static str);
+pub struct CompatibilityLevel(&'static str);
 
-impl Default for Level {
-    fn default() -> Level {
-        Level("BACKWARD")
+#[doc(hidden)]
+pub use CompatibilityLevel as Level;
+
+impl Default for CompatibilityLevel {
+    fn default() -> CompatibilityLevel {
+        CompatibilityLevel("BACKWARD")
     }
 }
 
-impl Level {
+impl CompatibilityLevel {
     /// The error says what is allowed.
-    pub fn parse(text: &str) -> Result<Level, String> {
+    pub fn parse(text: &str) -> Result<CompatibilityLevel, String> {
         let known = LEVELS.into_iter().find(|name| name.eq_ignore_ascii_case(text.trim()));
-        known.map(Level).ok_or_else(|| format!("allowed are {}", LEVELS.join(", ")))
+        known.map(CompatibilityLevel).ok_or_else(|| format!("allowed are {}", LEVELS.join(", ")))
     }
 
     pub fn name(self) -> &'static str {
         self.0
     }
 
-    /// The new schema has to read what the old ones have written.
+    /// Whether a new schema must read the data of earlier versions.
     pub(crate) fn is_backward(self) -> bool {
         self.0.starts_with("BACKWARD") || self.0.starts_with("FULL")
     }
@@ -63,11 +66,13 @@ impl State {
         scopes(Some(subject)).iter().find_map(|scope| self.configs.get(scope)?.get(name))
     }
 
-    pub fn level(&self, subject: &str, default: Level) -> Level {
-        self.setting(subject, LEVEL).and_then(|level| Level::parse(level.as_str()?).ok()).unwrap_or(default)
+    pub fn level(&self, subject: &str, default: CompatibilityLevel) -> CompatibilityLevel {
+        self.setting(subject, LEVEL)
+            .and_then(|level| CompatibilityLevel::parse(level.as_str()?).ok())
+            .unwrap_or(default)
     }
 
-    /// The subject that this name stands for.
+    /// Returns the subject that this name is an alias for, or else the name itself.
     pub fn unaliased(&self, subject: &str) -> String {
         let alias = self.configs.get(&Some(subject.to_owned())).and_then(|settings| settings.get("alias")?.as_str());
         let alias = alias.filter(|alias| !alias.is_empty());
@@ -82,7 +87,7 @@ impl State {
         modes.into_iter().flatten().next().unwrap_or(READ_WRITE)
     }
 
-    /// Modes that are not known here, such as FORWARD, allow no change either.
+    /// Refuses a change unless the mode allows it. Unknown modes, such as FORWARD, allow none.
     pub fn check_writable(&self, subject: Option<&str>) -> Result<()> {
         match self.mode(subject) {
             READ_WRITE | IMPORT => Ok(()),

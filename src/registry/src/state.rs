@@ -1,4 +1,4 @@
-//! What the records of `_schemas` add up to, with the indexes that look-ups need.
+//! The state that results from replaying `_schemas`, with the indexes that look-ups need.
 //!
 //! Invariant: the indexes name exactly the versions that `subjects` has, soft-deleted ones too.
 
@@ -13,21 +13,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// What a version or a setting counts for the limit of memory, beside its texts.
+/// The memory that a version or a setting is charged, in addition to its texts.
 const ENTRY_BYTES: usize = 500;
 
-/// A subject and a version.
-pub type Place = (Arc<str>, i32);
+pub type SubjectVersion = (Arc<str>, i32);
 
 #[derive(Debug, Default)]
 pub struct State {
     subjects: BTreeMap<Arc<str>, BTreeMap<i32, Stored>>,
     /// A deleted context stays here with its highest id, because records with its ids may still exist.
     contexts: BTreeMap<String, Context>,
-    by_guid: BTreeSet<(Uuid, Place)>,
-    /// A version, and one that refers to it.
-    referrers: BTreeSet<(Place, Place)>,
-    /// By subject or context; `None` for the default context.
+    by_guid: BTreeSet<(Uuid, SubjectVersion)>,
+    /// Pairs of a version and a version that refers to it.
+    referrers: BTreeSet<(SubjectVersion, SubjectVersion)>,
+    /// The key is a subject or a context, and `None` for the default context.
     pub configs: BTreeMap<Option<String>, Map<String, Value>>,
     pub modes: BTreeMap<Option<String>, String>,
     pub bytes: usize,
@@ -35,17 +34,18 @@ pub struct State {
 
 #[derive(Debug, Default)]
 pub struct Context {
-    by_id: BTreeSet<(i32, Place)>,
+    by_id: BTreeSet<(i32, SubjectVersion)>,
     pub highest_id: i32,
-    /// What [`Record::HighestId`] says: the highest id at the time of the last permanent deletion.
-    pub kept_id: i32,
+    /// The value of [`Record::HighestId`]: the highest id at the time of the last permanent deletion.
+    pub highest_id_at_deletion: i32,
     /// Whether the context has its [`Record::Context`].
-    pub is_recorded: bool,
+    pub has_record: bool,
 }
 
-static UNUSED: Context = Context { by_id: BTreeSet::new(), highest_id: 0, kept_id: 0, is_recorded: false };
+static UNUSED: Context =
+    Context { by_id: BTreeSet::new(), highest_id: 0, highest_id_at_deletion: 0, has_record: false };
 
-fn first_place() -> Place {
+fn lowest_subject_version() -> SubjectVersion {
     (Arc::from(""), i32::MIN)
 }
 
@@ -76,10 +76,10 @@ impl State {
                 let deleted = all.filter(|(_, stored)| stored.is_deleted).map(|(place, _)| place);
                 Vec::from_iter(deleted).into_iter().for_each(|(subject, version)| self.put(&subject, version, None));
             }
-            Record::Context { context, exists } => self.context_mut(&context).is_recorded = exists,
+            Record::Context { context, exists } => self.context_mut(&context).has_record = exists,
             Record::HighestId { context, id } => {
                 let context = self.context_mut(&context);
-                context.kept_id = id;
+                context.highest_id_at_deletion = id;
                 context.highest_id = context.highest_id.max(id);
             }
             Record::Unreadable { context, id: Some(id) } => {
@@ -100,11 +100,12 @@ impl State {
     fn put(&mut self, subject: &str, version: i32, stored: Option<Stored>) {
         let name =
             self.subjects.get_key_value(subject).map_or_else(|| Arc::from(subject), |(name, _)| Arc::clone(name));
-        let (place, mut versions) = ((Arc::clone(&name), version), self.subjects.remove(subject).unwrap_or_default());
+        let place = (Arc::clone(&name), version);
+        let mut versions = self.subjects.remove(subject).unwrap_or_default();
         let context = names::context_of(subject);
         let referenced = |content: &Content| {
             let targets = content.references.iter().map(|it| (names::within(context, &it.subject).into(), it.version));
-            Vec::<(Place, Place)>::from_iter(targets.map(|target| (target, place.clone())))
+            Vec::<(SubjectVersion, SubjectVersion)>::from_iter(targets.map(|target| (target, place.clone())))
         };
         if let Some(Stored { id, content, .. }) = versions.remove(&version) {
             self.context_mut(context).by_id.remove(&(id, place.clone()));
@@ -113,7 +114,7 @@ impl State {
             self.bytes -= ENTRY_BYTES + subject.len() + content.bytes();
         }
         if let Some(mut stored) = stored {
-            // Subjects that have one schema share its text.
+            // Subjects with the same schema share its text.
             if let Some((_, same)) =
                 self.of_id(context, stored.id).next().filter(|(_, it)| it.content == stored.content)
             {
@@ -139,12 +140,12 @@ impl State {
     /// Returns the contexts that exist, the default one first.
     pub fn contexts(&self) -> impl Iterator<Item = &str> {
         let others =
-            self.contexts.iter().filter(|(name, it)| *name != DEFAULT && (it.is_recorded || !it.by_id.is_empty()));
+            self.contexts.iter().filter(|(name, it)| *name != DEFAULT && (it.has_record || !it.by_id.is_empty()));
         std::iter::once(DEFAULT).chain(others.map(|(name, _)| name.as_str()))
     }
 
     /// Returns the contexts that may have given this id, deleted ones too.
-    pub fn contexts_up_to(&self, id: i32) -> impl Iterator<Item = (&str, &Context)> {
+    pub fn contexts_that_reached(&self, id: i32) -> impl Iterator<Item = (&str, &Context)> {
         self.contexts.iter().filter(move |(_, it)| id <= it.highest_id).map(|(name, it)| (name.as_str(), it))
     }
 
@@ -160,13 +161,13 @@ impl State {
     }
 
     /// Returns every version of a subject or of a context. The global context stands for all.
-    pub fn in_scope<'a>(&'a self, scope: &'a str) -> impl Iterator<Item = (Place, &'a Stored)> {
+    pub fn in_scope<'a>(&'a self, scope: &'a str) -> impl Iterator<Item = (SubjectVersion, &'a Stored)> {
         let subjects = self.subjects(if scope == GLOBAL { ANY } else { scope });
         let subjects = subjects.filter(move |(subject, _)| names::covers(scope, subject));
         subjects.flat_map(|(name, all)| all.iter().map(|(version, stored)| ((Arc::clone(name), *version), stored)))
     }
 
-    /// The oldest first.
+    /// Returns the subject's versions, the oldest first.
     pub fn versions<'a>(
         &'a self,
         subject: &str,
@@ -193,29 +194,33 @@ impl State {
 
     fn found<'a, K: Ord + Clone>(
         &'a self,
-        index: &'a BTreeSet<(K, Place)>,
+        index: &'a BTreeSet<(K, SubjectVersion)>,
         key: K,
-    ) -> impl Iterator<Item = (&'a Place, &'a Stored)> {
-        let places = index.range((key.clone(), first_place())..).take_while(move |(own, _)| *own == key);
+    ) -> impl Iterator<Item = (&'a SubjectVersion, &'a Stored)> {
+        let places = index.range((key.clone(), lowest_subject_version())..).take_while(move |(own, _)| *own == key);
         places.filter_map(|(_, place)| Some((place, self.at(&place.0, place.1)?)))
     }
 
-    pub fn of_id<'a>(&'a self, context: &str, id: i32) -> impl Iterator<Item = (&'a Place, &'a Stored)> + use<'a> {
+    pub fn of_id<'a>(
+        &'a self,
+        context: &str,
+        id: i32,
+    ) -> impl Iterator<Item = (&'a SubjectVersion, &'a Stored)> + use<'a> {
         self.found(&self.context(context).by_id, id)
     }
 
     /// Returns the subject's oldest version with this id.
-    pub fn id_in_subject(&self, subject: &str, id: i32) -> Option<(&Place, &Stored)> {
+    pub fn id_in_subject(&self, subject: &str, id: i32) -> Option<(&SubjectVersion, &Stored)> {
         let versions = (id, (Arc::from(subject), i32::MIN))..=(id, (Arc::from(subject), i32::MAX));
         let (_, place) = self.context(names::context_of(subject)).by_id.range(versions).next()?;
         Some((place, self.at(subject, place.1)?))
     }
 
-    pub fn of_guid(&self, guid: Uuid) -> impl Iterator<Item = (&Place, &Stored)> {
+    pub fn of_guid(&self, guid: Uuid) -> impl Iterator<Item = (&SubjectVersion, &Stored)> {
         self.found(&self.by_guid, guid)
     }
 
-    pub fn referrers(&self, place: Place) -> impl Iterator<Item = (&Place, &Stored)> {
+    pub fn referrers(&self, place: SubjectVersion) -> impl Iterator<Item = (&SubjectVersion, &Stored)> {
         self.found(&self.referrers, place)
     }
 }

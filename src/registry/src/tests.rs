@@ -6,7 +6,7 @@ use crate::machine::{Registry, RegistryConfig};
 use crate::names::context_of;
 use crate::records::Record;
 use crate::request::Request;
-use crate::settings::Level;
+use crate::settings::CompatibilityLevel;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
@@ -64,7 +64,8 @@ fn request(method: &str, target: String, schema: Option<u64>) -> Request {
 }
 
 fn load(log: &Log, end: i64) -> Shard<Registry> {
-    let config = RegistryConfig { default_level: Level::parse("NONE").unwrap(), ..RegistryConfig::default() };
+    let config =
+        RegistryConfig { default_level: CompatibilityLevel::parse("NONE").unwrap(), ..RegistryConfig::default() };
     let mut shard = Shard::new(Registry::new(config), Rng::from_seed(0), WRITE_TIMEOUT_MS);
     for (offset, (key, value)) in log {
         replay_encoded(&mut shard, *offset, -1, (key, value.as_deref()), Now::default()).unwrap();

@@ -1,7 +1,6 @@
 //! What a broker needs to validate records: the schema ids in a batch, and the names of a schema's records.
 //!
-//! Pure. The broker asks the registry through its REST routes (`server/schema_registry/lookup.rs`).
-//! Deliberately absent: any look at the bytes behind an id. As in Confluent's broker, data is not decoded.
+//! The broker asks the registry through its REST routes. As in Confluent's broker, the data after an id is not decoded.
 
 use crate::parsed::Parsed;
 use ottla_base::config::schema_validation::{SchemaValidation, SubjectNameStrategy};
@@ -26,7 +25,7 @@ impl Field {
         }
     }
 
-    /// The header in which a serializer may put the id, in place of a prefix.
+    /// Returns the header in which a serializer may put the id, in place of a prefix.
     pub fn header(self) -> &'static str {
         match self {
             Field::Key => "__key_schema_id",
@@ -34,7 +33,7 @@ impl Field {
         }
     }
 
-    /// `None` if the topic does not validate this field.
+    /// Returns `None` if the topic does not validate this field.
     pub fn strategy(self, validation: &SchemaValidation) -> Option<SubjectNameStrategy> {
         match self {
             Field::Key => validation.key,
@@ -100,8 +99,8 @@ pub fn for_each_id(
     Ok(())
 }
 
-/// The names that serializers give to the records of a schema: the full name in Avro, the `title` in JSON Schema, and
-/// the full name of each message in Protobuf. `answer` is the registry's for the schema, with `withReferenced=true`.
+/// Returns the names that serializers give to a schema's records: the full name in Avro, the `title` in JSON Schema,
+/// and each message's full name in Protobuf. `answer` is the registry's reply with `withReferenced=true`.
 pub fn record_names(answer: &Value) -> Vec<String> {
     let document = || serde_json::from_str::<Value>(answer["schema"].as_str()?).ok();
     match answer["schemaType"].as_str() {

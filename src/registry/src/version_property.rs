@@ -16,7 +16,7 @@ pub fn update(state: &State, subject: &str, version: i32, content: &mut Content)
     }
 }
 
-/// Returns stored metadata without the property, as the client that registered it has sent it.
+/// Returns stored metadata without the property, as the registering client sent it.
 pub fn removed(json: &str) -> Option<String> {
     let mut metadata: Value = serde_json::from_str(json).ok()?;
     metadata.get_mut("properties")?.as_object_mut()?.shift_remove(NAME)?;

@@ -1,7 +1,7 @@
-//! Avro, Protobuf and JSON Schema, as a schema registry needs them: read, printed, compared, and used for records.
+//! Avro, Protobuf and JSON Schema, as a schema registry needs them: parsing, printing, compatibility, and records.
 //!
 //! Pure: no file, socket or clock. Each language is a module with a type that implements [`Language`].
-//! Each also has `encode`, which makes a record of JSON text as Confluent's console producers do.
+//! Each also has `encode`, which turns JSON text into a record as Confluent's console producers do.
 //!
 //! Invariant: no text and no record causes a panic, a stack of more than 512 KiB, or more work than [`Work`] allows.
 
@@ -14,11 +14,11 @@ pub mod protobuf;
 #[cfg(test)]
 mod encoding_tests;
 
-/// Of a schema's text. With its references it may have sixteen times as much.
+/// The largest text of a schema. Together with its references it may be sixteen times as large.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;
-/// Of what stands inside each other, in a schema and in a record.
+/// The deepest nesting in a schema and in a record.
 pub const DEPTH_MAX: usize = 100;
-/// Of the JSON text of a decoded record.
+/// The largest JSON text of a decoded record.
 pub const DECODED_BYTES_MAX: usize = 16 << 20;
 
 /// A schema that another one refers to, directly or through others.
@@ -26,7 +26,7 @@ pub const DECODED_BYTES_MAX: usize = 16 << 20;
 pub struct Referenced<'a> {
     /// Avro's full name, Protobuf's import path, or JSON Schema's `$ref`.
     pub name: &'a str,
-    /// In its stored form.
+    /// The schema in its stored form.
     pub text: &'a str,
 }
 
@@ -38,7 +38,7 @@ pub struct Invalid(pub String);
 /// Why a reader cannot read what a writer writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// Such as `READER_FIELD_MISSING_DEFAULT_VALUE`.
+    /// The rule's name, such as `READER_FIELD_MISSING_DEFAULT_VALUE`.
     pub rule: &'static str,
     /// The place in the schema.
     pub path: String,
@@ -46,7 +46,7 @@ pub struct Difference {
     pub text: String,
 }
 
-/// What is left for comparing two schemas. A step is about as much as comparing two fields.
+/// The remaining budget for comparing two schemas. A step costs about as much as comparing two fields.
 #[derive(Debug)]
 pub struct Work(u64);
 
@@ -70,28 +70,28 @@ impl Default for Work {
     }
 }
 
-/// A schema that is read, with all that it refers to.
+/// A parsed schema, with its transitive references.
 pub trait Language: Sized {
-    /// `references` has each name once, and each schema behind those that it refers to. Nothing is fetched.
+    /// `references` has each name once, and each schema after those that it refers to. Nothing is fetched.
     fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Self, Invalid>;
 
-    /// The text that a registry stores. Parsing it with the same references, and printing it, gives it again.
+    /// Returns the text that a registry stores. Parsing it with the same references, and printing it, gives it again.
     fn stored(&self, normalizes: bool) -> String;
 
-    /// Equal for two texts that a subject takes as one schema although they are stored differently: Avro with its
+    /// Returns a text that is equal for schemas that a subject takes as one, although stored differently: Avro with its
     /// references written out or its attributes in another order, Protobuf as text and as a descriptor.
     fn identity(&self) -> String {
         self.stored(false)
     }
 
-    /// For the parameter `format`, such as `serialized` or `resolved`. `None` where it is the stored form.
+    /// Returns the text for a `format` such as `serialized` or `resolved`, or `None` if that is the stored form.
     fn formatted(&self, _format: &str) -> Option<String> {
         None
     }
 
-    /// Nothing if this reader can read all that `writer` writes. At most the first 100.
+    /// Returns the first 100 reasons why this schema cannot read data of `writer`, or none if it can.
     fn differences(&self, writer: &Self, work: &mut Work) -> Result<Vec<Difference>, Invalid>;
 
-    /// A record as JSON text, from the bytes behind the schema's id. For Protobuf they begin with the message's indexes.
+    /// Decodes the bytes after the schema id to JSON text. For Protobuf they begin with the message indexes.
     fn decode(&self, payload: &[u8]) -> Result<String, Invalid>;
 }

@@ -39,7 +39,7 @@ use ottla_base::rng::Rng;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
 use ottla_os::socket::SocketOptions;
-use ottla_registry::settings::Level;
+use ottla_registry::settings::CompatibilityLevel;
 use ottla_storage::log_dirs::names::log_dir_name;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -239,9 +239,13 @@ fn allow_own_hosts(bound: &mut http::Bound, options: &Options, config: &NodeConf
 }
 
 /// The port of the schema registry, if it has one, and the level that holds while none is stored.
-fn bind_registry(options: &Options, config: &NodeConfig) -> Result<(Option<http::Bound>, Level), StartError> {
+fn bind_registry(
+    options: &Options,
+    config: &NodeConfig,
+) -> Result<(Option<http::Bound>, CompatibilityLevel), StartError> {
     const NAME: &str = schema_registry::LEVEL_VARIABLE;
-    let level = |text| Level::parse(text).map_err(|allowed| failed(format!("{NAME} is {text:?}: {allowed}")));
+    let level =
+        |text| CompatibilityLevel::parse(text).map_err(|allowed| failed(format!("{NAME} is {text:?}: {allowed}")));
     let level = options.variable(NAME).map(level).transpose()?.unwrap_or_default();
     let Some(address) = &options.schema_registry else { return Ok((None, level)) };
     if !config.roles.broker {

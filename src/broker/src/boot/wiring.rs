@@ -37,7 +37,7 @@ use ottla_base::clock::{Clock, Now, Skipped, SkippingClock};
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use ottla_registry::machine::RegistryConfig;
-use ottla_registry::settings::Level;
+use ottla_registry::settings::CompatibilityLevel;
 use ottla_replication::broker_lifecycle::BrokerLifecycle;
 use ottla_replication::fetch_session::FetchSessions;
 use ottla_store::Store;
@@ -66,7 +66,7 @@ pub(super) struct Wiring<'a> {
     pub clock: Arc<dyn Clock>,
     pub skipped: Arc<Skipped>,
     /// Of schemas, while none is stored.
-    pub default_level: Level,
+    pub default_level: CompatibilityLevel,
     pub security: Arc<Security>,
     pub metrics: Arc<Metrics>,
     pub dirs: &'a Directories,

@@ -1,4 +1,4 @@
-//! Whether a reader can read what a writer writes, with the verdicts and rules of Java's `SchemaCompatibility`.
+//! Avro compatibility, with the verdicts and rules of Java's `SchemaCompatibility`.
 //!
 //! One walk decides each pair of types, and a second one explains the pairs that failed. Both keep their own stack:
 //! two recursive schemas can have a path as long as the product of their sizes.
@@ -16,7 +16,7 @@ const DIFFERENCES_MAX: usize = 100;
 /// Java tries every branch of a reader's union, also records of other names, and in rare cases its verdict depends on
 /// that. It takes quadratic time, so in a wider union only the named types with a fitting name are tried.
 const BRANCHES_TRIED_MAX: usize = 16;
-/// For a pair that is remembered. This bounds the memory of a comparison, too.
+/// The cost of a cached pair, which also bounds the memory of a comparison.
 const STEPS_PER_PAIR: usize = 8;
 const NAME_BYTES_PER_STEP: usize = 64;
 
@@ -44,24 +44,24 @@ struct Comparison<'a> {
     reader: &'a Types,
     writer: &'a Types,
     work: &'a mut Work,
-    /// A pair that is still being decided counts as readable. Two primitive types are not remembered.
+    /// A pair that is still being decided counts as readable. Pairs of primitive types are not cached.
     verdicts: HashMap<Pair, bool>,
-    /// Of each wide union of the reader, the positions of the branches by name and alias. Those without one are at "".
+    /// For each wide union of the reader, the positions of its branches by name and alias. Unnamed ones are under "".
     wide_unions: HashMap<Id, HashMap<&'a str, Vec<usize>>>,
-    /// Java throws at a field that matches several, wherever it meets one, and then the schemas count as incompatible.
+    /// Java throws wherever a reader's field matches several of the writer's, and the schemas are then incompatible.
     ambiguity: Option<Difference>,
 }
 
-/// What it takes for a pair to be readable.
+/// The conditions under which a pair is readable.
 #[derive(Default)]
-struct Needs<'a> {
-    faults: Vec<Fault<'a>>,
+struct Requirements<'a> {
+    mismatches: Vec<Mismatch<'a>>,
     parts: Vec<(Pair, Step<'a>)>,
     /// The parts are branches of the reader's union.
     one_part_suffices: bool,
 }
 
-enum Fault<'a> {
+enum Mismatch<'a> {
     Type,
     Name,
     Size { read: usize, written: usize },
@@ -70,7 +70,7 @@ enum Fault<'a> {
     Branch,
 }
 
-/// From a pair to one of its parts.
+/// The edge from a pair to one of its parts.
 #[derive(Clone, Copy)]
 enum Step<'a> {
     Items,
@@ -92,15 +92,18 @@ impl<'a> Comparison<'a> {
         loop {
             let mut verdict = self.verdict(pair);
             if verdict.is_none() {
-                let Needs { faults, parts, one_part_suffices } = self.needs(pair)?;
+                let Requirements { mismatches, parts, one_part_suffices } = self.requirements(pair)?;
                 self.verdicts.insert(pair, true);
-                let is_readable = faults.is_empty() && !one_part_suffices;
+                let is_readable = mismatches.is_empty() && !one_part_suffices;
                 open.push(Open { pair, parts: parts.into_iter(), one_part_suffices, is_readable });
             }
             pair = loop {
                 let Some(top) = open.last_mut() else { return Ok(()) };
                 match verdict {
-                    Some(true) if top.one_part_suffices => (top.is_readable, top.parts) = (true, Default::default()),
+                    Some(true) if top.one_part_suffices => {
+                        top.is_readable = true;
+                        top.parts = Default::default();
+                    }
                     Some(false) => top.is_readable = false,
                     _ => {}
                 }
@@ -120,42 +123,45 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    fn needs(&mut self, pair: Pair) -> Result<Needs<'a>, Invalid> {
-        let (reader, writer) = (&self.reader[pair.0], &self.writer[pair.1]);
+    fn requirements(&mut self, pair: Pair) -> Result<Requirements<'a>, Invalid> {
+        let reader = &self.reader[pair.0];
+        let writer = &self.writer[pair.1];
         self.work
             .spend(STEPS_PER_PAIR + (reader.full_name().len() + writer.full_name().len()) / NAME_BYTES_PER_STEP)?;
-        let mut needs = Needs::default();
+        let mut requirements = Requirements::default();
         if reader.kind.word() == writer.kind.word() && !have_fitting_names(reader, writer) {
-            needs.faults.push(Fault::Name);
+            requirements.mismatches.push(Mismatch::Name);
         }
         match (&reader.kind, &writer.kind) {
             (_, Kind::Union(branches)) => {
-                needs.parts.extend(branches.iter().enumerate().map(|(at, &id)| ((pair.0, id), Step::Branch(at))));
+                requirements
+                    .parts
+                    .extend(branches.iter().enumerate().map(|(at, &id)| ((pair.0, id), Step::Branch(at))));
             }
             (Kind::Union(branches), _) => {
                 let positions = self.branches_to_try(pair.0, branches, writer)?;
-                needs.parts.extend(positions.into_iter().map(|at| ((branches[at], pair.1), Step::Branch(at))));
-                needs.one_part_suffices = true;
+                requirements.parts.extend(positions.into_iter().map(|at| ((branches[at], pair.1), Step::Branch(at))));
+                requirements.one_part_suffices = true;
             }
             (Kind::Primitive(reader), Kind::Primitive(writer)) if promotes(*writer, *reader) => {}
-            (Kind::Array(read), Kind::Array(written)) => needs.parts.push(((*read, *written), Step::Items)),
-            (Kind::Map(read), Kind::Map(written)) => needs.parts.push(((*read, *written), Step::Values)),
+            (Kind::Array(read), Kind::Array(written)) => requirements.parts.push(((*read, *written), Step::Items)),
+            (Kind::Map(read), Kind::Map(written)) => requirements.parts.push(((*read, *written), Step::Values)),
             (&Kind::Fixed(read), &Kind::Fixed(written)) => {
-                needs.faults.extend((read != written).then_some(Fault::Size { read, written }));
+                requirements.mismatches.extend((read != written).then_some(Mismatch::Size { read, written }));
             }
             (Kind::Enum { default: Some(_), .. }, Kind::Enum { .. }) => {}
             (Kind::Enum { symbols: read, .. }, Kind::Enum { symbols: written, .. }) => {
                 self.work.spend(written.iter().map(|symbol| steps(symbol)).sum())?;
                 let missing: Vec<&str> = written.difference(read).map(String::as_str).collect();
-                needs.faults.extend((!missing.is_empty()).then_some(Fault::Symbols(missing)));
+                requirements.mismatches.extend((!missing.is_empty()).then_some(Mismatch::Symbols(missing)));
             }
             (Kind::Record { fields: read, .. }, Kind::Record { fields: written, .. }) => {
-                self.match_fields(reader, read, written, &mut needs)?;
+                self.match_fields(reader, read, written, &mut requirements)?;
             }
-            _ => needs.faults.push(Fault::Type),
+            _ => requirements.mismatches.push(Mismatch::Type),
         }
-        self.work.spend(needs.parts.len())?;
-        Ok(needs)
+        self.work.spend(requirements.parts.len())?;
+        Ok(requirements)
     }
 
     fn match_fields(
@@ -163,7 +169,7 @@ impl<'a> Comparison<'a> {
         record: &'a Type,
         read: &'a IndexMap<String, Field>,
         written: &IndexMap<String, Field>,
-        needs: &mut Needs<'a>,
+        requirements: &mut Requirements<'a>,
     ) -> Result<(), Invalid> {
         for (position, (name, field)) in read.iter().enumerate() {
             let names = || std::iter::once(name).chain(&field.aliases);
@@ -171,7 +177,7 @@ impl<'a> Comparison<'a> {
             let mut matches = names().filter_map(|name| written.get_key_value(name));
             match (matches.next(), matches.next()) {
                 (Some((_, source)), None) => {
-                    needs.parts.push(((field.type_id, source.type_id), Step::Field { position, name, record }));
+                    requirements.parts.push(((field.type_id, source.type_id), Step::Field { position, name, record }));
                 }
                 (Some((one, _)), Some((other, _))) => {
                     self.ambiguity.get_or_insert_with(|| Difference {
@@ -187,7 +193,7 @@ impl<'a> Comparison<'a> {
                     });
                 }
                 (None, _) if field.default.is_some() => {}
-                (None, _) => needs.faults.push(Fault::NoDefault { position, name, field }),
+                (None, _) => requirements.mismatches.push(Mismatch::NoDefault { position, name, field }),
             }
         }
         Ok(())
@@ -217,8 +223,8 @@ impl<'a> Comparison<'a> {
         Ok(positions)
     }
 
-    /// Java stops at a union of the reader, with `MISSING_UNION_BRANCH`. This goes on into the branch that was meant,
-    /// to name the field, and keeps that rule.
+    /// Lists the differences. Java stops at a reader's union with `MISSING_UNION_BRANCH`. This keeps that rule, but
+    /// descends into the matching branch to name the field.
     fn explain(&mut self, root: Pair) -> Result<Vec<Difference>, Invalid> {
         let mut differences = Vec::new();
         let mut seen = HashSet::new();
@@ -227,63 +233,66 @@ impl<'a> Comparison<'a> {
         while differences.len() < DIFFERENCES_MAX
             && let Some((pair, depth, step, is_in_union)) = to_explain.pop()
         {
-            let (reader, writer) = (&self.reader[pair.0], &self.writer[pair.1]);
+            let reader = &self.reader[pair.0];
+            let writer = &self.writer[pair.1];
             let is_in_union = is_in_union || matches!(reader.kind, Kind::Union(_));
             if self.verdict(pair) != Some(false) || !seen.insert((pair, is_in_union)) {
                 continue;
             }
             path.truncate(depth);
             path.extend(step);
-            let mut needs = self.needs(pair)?;
-            if needs.one_part_suffices {
-                needs.parts.retain(|&((branch, _), _)| {
+            let mut requirements = self.requirements(pair)?;
+            if requirements.one_part_suffices {
+                requirements.parts.retain(|&((branch, _), _)| {
                     let branch = &self.reader[branch];
                     branch.kind.word() == writer.kind.word() && have_fitting_names(branch, writer)
                 });
-                needs.faults.extend(needs.parts.is_empty().then_some(Fault::Branch));
+                requirements.mismatches.extend(requirements.parts.is_empty().then_some(Mismatch::Branch));
             }
-            for fault in needs.faults.iter().take(DIFFERENCES_MAX - differences.len()) {
-                let mut difference = self.difference(fault, pair, &path);
+            for mismatch in requirements.mismatches.iter().take(DIFFERENCES_MAX - differences.len()) {
+                let mut difference = self.difference(mismatch, pair, &path);
                 if is_in_union {
                     difference.rule = "MISSING_UNION_BRANCH";
                 }
                 differences.push(difference);
             }
-            to_explain
-                .extend(needs.parts.iter().rev().map(|&(part, step)| (part, path.len(), Some(step), is_in_union)));
+            to_explain.extend(
+                requirements.parts.iter().rev().map(|&(part, step)| (part, path.len(), Some(step), is_in_union)),
+            );
         }
         Ok(differences)
     }
 
-    fn difference(&self, fault: &Fault<'_>, pair: Pair, path: &[Step<'_>]) -> Difference {
-        let (reader, writer) = (described(&self.reader[pair.0]), described(&self.writer[pair.1]));
-        let (rule, last, text) = match fault {
-            Fault::Type => {
+    fn difference(&self, mismatch: &Mismatch<'_>, pair: Pair, path: &[Step<'_>]) -> Difference {
+        let reader = described(&self.reader[pair.0]);
+        let writer = described(&self.writer[pair.1]);
+        let (rule, last, text) = match mismatch {
+            Mismatch::Type => {
                 ("TYPE_MISMATCH", String::new(), format!("the reader's {reader} cannot read the writer's {writer}"))
             }
-            Fault::Branch => (
+            Mismatch::Branch => (
                 "MISSING_UNION_BRANCH",
                 String::new(),
                 format!("the reader's union has no branch for the writer's {writer}"),
             ),
-            Fault::Name => (
+            Mismatch::Name => (
                 "NAME_MISMATCH",
                 "/name".to_owned(),
                 format!("the reader's {reader} has neither the name of the writer's {writer} nor an alias for it"),
             ),
-            Fault::Size { read, written } => (
+            Mismatch::Size { read, written } => (
                 "FIXED_SIZE_MISMATCH",
                 "/size".to_owned(),
                 format!("the reader's {reader} has {read} bytes, and the writer's has {written}"),
             ),
-            Fault::Symbols(missing) => {
+            Mismatch::Symbols(missing) => {
                 let some: Vec<String> = missing.iter().take(10).map(|symbol| shown(symbol)).collect();
                 let more = if missing.len() > some.len() { " and more" } else { "" };
                 let text =
                     format!("the reader's {reader} has no default and lacks the writer's {}{more}", some.join(", "));
                 ("MISSING_ENUM_SYMBOLS", "/symbols".to_owned(), text)
             }
-            Fault::NoDefault { position, name, field } => {
+            Mismatch::NoDefault { position, name, field } => {
                 // Java compares an enum that has a default of its own with the writer's whole record.
                 let rule = match self.reader[field.type_id].kind {
                     Kind::Enum { default: Some(_), .. } => "TYPE_MISMATCH",
@@ -343,7 +352,7 @@ fn described(this: &Type) -> String {
     }
 }
 
-/// For looking a name up.
+/// Returns the cost of looking a name up.
 fn steps(name: &str) -> usize {
     1 + name.len() / NAME_BYTES_PER_STEP
 }

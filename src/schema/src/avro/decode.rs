@@ -1,19 +1,19 @@
-//! A record in Avro's binary encoding, as JSON.
+//! Decodes Avro's binary encoding to JSON.
 //!
 //! Bytes are a string with one character for each, as in Avro. Every value adds to the text, so the limit of the text
 //! also bounds the time for values that take no bytes.
 
 use super::json::{self, Json, shown};
-use super::logical::Logical;
+use super::logical::LogicalType;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Style {
-    /// For a person: a union is its value alone, and dates, times, decimals and UUIDs are strings.
+    /// A union is shown as its value alone, and dates, times, decimals and UUIDs as strings.
     Readable,
     /// Avro's JSON encoding as Java writes it, except that an outermost union is its value alone. As in Java, bytes
-    /// behind the record are passed over.
+    /// after the record are ignored.
     Java,
 }
 
@@ -50,7 +50,7 @@ struct Decoder<'a> {
     types: &'a Types,
     style: Style,
     rest: &'a [u8],
-    /// The innermost one that is being read.
+    /// The innermost field that is being read.
     field: Option<&'a str>,
     out: String,
 }
@@ -61,7 +61,8 @@ impl<'a> Decoder<'a> {
             return Err(format!("values are nested more than {DEPTH_MAX} levels deep"));
         }
         self.check_size(0)?;
-        let (mut this, mut is_wrapped) = (&self.types[id], false);
+        let mut this = &self.types[id];
+        let mut is_wrapped = false;
         if let Kind::Union(branches) = &this.kind {
             this = &self.types[branches[self.index(branches.len(), "branches of the union")?]];
             is_wrapped = self.style == Style::Java && depth > 0 && this.full_name() != "null";
@@ -97,7 +98,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn logical(&self, this: &Type) -> Option<Logical> {
+    fn logical(&self, this: &Type) -> Option<LogicalType> {
         this.logical.filter(|_| self.style == Style::Readable)
     }
 

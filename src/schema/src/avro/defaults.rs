@@ -1,5 +1,5 @@
-//! Whether the default of a field fits its type, by the rules of Java's `Schema.Parser`. A reader with a default that
-//! does not fit cannot read the records that lack the field.
+//! Checks that a field's default fits its type, by the rules of Java's `Schema.Parser`. A reader with an invalid
+//! default cannot read the records that lack the field.
 
 use super::json::{Json, shown};
 use super::types::{Id, Kind, Primitive, Types};

@@ -1,7 +1,7 @@
-//! From Avro's JSON encoding to its binary encoding, as Java's `JsonDecoder` reads the one.
+//! Converts Avro's JSON encoding, as Java's `JsonDecoder` reads it, to the binary encoding.
 //!
 //! So a union's value is wrapped in the name of its branch, logical types have the values of the types that carry them,
-//! a field's default is not used, and members that are no fields are passed over.
+//! a field's default is not used, and unknown members are ignored.
 
 use prost::encoding::encode_varint;
 
@@ -12,7 +12,7 @@ use crate::{DEPTH_MAX, Invalid};
 /// From here on a double no longer tells one integer from the next.
 const EXACT_MAX: f64 = (1u64 << 53) as f64;
 
-/// `None` for a null, which serializers send as a record without a value.
+/// Returns `None` for a null, which serializers send as a record without a value.
 pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
     let json = Json::read(text).map_err(|Invalid(why)| Invalid(why.replacen("the schema", "the record", 1)))?;
     let mut encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
@@ -30,7 +30,7 @@ pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, In
 
 struct Encoder<'a> {
     types: &'a Types,
-    /// The fields that are being written, from the outermost.
+    /// The fields that are being written, the outermost first.
     path: Vec<&'a str>,
     out: Vec<u8>,
 }

@@ -30,9 +30,9 @@ pub struct Schema {
     /// The types before this one belong to the references.
     first_own: Id,
     stored: String,
-    /// Only where it differs from `stored`.
+    /// Set only if it differs from `stored`.
     normalized: Option<String>,
-    /// With the referenced types written out. Only where it differs from `stored`.
+    /// The text with the referenced types written out, if it differs from `stored`.
     resolved: Option<String>,
 }
 
@@ -44,7 +44,7 @@ impl Language for Schema {
             return Err(Invalid(format!("the schema and its references have {bytes} bytes; {allowed} are allowed")));
         }
         // Java's printer loses a little, such as the empty namespace of an alias. A schema must mean the same before
-        // and after it is stored, so it is what its stored form says.
+        // and after it is stored, so the stored form is parsed again.
         let (mut types, mut root, mut first_own, mut by_name) = read(text, references)?;
         let mut stored = print::text(&types, root, by_name.clone(), Form::AsWritten)?;
         if stored != text {
@@ -96,24 +96,24 @@ impl Schema {
         self.resolved.as_ref().unwrap_or(&self.stored)
     }
 
-    /// The bytes behind the schema's id, from Avro's JSON encoding. `None` for a null: that record has no bytes at all.
+    /// Converts Avro's JSON encoding to the bytes after the schema id. Returns `None` for a null, which has no bytes.
     pub fn encode(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         encode::record(&self.types, self.root, json)
     }
 
-    /// A record in Avro's JSON encoding, as Confluent's console consumer prints it.
+    /// Decodes a record to Avro's JSON encoding, as Confluent's console consumer prints it.
     pub fn decode_as_java(&self, payload: &[u8]) -> Result<String, Invalid> {
         decode::record(&self.types, self.root, payload, Style::Java)
     }
 
-    /// The full name, if the schema is a record.
+    /// Returns the full name, if the schema is a record.
     pub fn record_name(&self) -> Option<&str> {
         let root = &self.types[self.root];
         matches!(root.kind, types::Kind::Record { .. }).then(|| root.full_name())
     }
 }
 
-/// All types, the outermost and the first one of `text`, and the full names of the outermost types of the references.
+/// Returns all types, the root and the first type of `text`, and the full names of the references' roots.
 fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, Id, HashSet<String>), Invalid> {
     check_size(text)?;
     let mut parser = Parser::default();

@@ -1,5 +1,5 @@
-//! From texts to types, by the rules of Java's `Schema.Parser`: a name may be used before its definition in the same
-//! text, and may be defined again if both definitions are equal.
+//! Parses schemas by the rules of Java's `Schema.Parser`: a name may be used before its definition in the same text,
+//! and may be defined again if both definitions are equal.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
@@ -7,11 +7,11 @@ use std::fmt::Display;
 use indexmap::{IndexMap, IndexSet};
 
 use super::json::{Json, Object, shown};
-use super::logical::Logical;
+use super::logical::LogicalType;
 use super::types::{Field, Id, Kind, Name, Named, Primitive, Type, Types};
 use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
 
-/// Of all full names, each time that one is used. A long namespace is written once and counts for every name in it.
+/// Bounds the sum of all uses of full names. A long namespace is written once, but is copied into every name in it.
 const NAME_BYTES_MAX: usize = 32 * TEXT_BYTES_MAX;
 /// The largest array of a JVM.
 const FIXED_BYTES_MAX: i32 = i32::MAX - 8;
@@ -26,23 +26,23 @@ pub struct Parser {
     name_bytes: usize,
 }
 
-/// Where a type stands.
+/// The location of a type, for error messages and the enclosing namespace.
 #[derive(Clone, Copy, Default)]
-struct Place<'a> {
+struct Location<'a> {
     owner: Option<&'a Name>,
     field: Option<&'a str>,
     depth: usize,
 }
 
 impl Parser {
-    /// The outermost type of `text`, which may use the names of the texts before it.
+    /// Parses `text`, which may use the names of earlier texts, and returns its outermost type.
     pub fn add(&mut self, text: &str) -> Result<Id, Invalid> {
         let first = self.types.len();
-        let root = self.any(Json::read(text)?, Place::default())?;
+        let root = self.any(Json::read(text)?, Location::default())?;
         for id in first..self.types.len() {
             self.link(id)?;
         }
-        let root = self.target(root, Place::default())?;
+        let root = self.target(root, Location::default())?;
         Ok(self.types[root].named.as_ref().map_or(root, |named| self.defined[named.name.full()]))
     }
 
@@ -55,11 +55,11 @@ impl Parser {
         self.types
     }
 
-    fn any(&mut self, json: Json, place: Place<'_>) -> Result<Id, Invalid> {
+    fn any(&mut self, json: Json, place: Location<'_>) -> Result<Id, Invalid> {
         if place.depth > DEPTH_MAX {
             return Err(place.invalid(format_args!("types are nested more than {DEPTH_MAX} levels deep")));
         }
-        let place = Place { depth: place.depth + 1, ..place };
+        let place = Location { depth: place.depth + 1, ..place };
         match json {
             Json::String(name) => self.by_name(&name, place),
             Json::Array(branches) => self.union(branches, place),
@@ -70,7 +70,7 @@ impl Parser {
         }
     }
 
-    fn by_name(&mut self, name: &str, place: Place<'_>) -> Result<Id, Invalid> {
+    fn by_name(&mut self, name: &str, place: Location<'_>) -> Result<Id, Invalid> {
         if let Some(primitive) = Primitive::named(name) {
             return Ok(self.push(Kind::Primitive(primitive)));
         }
@@ -79,7 +79,7 @@ impl Parser {
         Ok(known.unwrap_or_else(|| self.push(Kind::Pending(full))))
     }
 
-    fn union(&mut self, branches: Vec<Json>, place: Place<'_>) -> Result<Id, Invalid> {
+    fn union(&mut self, branches: Vec<Json>, place: Location<'_>) -> Result<Id, Invalid> {
         let mut ids = Vec::with_capacity(branches.len());
         for branch in branches {
             if matches!(branch, Json::Array(_)) {
@@ -90,7 +90,7 @@ impl Parser {
         Ok(self.push(Kind::Union(ids)))
     }
 
-    fn object(&mut self, mut object: Box<Object>, place: Place<'_>) -> Result<Id, Invalid> {
+    fn object(&mut self, mut object: Box<Object>, place: Location<'_>) -> Result<Id, Invalid> {
         let word = place.required_text(&mut object, "type")?;
         let id = match (word.as_str(), Primitive::named(&word)) {
             (_, Some(primitive)) => self.push(Kind::Primitive(primitive)),
@@ -101,7 +101,7 @@ impl Parser {
         self.complete(id, &mut object, place)
     }
 
-    fn collection(&mut self, word: &str, object: &mut Object, place: Place<'_>) -> Result<Id, Invalid> {
+    fn collection(&mut self, word: &str, object: &mut Object, place: Location<'_>) -> Result<Id, Invalid> {
         let (key, kind): (_, fn(Id) -> Kind) =
             if word == "map" { ("values", Kind::Map) } else { ("items", Kind::Array) };
         let inner = object.shift_remove(key).ok_or_else(|| place.wrong(&shown(key), None, "a type"))?;
@@ -109,9 +109,9 @@ impl Parser {
         Ok(self.push(kind(inner)))
     }
 
-    fn named(&mut self, word: &str, object: &mut Object, outer: Place<'_>) -> Result<Id, Invalid> {
+    fn named(&mut self, word: &str, object: &mut Object, outer: Location<'_>) -> Result<Id, Invalid> {
         let named = self.naming(object, outer)?;
-        let place = Place { owner: Some(&named.name), field: None, ..outer };
+        let place = Location { owner: Some(&named.name), field: None, ..outer };
         let id = match word {
             "enum" => self.enumeration(object, place),
             "fixed" => self.fixed(object, place),
@@ -121,7 +121,7 @@ impl Parser {
         Ok(id)
     }
 
-    fn naming(&mut self, object: &mut Object, outer: Place<'_>) -> Result<Box<Named>, Invalid> {
+    fn naming(&mut self, object: &mut Object, outer: Location<'_>) -> Result<Box<Named>, Invalid> {
         let written = outer.required_text(object, "name")?;
         let name = match take_text(object, "namespace") {
             Some(namespace) => Name::new(&written, &namespace),
@@ -131,7 +131,7 @@ impl Parser {
         if Primitive::named(name.full()).is_some() {
             return Err(outer.invalid(format_args!("the name {} is that of a primitive type", shown(name.full()))));
         }
-        let place = Place { owner: Some(&name), field: None, ..outer };
+        let place = Location { owner: Some(&name), field: None, ..outer };
         let mut aliases = IndexSet::new();
         for alias in place.aliases(object)? {
             let alias = self.name(&alias, place)?;
@@ -141,11 +141,11 @@ impl Parser {
         Ok(Box::new(Named { name, doc: take_text(object, "doc"), aliases }))
     }
 
-    fn record(&mut self, word: &str, object: &mut Object, record: Place<'_>) -> Result<Id, Invalid> {
+    fn record(&mut self, word: &str, object: &mut Object, record: Location<'_>) -> Result<Id, Invalid> {
         let mut fields = IndexMap::new();
         for field in record.required_array(object, "fields")? {
             let (name, type_json, mut object) = record.field_parts(field)?;
-            let place = Place { field: Some(&name), ..record };
+            let place = Location { field: Some(&name), ..record };
             let type_id = self.any(type_json, place)?;
             self.add_field(&mut fields, &name, type_id, &mut object, place)?;
         }
@@ -159,7 +159,7 @@ impl Parser {
         name: &str,
         type_id: Id,
         object: &mut Object,
-        place: Place<'_>,
+        place: Location<'_>,
     ) -> Result<(), Invalid> {
         let order = object.shift_remove("order");
         let order = match order.as_ref().map(|order| order.as_str().map(str::to_ascii_lowercase)) {
@@ -177,7 +177,8 @@ impl Parser {
             }
             (default, _) => default,
         };
-        let (doc, aliases) = (take_text(object, "doc"), place.aliases(object)?);
+        let doc = take_text(object, "doc");
+        let aliases = place.aliases(object)?;
         let field = Field { type_id, doc, default, order, aliases, properties: object.drain(..).collect() };
         match fields.insert(name.to_owned(), field) {
             Some(_) => Err(place.invalid("the record has two fields of this name")),
@@ -185,7 +186,7 @@ impl Parser {
         }
     }
 
-    fn enumeration(&mut self, object: &mut Object, place: Place<'_>) -> Result<Id, Invalid> {
+    fn enumeration(&mut self, object: &mut Object, place: Location<'_>) -> Result<Id, Invalid> {
         let mut symbols = IndexSet::new();
         for json in place.required_array(object, "symbols")? {
             let symbol = json.as_str().ok_or_else(|| place.wrong("a symbol", Some(&json), "a string"))?;
@@ -201,7 +202,7 @@ impl Parser {
         Ok(self.push(Kind::Enum { symbols, default }))
     }
 
-    fn fixed(&mut self, object: &Object, place: Place<'_>) -> Result<Id, Invalid> {
+    fn fixed(&mut self, object: &Object, place: Location<'_>) -> Result<Id, Invalid> {
         let size = object.get("size");
         match size.and_then(Json::as_int) {
             Some(size @ 0..=FIXED_BYTES_MAX) => Ok(self.push(Kind::Fixed(size as usize))),
@@ -209,14 +210,14 @@ impl Parser {
         }
     }
 
-    /// Gives the type what is left of its object, and makes its name known.
-    fn complete(&mut self, id: Id, object: &mut Object, place: Place<'_>) -> Result<Id, Invalid> {
+    /// Stores the remaining attributes as the type's properties, and registers its name.
+    fn complete(&mut self, id: Id, object: &mut Object, place: Location<'_>) -> Result<Id, Invalid> {
         let new = &mut self.types[id];
         new.properties = object.drain(..).filter(|(key, _)| !RESERVED.contains(&key.as_str())).collect();
-        new.logical = Logical::of(&new.kind, &new.properties);
+        new.logical = LogicalType::of(&new.kind, &new.properties);
         if let Some(named) = &self.types[id].named {
             let first = *self.defined.entry(named.name.full().to_owned()).or_insert(id);
-            if first != id && !self.are_defined_alike(id, first) {
+            if first != id && !self.have_equal_definitions(id, first) {
                 let name = shown(named.name.full());
                 return Err(place.invalid(format_args!("the type {name} is already defined in another way")));
             }
@@ -224,48 +225,49 @@ impl Parser {
         Ok(id)
     }
 
-    /// Java's `Schema.equals`, which does not look at docs, aliases and the default of an enum.
-    fn are_defined_alike(&self, one: Id, other: Id) -> bool {
-        let (one, other) = (&self.types[one], &self.types[other]);
-        let are_fields_alike = |(one, other): (&Field, &Field)| {
+    /// Compares like Java's `Schema.equals`, which ignores docs, aliases and the default of an enum.
+    fn have_equal_definitions(&self, one: Id, other: Id) -> bool {
+        let one = &self.types[one];
+        let other = &self.types[other];
+        let are_fields_equal = |(one, other): (&Field, &Field)| {
             (&one.default, one.order, &one.properties) == (&other.default, other.order, &other.properties)
-                && self.are_alike(one.type_id, other.type_id)
+                && self.are_equal(one.type_id, other.type_id)
         };
         one.properties == other.properties
             && match (&one.kind, &other.kind) {
                 (Kind::Primitive(one), Kind::Primitive(other)) => one == other,
                 (Kind::Fixed(one), Kind::Fixed(other)) => one == other,
                 (Kind::Array(one), Kind::Array(other)) | (Kind::Map(one), Kind::Map(other)) => {
-                    self.are_alike(*one, *other)
+                    self.are_equal(*one, *other)
                 }
                 (Kind::Union(one), Kind::Union(other)) => {
-                    one.len() == other.len() && one.iter().zip(other).all(|(&one, &other)| self.are_alike(one, other))
+                    one.len() == other.len() && one.iter().zip(other).all(|(&one, &other)| self.are_equal(one, other))
                 }
                 (Kind::Enum { symbols: one, .. }, Kind::Enum { symbols: other, .. }) => one.iter().eq(other),
                 (Kind::Record { fields: one, .. }, Kind::Record { fields: other, .. }) => {
-                    one.keys().eq(other.keys()) && one.values().zip(other.values()).all(are_fields_alike)
+                    one.keys().eq(other.keys()) && one.values().zip(other.values()).all(are_fields_equal)
                 }
                 _ => false,
             }
     }
 
-    /// Two definitions of one name inside others were compared when the second ended, so names are not followed.
-    fn are_alike(&self, one: Id, other: Id) -> bool {
+    /// Compares named types by name only: their definitions were compared when the second one ended.
+    fn are_equal(&self, one: Id, other: Id) -> bool {
         match (&self.types[one].named, &self.types[other].named) {
             (Some(one), Some(other)) => one.name == other.name,
-            _ => self.are_defined_alike(one, other),
+            _ => self.have_equal_definitions(one, other),
         }
     }
 
     /// Replaces the pending names in a type by their definitions.
     fn link(&mut self, id: Id) -> Result<(), Invalid> {
         let mut kind = std::mem::replace(&mut self.types[id].kind, Kind::Fixed(0));
-        let place = Place { owner: self.types[id].named.as_ref().map(|named| &named.name), ..Place::default() };
+        let place = Location { owner: self.types[id].named.as_ref().map(|named| &named.name), ..Location::default() };
         match &mut kind {
             Kind::Array(inner) | Kind::Map(inner) => *inner = self.target(*inner, place)?,
             Kind::Record { fields, .. } => {
                 for (name, field) in fields {
-                    field.type_id = self.target(field.type_id, Place { field: Some(name), ..place })?;
+                    field.type_id = self.target(field.type_id, Location { field: Some(name), ..place })?;
                 }
             }
             Kind::Union(branches) => {
@@ -284,13 +286,13 @@ impl Parser {
         Ok(())
     }
 
-    fn target(&self, id: Id, place: Place<'_>) -> Result<Id, Invalid> {
+    fn target(&self, id: Id, place: Location<'_>) -> Result<Id, Invalid> {
         let Kind::Pending(name) = &self.types[id].kind else { return Ok(id) };
         let undefined = || format!("the type {} is defined neither in the schema nor in a reference", shown(name));
         self.defined.get(name).copied().ok_or_else(|| place.invalid(undefined()))
     }
 
-    fn name(&mut self, written: &str, place: Place<'_>) -> Result<Name, Invalid> {
+    fn name(&mut self, written: &str, place: Location<'_>) -> Result<Name, Invalid> {
         let name = Name::new(written, place.owner.map_or("", Name::namespace));
         self.name_bytes += name.full().len();
         if self.name_bytes > NAME_BYTES_MAX {
@@ -305,13 +307,13 @@ impl Parser {
     }
 }
 
-impl Place<'_> {
-    /// A field's name, its type, and its other attributes.
+impl Location<'_> {
+    /// Returns a field's name, its type, and its other attributes.
     fn field_parts(self, field: Json) -> Result<(String, Json, Box<Object>), Invalid> {
         let Json::Object(mut object) = field else { return Err(self.wrong("a field", Some(&field), "an object")) };
         let name = self.required_text(&mut object, "name")?;
         self.check_name("field name", &name)?;
-        let missing = || Place { field: Some(&name), ..self }.wrong("'type'", None, "a type");
+        let missing = || Location { field: Some(&name), ..self }.wrong("'type'", None, "a type");
         let type_json = object.shift_remove("type").ok_or_else(missing)?;
         Ok((name, type_json, object))
     }
@@ -370,7 +372,7 @@ fn take_text(object: &mut Object, key: &str) -> Option<String> {
     if let Json::String(text) = object.shift_remove(key)? { Some(text) } else { None }
 }
 
-/// `Double.parseDouble`, without hexadecimal numbers.
+/// Parses like `Double.parseDouble`, but without hexadecimal numbers.
 fn java_double(text: &str) -> Option<f64> {
     let text = text.trim_matches(|c| c <= ' ');
     if matches!(text.strip_prefix(['+', '-']).unwrap_or(text), "NaN" | "Infinity") {

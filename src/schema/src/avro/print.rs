@@ -1,10 +1,10 @@
-//! A schema as Java's `Schema.toString` writes it: a named type in full where it first appears, then by its name.
+//! Prints a schema like Java's `Schema.toString`: a named type in full where it first appears, then by its name.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
 
 use super::json::{self, Json, Object};
-use super::logical::Logical;
+use super::logical::LogicalType;
 use super::types::{Field, Id, Kind, Name, Named, Primitive, Type, Types};
 use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
 
@@ -19,7 +19,7 @@ pub enum Form {
     Normalized,
 }
 
-/// The types that `by_name` has are never written out.
+/// Prints a schema. The types in `by_name` are printed by name only.
 pub fn text(types: &Types, root: Id, by_name: HashSet<String>, form: Form) -> Result<String, Invalid> {
     let mut printer = Printer { types, by_name, form, out: String::new() };
     printer.any(root, "", 0)?;
@@ -135,13 +135,13 @@ impl Printer<'_> {
         self.list("aliases", aliases.iter().map(|alias| alias.within(named.name.namespace())));
     }
 
-    fn properties(&mut self, properties: &Object, logical: Option<Logical>) {
+    fn properties(&mut self, properties: &Object, logical: Option<LogicalType>) {
         let mut properties: Vec<_> = properties.iter().collect();
         if self.form == Form::Normalized {
             let leading: &[&str] = match logical {
                 None => &[],
-                Some(Logical::Decimal { scale: 0 }) => &["logicalType", "precision"],
-                Some(Logical::Decimal { .. }) => &["logicalType", "precision", "scale"],
+                Some(LogicalType::Decimal { scale: 0 }) => &["logicalType", "precision"],
+                Some(LogicalType::Decimal { .. }) => &["logicalType", "precision", "scale"],
                 Some(_) => &["logicalType"],
             };
             let trails = |key: &str| !leading.contains(&key);

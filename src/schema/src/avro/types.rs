@@ -1,10 +1,10 @@
-//! The types of a schema and of its references, in one list. They name each other by their place in it, so that a
-//! recursive type is no cycle of pointers and a long chain is dropped without recursion.
+//! The types of a schema and of its references, in one list. They refer to each other by index, so that a recursive
+//! type is no cycle of pointers and a long chain is dropped without recursion.
 
 use indexmap::{IndexMap, IndexSet};
 
 use super::json::{Json, Object};
-use super::logical::Logical;
+use super::logical::LogicalType;
 
 pub type Types = Vec<Type>;
 pub type Id = usize;
@@ -12,11 +12,11 @@ pub type Id = usize;
 #[derive(Debug)]
 pub struct Type {
     pub kind: Kind,
-    /// Of a record, an enum and a fixed.
+    /// Set for a record, an enum and a fixed.
     pub named: Option<Box<Named>>,
     /// The attributes that Avro does not reserve.
     pub properties: Object,
-    pub logical: Option<Logical>,
+    pub logical: Option<LogicalType>,
 }
 
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl Type {
         Type { kind, named: None, properties: Object::new(), logical: None }
     }
 
-    /// What tells the branches of a union apart.
+    /// Returns the name that tells the branches of a union apart.
     pub fn full_name(&self) -> &str {
         self.named.as_ref().map_or(self.kind.word(), |named| named.name.full())
     }
@@ -121,7 +121,7 @@ impl Primitive {
 }
 
 impl Name {
-    /// A name with a dot brings its own namespace. The empty namespace is none.
+    /// A name with a dot has its own namespace. An empty namespace means none.
     pub fn new(name: &str, namespace: &str) -> Name {
         let (namespace, simple) = name.rsplit_once('.').unwrap_or((namespace, name));
         let full = if namespace.is_empty() { simple.to_owned() } else { format!("{namespace}.{simple}") };
@@ -140,7 +140,7 @@ impl Name {
         &self.full[..self.simple_at.saturating_sub(1)]
     }
 
-    /// How it is written inside `namespace`.
+    /// Returns the name as it is written inside `namespace`.
     pub fn within(&self, namespace: &str) -> &str {
         let simple = self.simple();
         let is_keyword = Primitive::named(simple).is_some()

@@ -23,10 +23,10 @@ impl Pair<'_, '_> {
         {
             self.refuse("UNIQUE_ITEMS_ADDED", "/uniqueItems", "the reader has `uniqueItems`, and the writer has not");
         }
-        let their_length = self.writer.iter().map(|node| node.tuple.len()).max().unwrap_or(0);
-        let length = their_length.max(self.reader.tuple.len());
+        let written_length = self.writer.iter().map(|node| node.tuple.len()).max().unwrap_or(0);
+        let length = written_length.max(self.reader.tuple.len());
         for index in (0..length).take_while(|&index| may_have(index)) {
-            self.item(index, their_length)?;
+            self.item(index, written_length)?;
         }
         if let Some(rest) = self.reader.items.filter(|_| may_have(length)) {
             self.further_items(rest)?;
@@ -35,13 +35,13 @@ impl Pair<'_, '_> {
         self.unevaluated("unevaluatedItems", self.reader.unevaluated_items)
     }
 
-    fn item(&mut self, index: usize, their_length: usize) -> Result<(), Invalid> {
+    fn item(&mut self, index: usize, written_length: usize) -> Result<(), Invalid> {
         self.work.spend(1 + self.writer.len())?;
-        let Some(mine) = self.reader.tuple.get(index).copied().or(self.reader.items) else { return Ok(()) };
-        let theirs = self.of_writer(|node| node.tuple.get(index).copied().or(node.items));
-        let is_open = self.writers.flatten(theirs.iter().copied(), self.work)?.is_empty();
-        let claim = self.accepts(mine, theirs)?;
-        let (rule, text) = match (index < self.reader.tuple.len(), index < their_length) {
+        let Some(read) = self.reader.tuple.get(index).copied().or(self.reader.items) else { return Ok(()) };
+        let written = self.of_writer(|node| node.tuple.get(index).copied().or(node.items));
+        let is_open = self.writers.flatten(written.iter().copied(), self.work)?.is_empty();
+        let claim = self.accepts(read, written)?;
+        let (rule, text) = match (index < self.reader.tuple.len(), index < written_length) {
             (true, true) => {
                 self.claims.push(claim);
                 return Ok(());
@@ -55,7 +55,7 @@ impl Pair<'_, '_> {
                 "ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
                 "is only in the reader's tuple, and accepts less than the writer allows for further items",
             ),
-            _ if self.kinds(self.readers, [mine])? == Kinds::NONE => (
+            _ if self.kinds(self.readers, [read])? == Kinds::NONE => (
                 "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL",
                 "is only in the writer's tuple, and the reader accepts no further items",
             ),
@@ -68,9 +68,9 @@ impl Pair<'_, '_> {
         Ok(())
     }
 
-    fn further_items(&mut self, mine: Id) -> Result<(), Invalid> {
-        let mut claim = self.accepts(mine, self.of_writer(|node| node.items))?;
-        if self.kinds(self.readers, [mine])? == Kinds::NONE {
+    fn further_items(&mut self, read: Id) -> Result<(), Invalid> {
+        let mut claim = self.accepts(read, self.of_writer(|node| node.items))?;
+        if self.kinds(self.readers, [read])? == Kinds::NONE {
             let text = "the reader accepts no further items, and the writer allows them";
             claim = claim.or_else(self.reason("ADDITIONAL_ITEMS_REMOVED", "/additionalItems", text));
         } else if !self.reader.tuple.is_empty() {
@@ -83,20 +83,20 @@ impl Pair<'_, '_> {
 
     fn contains(&mut self) -> Result<(), Invalid> {
         let counts = self.reader.limits.contained;
-        let Some(mine) = self.reader.contains.filter(|_| counts != Counts::default()) else { return Ok(()) };
-        let mut ways = Vec::new();
-        for (theirs, their_counts) in self.of_writer(|node| Some((node.contains?, node.limits.contained))) {
-            if their_counts.and(counts) == their_counts {
+        let Some(read) = self.reader.contains.filter(|_| counts != Counts::default()) else { return Ok(()) };
+        let mut alternatives = Vec::new();
+        for (written, written_counts) in self.of_writer(|node| Some((node.contains?, node.limits.contained))) {
+            if written_counts.and(counts) == written_counts {
                 // With a maximum, a schema that accepts more can count too many.
-                ways.push(if counts.max.is_some() {
-                    self.is_same(mine, theirs)
+                alternatives.push(if counts.max.is_some() {
+                    self.is_same(read, written)
                 } else {
-                    self.accepts(mine, [theirs])?
+                    self.accepts(read, [written])?
                 });
             }
         }
         let text = "the reader's `contains` may refuse an array that the writer allows";
-        self.claims.push(Claim::any(ways).or_else(self.reason(KEYWORD_CHANGED, "/contains", text)));
+        self.claims.push(Claim::any(alternatives).or_else(self.reason(KEYWORD_CHANGED, "/contains", text)));
         Ok(())
     }
 }

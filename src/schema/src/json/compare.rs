@@ -1,7 +1,8 @@
-//! Whether a reader accepts all that a writer does: the goals of the proof, and what each rests on.
+//! JSON Schema compatibility: whether a reader accepts every value that a writer does. This module defines the goals
+//! that `proof` decides, and `scalars`, `objects`, `arrays` and `unions` hold the rules.
 //!
-//! The reader is taken apart into its single nodes. The writer is a set of nodes that all apply, and leaving one of
-//! them out of account can only turn "compatible" into "incompatible".
+//! The reader is checked one node at a time. The writer is a set of nodes that all apply, so ignoring one of them can
+//! only turn "compatible" into "incompatible".
 
 use std::rc::Rc;
 
@@ -12,14 +13,14 @@ use crate::{Difference, Invalid, Work};
 
 const DIFFERENCES_MAX: usize = 100;
 
-/// For a keyword that Confluent has no rule for, or whose change cannot be judged.
+/// The rule for a keyword that Confluent has no rule for, or whose change cannot be judged.
 pub(super) const KEYWORD_CHANGED: &str = "KEYWORD_CHANGED";
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Policy {
     Lenient,
     Strict,
-    /// Without Confluent's exceptions: under `not` they would work the wrong way round.
+    /// Strict without Confluent's exceptions, which would work the wrong way round under `not`.
     Exact,
 }
 
@@ -37,23 +38,23 @@ pub(super) struct Goal<'a> {
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Question {
-    /// Does the reader, with its parts, accept all that the writer does?
+    /// Does the reader, with its parts, accept every value that the writer does?
     Accepts,
-    /// Does it without its parts?
+    /// Does the reader accept them if its parts are ignored?
     AcceptsItself,
-    /// Is it the same as this node of the writer, but for annotations?
+    /// Is the reader equal to this node of the writer, except for annotations?
     IsSame(Id),
 }
 
 /// The values that all these nodes accept and that are of these kinds.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct Writer<'a> {
-    /// As `Graph::flatten` gives them.
+    /// The result of `Graph::flatten`.
     pub nodes: Rc<[Id]>,
     pub kinds: Kinds,
-    /// Only this one of them.
+    /// Narrows the set to this one value.
     pub value: Option<&'a Constant>,
-    /// The place of the branch that this is of a union. The reader's branch there is the likeliest to accept it.
+    /// The index of this branch in the writer's union. The reader's branch at that index is tried first.
     pub branch: usize,
     pub is_in_one_of: bool,
 }
@@ -63,7 +64,7 @@ impl Writer<'_> {
         Writer { nodes: nodes.into(), kinds: Kinds::ALL, value: None, branch: 0, is_in_one_of: false }
     }
 
-    /// What it costs to find a goal that has it.
+    /// Returns the cost of looking up a goal with this writer.
     pub fn steps(&self) -> usize {
         self.nodes.len() + self.value.map_or(0, Constant::steps)
     }
@@ -72,9 +73,9 @@ impl Writer<'_> {
 #[derive(PartialEq)]
 pub(super) struct Reason {
     rule: &'static str,
-    /// The reader's node, and the way from there.
+    /// The reader's node. `pointer` is relative to it.
     node: Id,
-    way: String,
+    pointer: String,
     text: String,
 }
 
@@ -89,33 +90,34 @@ pub(super) fn differences(
     let mut patterns = Patterns::default();
     let reasons = proof::refute(goal, DIFFERENCES_MAX, work, |goal, work| {
         let (readers, writers) = if goal.is_swapped { (writer, reader) } else { (reader, writer) };
-        let (reader, writer) =
-            (&readers.nodes[goal.reader], goal.writer.nodes.iter().map(|&id| &writers.nodes[id]).collect());
-        let (goal, patterns) = (goal.clone(), &mut patterns);
+        let reader = &readers.nodes[goal.reader];
+        let writer = goal.writer.nodes.iter().map(|&id| &writers.nodes[id]).collect();
+        let goal = goal.clone();
+        let patterns = &mut patterns;
         Pair { readers, writers, reader, writer, values: None, goal, claims: Vec::new(), patterns, work }.open()
     })?;
     let Some(mut reasons) = reasons else { return Ok(Vec::new()) };
     if reasons.is_empty() {
         let text = "the reader does not accept all that the writer does".to_owned();
-        reasons.push(Reason { rule: KEYWORD_CHANGED, node: ROOT, way: String::new(), text });
+        reasons.push(Reason { rule: KEYWORD_CHANGED, node: ROOT, pointer: String::new(), text });
     }
-    let described = |Reason { rule, node, way, text }| {
-        let path = reader.path(node) + &way;
+    let described = |Reason { rule, node, pointer, text }| {
+        let path = reader.path(node) + &pointer;
         Difference { rule, text: format!("at {path}, {text}"), path }
     };
     Ok(reasons.into_iter().map(described).collect())
 }
 
-/// One goal, while it is opened.
+/// The state for expanding one goal into claims.
 pub(super) struct Pair<'a, 'b> {
     pub readers: &'a Graph,
     pub writers: &'a Graph,
     pub reader: &'a Node,
     pub writer: Vec<&'a Node>,
-    /// All that the writer allows, if it lists that.
+    /// The values that the writer allows, if it enumerates them.
     pub values: Option<Vec<&'a Constant>>,
     pub goal: Goal<'a>,
-    /// What the goal rests on.
+    /// The claims that the goal depends on.
     pub claims: Vec<Claim<'a>>,
     pub patterns: &'b mut Patterns<'a>,
     pub work: &'b mut Work,
@@ -176,18 +178,20 @@ impl<'a> Pair<'a, '_> {
 
     fn sameness(&mut self, other: Id) -> Result<Claim<'a>, Invalid> {
         let other = &self.writers.nodes[other];
-        let (limits, mine, others) = (&self.reader.limits, self.reader.links(), other.links());
+        let limits = &self.reader.limits;
+        let read = self.reader.links();
+        let others = other.links();
         let dependent = limits.dependent_required.iter().flat_map(|(name, needed)| needed.iter().chain([name]));
         let texts = limits.required.iter().chain(dependent).chain(&limits.pattern).map(|text| steps(text));
         let values = limits.values.iter().flatten().map(Constant::steps);
         self.work
-            .spend(others.len() + texts.chain(values).chain(mine.iter().map(|link| steps(link.1))).sum::<usize>())?;
+            .spend(others.len() + texts.chain(values).chain(read.iter().map(|link| steps(link.1))).sum::<usize>())?;
         if *limits != other.limits
-            || !mine.iter().map(|link| (link.0, link.1)).eq(others.iter().map(|link| (link.0, link.1)))
+            || !read.iter().map(|link| (link.0, link.1)).eq(others.iter().map(|link| (link.0, link.1)))
         {
             return Ok(Claim::any([]));
         }
-        Ok(Claim::All(mine.iter().zip(&others).map(|(mine, other)| self.is_same(mine.2, other.2)).collect()))
+        Ok(Claim::All(read.iter().zip(&others).map(|(read, other)| self.is_same(read.2, other.2)).collect()))
     }
 
     fn negation(&mut self) -> Result<(), Invalid> {
@@ -195,8 +199,8 @@ impl<'a> Pair<'a, '_> {
         let nodes = self.readers.flatten([refused], self.work)?.into();
         let writer = Writer { nodes, ..self.goal.writer };
         // With `NOTHING` the claim is that the reader's `not` is about other values than the writer's.
-        let theirs: Vec<Id> = self.writer.iter().filter_map(|node| node.not).chain([NOTHING]).collect();
-        let (rule, text) = match theirs.len() {
+        let written: Vec<Id> = self.writer.iter().filter_map(|node| node.not).chain([NOTHING]).collect();
+        let (rule, text) = match written.len() {
             1 => (KEYWORD_CHANGED, "the reader has a `not`, and the writer has none"),
             _ => ("NOT_TYPE_EXTENDED", "the reader's `not` may refuse more than the writer's"),
         };
@@ -207,44 +211,46 @@ impl<'a> Pair<'a, '_> {
             policy: Policy::Exact,
             is_swapped: !self.goal.is_swapped,
         };
-        let claim = Claim::any(theirs.into_iter().map(move |reader| Claim::Goal(Goal { reader, ..swapped.clone() })));
+        let claim = Claim::any(written.into_iter().map(move |reader| Claim::Goal(Goal { reader, ..swapped.clone() })));
         self.claims.push(claim.or_else(self.reason(rule, "/not", text)));
         Ok(())
     }
 
     fn condition(&mut self) -> Result<(), Invalid> {
         let Some([test, then, otherwise]) = self.reader.condition else { return Ok(()) };
-        let mut ways = Vec::new();
-        for [their_test, their_then, their_otherwise] in self.of_writer(|node| node.condition) {
-            let outcomes =
-                [self.accepts_here(then, [their_test, their_then])?, self.accepts_here(otherwise, [their_otherwise])?];
-            ways.push(Claim::All([self.is_same(test, their_test)].into_iter().chain(outcomes).collect()));
+        let mut alternatives = Vec::new();
+        for [written_test, written_then, written_otherwise] in self.of_writer(|node| node.condition) {
+            let outcomes = [
+                self.accepts_here(then, [written_test, written_then])?,
+                self.accepts_here(otherwise, [written_otherwise])?,
+            ];
+            alternatives.push(Claim::All([self.is_same(test, written_test)].into_iter().chain(outcomes).collect()));
         }
-        ways.push(Claim::All(vec![self.accepts_here(then, [])?, self.accepts_here(otherwise, [])?]));
+        alternatives.push(Claim::All(vec![self.accepts_here(then, [])?, self.accepts_here(otherwise, [])?]));
         let text = "the reader's `if`, `then` and `else` may refuse what the writer allows";
-        self.claims.push(Claim::any(ways).or_else(self.reason(KEYWORD_CHANGED, "/if", text)));
+        self.claims.push(Claim::any(alternatives).or_else(self.reason(KEYWORD_CHANGED, "/if", text)));
         Ok(())
     }
 
-    /// For `unevaluatedProperties` and `unevaluatedItems`, whose meaning depends on all that is around them.
+    /// Compares `unevaluatedProperties` or `unevaluatedItems`, whose meaning depends on all surrounding keywords.
     pub fn unevaluated(&mut self, keyword: &str, schema: Option<Id>) -> Result<(), Invalid> {
         let Some(schema) = schema else { return Ok(()) };
         let text = format!("the reader has `{keyword}`, and the writer's schema is not the same");
-        let ways = [self.accepts(schema, [ANYTHING])?, self.is_unchanged()];
-        self.claims.push(Claim::any(ways).or_else(self.reason(KEYWORD_CHANGED, format!("/{keyword}"), text)));
+        let alternatives = [self.accepts(schema, [ANYTHING])?, self.is_unchanged()];
+        self.claims.push(Claim::any(alternatives).or_else(self.reason(KEYWORD_CHANGED, format!("/{keyword}"), text)));
         Ok(())
     }
 
-    /// `names` are the keyword behind `min` or `max`, and the rules for a minimum that is added or increased and for a
-    /// maximum that is added or decreased.
+    /// Compares `min…` and `max…`, where `keyword` is the rest of their names. `rules` are for an added minimum, an
+    /// increased minimum, an added maximum and a decreased maximum.
     pub fn counts(&mut self, (keyword, rules): (&str, [&'static str; 4]), reader: Counts, writer: Counts) {
         if reader.min > writer.min {
             let text = format!("the reader's `min{keyword}` is {}, and the writer allows {}", reader.min, writer.min);
             self.refuse(rules[usize::from(writer.min > 0)], format!("/min{keyword}"), text);
         }
-        if let Some(max) = reader.max.filter(|&max| writer.max.is_none_or(|theirs| theirs > max)) {
-            let theirs = writer.max.map_or("has none".to_owned(), |theirs| format!("allows {theirs}"));
-            let text = format!("the reader's `max{keyword}` is {max}, and the writer {theirs}");
+        if let Some(max) = reader.max.filter(|&max| writer.max.is_none_or(|written| written > max)) {
+            let written = writer.max.map_or("has none".to_owned(), |written| format!("allows {written}"));
+            let text = format!("the reader's `max{keyword}` is {max}, and the writer {written}");
             self.refuse(rules[2 + usize::from(writer.max.is_some())], format!("/max{keyword}"), text);
         }
     }
@@ -257,19 +263,19 @@ impl<'a> Pair<'a, '_> {
         self.writer.iter().copied().filter_map(keyword).collect()
     }
 
-    /// For a property or an item: the reader's node accepts what all these of the writer do.
+    /// Claims, for a property or an item, that the reader's node accepts what these nodes of the writer all accept.
     pub fn accepts(&mut self, reader: Id, writer: impl IntoIterator<Item = Id>) -> Result<Claim<'a>, Invalid> {
         Ok(Claim::Goal(self.inner_goal(reader, writer)?))
     }
 
     pub fn inner_goal(&mut self, reader: Id, writer: impl IntoIterator<Item = Id>) -> Result<Goal<'a>, Invalid> {
-        // Paid at once, because one goal can rest on very many.
+        // Charge now, because one goal can depend on very many others.
         self.work.spend(proof::CLAIM_STEPS)?;
         let writer = Writer::of(self.writers.flatten(writer, self.work)?);
         Ok(Goal { question: Question::Accepts, reader, writer, ..self.goal })
     }
 
-    /// For the same value, to which `more` nodes of the writer are known to apply.
+    /// Claims the same for the current value, to which `more` nodes of the writer are known to apply.
     pub fn accepts_here(&mut self, reader: Id, more: impl IntoIterator<Item = Id>) -> Result<Claim<'a>, Invalid> {
         Ok(Claim::Goal(self.goal_here(reader, more)?))
     }
@@ -279,7 +285,7 @@ impl<'a> Pair<'a, '_> {
         Ok(Goal { question: Question::Accepts, reader, writer, ..self.goal })
     }
 
-    /// Without the unions that it had: the product of several would grow exponentially.
+    /// Returns the writer with `more` nodes and without its unions, whose product would grow exponentially.
     pub fn writer_with(&mut self, more: impl IntoIterator<Item = Id>) -> Result<Writer<'a>, Invalid> {
         self.work.spend(self.goal.writer.steps())?;
         let mut nodes = self.writers.flatten(more, self.work)?;
@@ -294,22 +300,22 @@ impl<'a> Pair<'a, '_> {
         Claim::Goal(Goal { question: Question::IsSame(writer), reader, writer: unused, ..self.goal })
     }
 
-    /// The reader's node is one of the writer's.
+    /// Claims that the reader's node equals one of the writer's.
     pub fn is_unchanged(&self) -> Claim<'a> {
         Claim::any(self.goal.writer.nodes.iter().map(|&id| self.is_same(self.goal.reader, id)).collect::<Vec<_>>())
     }
 
-    /// The kinds that these nodes of a graph may accept together, as far as is seen without looking into unions.
+    /// Returns the kinds that these nodes may accept together, without looking into unions.
     pub fn kinds(&mut self, graph: &Graph, ids: impl IntoIterator<Item = Id>) -> Result<Kinds, Invalid> {
         let parts = graph.with_parts(ids, self.work)?;
         Ok(parts.into_iter().fold(Kinds::ALL, |kinds, id| kinds.and(graph.nodes[id].limits.kinds)))
     }
 
-    pub fn refuse(&mut self, rule: &'static str, way: impl Into<String>, text: impl Into<String>) {
-        self.claims.push(Claim::fails(self.reason(rule, way, text)));
+    pub fn refuse(&mut self, rule: &'static str, pointer: impl Into<String>, text: impl Into<String>) {
+        self.claims.push(Claim::fails(self.reason(rule, pointer, text)));
     }
 
-    pub fn reason(&self, rule: &'static str, way: impl Into<String>, text: impl Into<String>) -> Reason {
-        Reason { rule, node: self.goal.reader, way: way.into(), text: text.into() }
+    pub fn reason(&self, rule: &'static str, pointer: impl Into<String>, text: impl Into<String>) -> Reason {
+        Reason { rule, node: self.goal.reader, pointer: pointer.into(), text: text.into() }
     }
 }

@@ -1,15 +1,15 @@
-//! From JSON documents to the graph. It works from queues, so chains of `$ref` take no stack.
+//! Compiles JSON documents into the graph. The compiler works from queues, so chains of `$ref` take no stack.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-use super::keywords::{Keywords, Wrong, wrong};
+use super::keywords::{KeywordError, Keywords, invalid_value};
 use super::node::{ANYTHING, Graph, Id, Node, ROOT, Union, step};
 use super::resolve::{self, Resource, Resources, Target, URI_BYTES_MAX};
 use super::text::{Json, Keys};
 use super::{clipped, pattern, quoted, unevaluated};
 use crate::Invalid;
 
-/// Of a schema with its references. It bounds their memory.
+/// Bounds the memory of a schema with its references.
 const SUBSCHEMAS_MAX: usize = 100_000;
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -17,8 +17,8 @@ pub(super) enum Draft {
     Four,
     Six,
     Seven,
-    Of2019,
-    Of2020,
+    Year2019,
+    Year2020,
 }
 
 impl Draft {
@@ -29,14 +29,14 @@ impl Draft {
             "draft-04/schema" => Some(Draft::Four),
             "draft-06/schema" => Some(Draft::Six),
             "draft-07/schema" => Some(Draft::Seven),
-            "draft/2019-09/schema" => Some(Draft::Of2019),
-            "draft/2020-12/schema" => Some(Draft::Of2020),
+            "draft/2019-09/schema" => Some(Draft::Year2019),
+            "draft/2020-12/schema" => Some(Draft::Year2020),
             _ => None,
         }
     }
 }
 
-/// Also gives the keyword of a dynamic reference that has several possible targets, if there is one.
+/// Returns the graph, and the keyword of a dynamic reference that has several possible targets, if there is one.
 pub(super) fn compile<'a>(
     root: &'a Json,
     references: &'a [(&'a str, Json)],
@@ -65,17 +65,17 @@ pub(super) fn compile<'a>(
 struct Compiler<'a> {
     graph: Graph,
     resources: Resources<'a>,
-    /// By the address of a value, so that all ways to it lead to one node.
+    /// Nodes by the address of their JSON value, so that all references to a value lead to one node.
     ids: HashMap<*const Json, Id>,
-    unread: VecDeque<(At, &'a Json)>,
-    /// With the keyword and its value.
-    unresolved: VecDeque<(At, &'static str, &'a str)>,
-    /// How often each name is given. That of `$recursiveAnchor` is empty.
+    unread: VecDeque<(Location, &'a Json)>,
+    /// References that are still to be resolved, with the keyword and its value.
+    unresolved: VecDeque<(Location, &'static str, &'a str)>,
+    /// The number of definitions of each name. `$recursiveAnchor` has the empty name.
     dynamic_anchors: HashMap<&'a str, usize>,
 }
 
 #[derive(Clone, Copy)]
-struct At {
+struct Location {
     node: Id,
     resource: usize,
 }
@@ -83,15 +83,15 @@ struct At {
 impl<'a> Compiler<'a> {
     fn document(&mut self, name: &'a str, json: &'a Json, default: Draft) -> Result<(), Invalid> {
         let resource = self.resources.all.len();
-        let node = self.add(None, format!("{}#", clipped(name))).map_err(|Wrong(why)| Invalid(why))?;
+        let node = self.add(None, format!("{}#", clipped(name))).map_err(|KeywordError(why)| Invalid(why))?;
         let uri = resolve::join(self.resources.all.first().map_or("", |root| &root.uri), name);
-        let uri = short(uri).map_err(|why| self.refusal(node, why))?;
+        let uri = check_uri_length(uri).map_err(|why| self.refusal(node, why))?;
         let draft = Draft::of(json).unwrap_or(default);
         self.resources.all.push(Resource { uri: uri.clone(), json, node, draft, document: resource });
-        self.resources.call(resource, uri).map_err(|why| self.refusal(node, why))?;
+        self.resources.add_uri(resource, uri).map_err(|why| self.refusal(node, why))?;
         self.resources.named.entry(name).or_insert(resource);
         self.ids.insert(json, node);
-        self.unread.push_back((At { node, resource }, json));
+        self.unread.push_back((Location { node, resource }, json));
         self.read_all()
     }
 
@@ -101,9 +101,9 @@ impl<'a> Compiler<'a> {
             let target = match self.resources.find(at.resource, reference) {
                 Some(Target::Anchor(node)) => Ok(node),
                 Some(Target::Value(resource, json, pointer)) => {
-                    self.child(At { node: self.resources.all[resource].node, resource }, clipped(&pointer), json)
+                    self.child(Location { node: self.resources.all[resource].node, resource }, clipped(&pointer), json)
                 }
-                None => Err(Wrong(format!(
+                None => Err(KeywordError(format!(
                     "`{keyword}` is {}, which is neither in the schema nor in one of its references; nothing is fetched",
                     quoted(reference)
                 ))),
@@ -127,20 +127,20 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn read(&mut self, at: At, json: &'a Json) -> Result<Node, Wrong> {
+    fn read(&mut self, at: Location, json: &'a Json) -> Result<Node, KeywordError> {
         let members = match json {
             Json::Object(members) => members,
             Json::Bool(true) => return Ok(Node::default()),
             Json::Bool(false) => return Ok(Node::nothing()),
             _ => {
-                return Err(Wrong(format!(
+                return Err(KeywordError(format!(
                     "{} is no schema, which is an object, true or false",
                     clipped(&json.print(Keys::AsWritten))
                 )));
             }
         };
         let keywords = Keywords { members, draft: self.resources.all[at.resource].draft };
-        // Up to draft 7, what stands beside a `$ref` means nothing.
+        // Up to draft 7, the siblings of a `$ref` are ignored.
         let is_only_reference = keywords.draft <= Draft::Seven && members.contains_key("$ref");
         let at = if is_only_reference && self.resources.all[at.resource].node != at.node {
             at
@@ -150,7 +150,7 @@ impl<'a> Compiler<'a> {
         let keywords = Keywords { members, draft: self.resources.all[at.resource].draft };
         for keyword in ["$ref", "$recursiveRef", "$dynamicRef"] {
             if let Some(reference) = keywords.string(keyword)? {
-                self.unresolved.push_back((at, keyword, short(reference)?));
+                self.unresolved.push_back((at, keyword, check_uri_length(reference)?));
             }
         }
         self.map(at, keywords, "definitions")?;
@@ -171,21 +171,22 @@ impl<'a> Compiler<'a> {
         Ok(node)
     }
 
-    /// Notes the names by which a schema can be referred to. With an `$id` it is a resource of its own.
-    fn identify(&mut self, mut at: At, keywords: Keywords<'a>, json: &'a Json) -> Result<At, Wrong> {
+    /// Registers the names by which a schema can be referred to. An `$id` makes it a resource of its own.
+    fn identify(&mut self, mut at: Location, keywords: Keywords<'a>, json: &'a Json) -> Result<Location, KeywordError> {
         keywords.string("$schema")?;
         let (address, anchor) = resolve::split(keywords.string("$id")?.or(keywords.string("id")?).unwrap_or_default());
         if !address.is_empty() {
             let outer = &mut self.resources.all[at.resource];
-            let uri = short(resolve::join(&outer.uri, address))?;
+            let uri = check_uri_length(resolve::join(&outer.uri, address))?;
             if outer.node == at.node {
                 outer.uri = uri.clone();
             } else {
-                let (draft, document) = (Draft::of(json).unwrap_or(outer.draft), outer.document);
+                let draft = Draft::of(json).unwrap_or(outer.draft);
+                let document = outer.document;
                 at.resource = self.resources.all.len();
                 self.resources.all.push(Resource { uri: uri.clone(), json, node: at.node, draft, document });
             }
-            self.resources.call(at.resource, uri)?;
+            self.resources.add_uri(at.resource, uri)?;
         }
         let dynamic = keywords.string("$dynamicAnchor")?;
         for anchor in [Some(anchor).filter(|anchor| !anchor.is_empty()), keywords.string("$anchor")?, dynamic]
@@ -200,12 +201,12 @@ impl<'a> Compiler<'a> {
         Ok(at)
     }
 
-    fn read_combinations(&mut self, at: At, keywords: Keywords<'a>, node: &mut Node) -> Result<(), Wrong> {
+    fn read_combinations(&mut self, at: Location, keywords: Keywords<'a>, node: &mut Node) -> Result<(), KeywordError> {
         for keyword in ["allOf", "anyOf", "oneOf"] {
             let Some(value) = keywords.get(keyword) else { continue };
             let branches = self.list(at, keywords, keyword)?;
             if branches.is_empty() {
-                return Err(wrong(keyword, value, "an array of at least one schema"));
+                return Err(invalid_value(keyword, value, "an array of at least one schema"));
             } else if keyword == "allOf" {
                 node.parts.extend(branches);
             } else {
@@ -221,11 +222,14 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn read_object(&mut self, at: At, keywords: Keywords<'a>, node: &mut Node) -> Result<(), Wrong> {
+    fn read_object(&mut self, at: Location, keywords: Keywords<'a>, node: &mut Node) -> Result<(), KeywordError> {
         node.properties = self.map(at, keywords, "properties")?;
         node.pattern_properties = self.map(at, keywords, "patternProperties")?;
         if let Some(text) = node.pattern_properties.keys().find(|text| !pattern::is_balanced(text)) {
-            return Err(Wrong(format!("`patternProperties` has {}, which is no regular expression", quoted(text))));
+            return Err(KeywordError(format!(
+                "`patternProperties` has {}, which is no regular expression",
+                quoted(text)
+            )));
         }
         node.additional_properties = self.single(at, keywords, "additionalProperties")?;
         node.unevaluated_properties = self.single(at, keywords, "unevaluatedProperties")?;
@@ -237,10 +241,10 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn read_array(&mut self, at: At, keywords: Keywords<'a>, node: &mut Node) -> Result<(), Wrong> {
+    fn read_array(&mut self, at: Location, keywords: Keywords<'a>, node: &mut Node) -> Result<(), KeywordError> {
         let (tuple, rest) = match keywords.get("items") {
-            Some(items @ Json::Array(_)) if keywords.draft == Draft::Of2020 => {
-                return Err(wrong("items", items, "a schema; draft 2020-12 has `prefixItems` for tuples"));
+            Some(items @ Json::Array(_)) if keywords.draft == Draft::Year2020 => {
+                return Err(invalid_value("items", items, "a schema; draft 2020-12 has `prefixItems` for tuples"));
             }
             Some(Json::Array(_)) => ("items", "additionalItems"),
             _ => ("prefixItems", "items"),
@@ -252,50 +256,57 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    fn single(&mut self, at: At, keywords: Keywords<'a>, keyword: &str) -> Result<Option<Id>, Wrong> {
+    fn single(&mut self, at: Location, keywords: Keywords<'a>, keyword: &str) -> Result<Option<Id>, KeywordError> {
         keywords.get(keyword).map(|json| self.child(at, format!("/{keyword}"), json)).transpose()
     }
 
-    fn list(&mut self, at: At, keywords: Keywords<'a>, keyword: &str) -> Result<Vec<Id>, Wrong> {
+    fn list(&mut self, at: Location, keywords: Keywords<'a>, keyword: &str) -> Result<Vec<Id>, KeywordError> {
         let items = keywords.array(keyword)?.unwrap_or_default().iter().enumerate();
         items.map(|(index, json)| self.child(at, format!("/{keyword}/{index}"), json)).collect()
     }
 
-    fn map(&mut self, at: At, keywords: Keywords<'a>, keyword: &str) -> Result<BTreeMap<String, Id>, Wrong> {
+    fn map(
+        &mut self,
+        at: Location,
+        keywords: Keywords<'a>,
+        keyword: &str,
+    ) -> Result<BTreeMap<String, Id>, KeywordError> {
         keywords
             .entries(keyword)?
             .map(|(name, json)| Ok((name.clone(), self.child(at, step(keyword, name), json)?)))
             .collect()
     }
 
-    fn child(&mut self, parent: At, way: String, json: &'a Json) -> Result<Id, Wrong> {
+    fn child(&mut self, parent: Location, way: String, json: &'a Json) -> Result<Id, KeywordError> {
         if let Some(&node) = self.ids.get(&std::ptr::from_ref(json)) {
             return Ok(node);
         }
         let node = self.add(Some(parent.node), way)?;
         self.ids.insert(json, node);
-        self.unread.push_back((At { node, ..parent }, json));
+        self.unread.push_back((Location { node, ..parent }, json));
         Ok(node)
     }
 
-    fn add(&mut self, parent: Option<Id>, way: String) -> Result<Id, Wrong> {
+    fn add(&mut self, parent: Option<Id>, way: String) -> Result<Id, KeywordError> {
         if self.graph.nodes.len() >= ROOT + SUBSCHEMAS_MAX {
-            return Err(Wrong(format!("the schema and its references have more than {SUBSCHEMAS_MAX} subschemas")));
+            return Err(KeywordError(format!(
+                "the schema and its references have more than {SUBSCHEMAS_MAX} subschemas"
+            )));
         }
         self.graph.nodes.push(Node::default());
         self.graph.places.push((parent, way));
         Ok(self.graph.nodes.len() - 1)
     }
 
-    fn refusal(&self, node: Id, Wrong(why): Wrong) -> Invalid {
+    fn refusal(&self, node: Id, KeywordError(why): KeywordError) -> Invalid {
         Invalid(format!("at {}: {why}", self.graph.path(node)))
     }
 }
 
-fn short<T: AsRef<str>>(uri: T) -> Result<T, Wrong> {
+fn check_uri_length<T: AsRef<str>>(uri: T) -> Result<T, KeywordError> {
     match uri.as_ref() {
         long if long.len() > URI_BYTES_MAX => {
-            Err(Wrong(format!("the URI {} has more than {URI_BYTES_MAX} bytes", quoted(long))))
+            Err(KeywordError(format!("the URI {} has more than {URI_BYTES_MAX} bytes", quoted(long))))
         }
         _ => Ok(uri),
     }
@@ -303,7 +314,8 @@ fn short<T: AsRef<str>>(uri: T) -> Result<T, Wrong> {
 
 /// A schema that applies itself to the same value has no meaning: a validator would never end.
 fn refuse_loops(graph: &Graph) -> Result<(), Invalid> {
-    let (mut is_begun, mut is_done) = (vec![false; graph.nodes.len()], vec![false; graph.nodes.len()]);
+    let mut is_begun = vec![false; graph.nodes.len()];
+    let mut is_done = vec![false; graph.nodes.len()];
     for first in 0..graph.nodes.len() {
         let mut way = vec![(first, graph.nodes[first].in_place())];
         while let Some((id, rest)) = way.last_mut() {

@@ -1,19 +1,19 @@
-//! The keywords of one schema object that have no schema in them. A wrong value is refused with what is allowed.
+//! Reads the keywords that hold no subschema. The error for an invalid value says what is allowed.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use super::compile::Draft;
-use super::node::{Bound, Constant, Counts, Kinds, Limits};
+use super::node::{Bound, Constant, Constraints, Counts, Kinds};
 use super::number::Decimal;
 use super::text::{Json, Keys, Members};
 use super::{clipped, pattern};
 
-/// A sentence, without the place.
-pub(super) struct Wrong(pub String);
+/// An error message that still lacks its location in the schema.
+pub(super) struct KeywordError(pub String);
 
-pub(super) fn wrong(keyword: &str, value: &Json, allowed: &str) -> Wrong {
-    Wrong(format!("`{keyword}` is {}, and must be {allowed}", clipped(&value.print(Keys::AsWritten))))
+pub(super) fn invalid_value(keyword: &str, value: &Json, allowed: &str) -> KeywordError {
+    KeywordError(format!("`{keyword}` is {}, and must be {allowed}", clipped(&value.print(Keys::AsWritten))))
 }
 
 #[derive(Clone, Copy)]
@@ -31,49 +31,57 @@ impl<'a> Keywords<'a> {
             "$id" | "const" | "contains" | "propertyNames" => self.draft >= Draft::Six,
             "if" | "then" | "else" => self.draft >= Draft::Seven,
             "$anchor" | "dependentRequired" | "dependentSchemas" | "minContains" | "maxContains" => {
-                self.draft >= Draft::Of2019
+                self.draft >= Draft::Year2019
             }
-            "unevaluatedItems" | "unevaluatedProperties" => self.draft >= Draft::Of2019,
-            "$recursiveRef" | "$recursiveAnchor" => self.draft == Draft::Of2019,
-            "$dynamicRef" | "$dynamicAnchor" | "prefixItems" => self.draft == Draft::Of2020,
-            "dependencies" => self.draft < Draft::Of2019,
+            "unevaluatedItems" | "unevaluatedProperties" => self.draft >= Draft::Year2019,
+            "$recursiveRef" | "$recursiveAnchor" => self.draft == Draft::Year2019,
+            "$dynamicRef" | "$dynamicAnchor" | "prefixItems" => self.draft == Draft::Year2020,
+            "dependencies" => self.draft < Draft::Year2019,
             _ => true,
         };
         is_known.then_some(value)
     }
 
-    fn read<T>(self, keyword: &str, allowed: &str, read: impl Fn(&'a Json) -> Option<T>) -> Result<Option<T>, Wrong> {
-        self.get(keyword).map(|value| read(value).ok_or_else(|| wrong(keyword, value, allowed))).transpose()
+    fn read<T>(
+        self,
+        keyword: &str,
+        allowed: &str,
+        read: impl Fn(&'a Json) -> Option<T>,
+    ) -> Result<Option<T>, KeywordError> {
+        self.get(keyword).map(|value| read(value).ok_or_else(|| invalid_value(keyword, value, allowed))).transpose()
     }
 
-    pub fn string(self, keyword: &str) -> Result<Option<&'a str>, Wrong> {
+    pub fn string(self, keyword: &str) -> Result<Option<&'a str>, KeywordError> {
         self.read(keyword, "a string", string)
     }
 
-    pub fn flag(self, keyword: &str) -> Result<bool, Wrong> {
+    pub fn flag(self, keyword: &str) -> Result<bool, KeywordError> {
         let flag =
             self.read(keyword, "true or false", |value| if let Json::Bool(flag) = value { Some(*flag) } else { None });
         Ok(flag? == Some(true))
     }
 
-    pub fn array(self, keyword: &str) -> Result<Option<&'a [Json]>, Wrong> {
+    pub fn array(self, keyword: &str) -> Result<Option<&'a [Json]>, KeywordError> {
         self.read(keyword, "an array", |value| if let Json::Array(items) = value { Some(&items[..]) } else { None })
     }
 
-    pub fn entries(self, keyword: &str) -> Result<impl Iterator<Item = (&'a String, &'a Json)> + use<'a>, Wrong> {
+    pub fn entries(
+        self,
+        keyword: &str,
+    ) -> Result<impl Iterator<Item = (&'a String, &'a Json)> + use<'a>, KeywordError> {
         let members = self
             .read(keyword, "an object", |value| if let Json::Object(members) = value { Some(members) } else { None });
         Ok(members?.into_iter().flat_map(|members| members.iter()))
     }
 
-    pub fn limits(self) -> Result<Limits, Wrong> {
+    pub fn limits(self) -> Result<Constraints, KeywordError> {
         for keyword in ["title", "description", "format"] {
             self.string(keyword)?;
         }
         let types = "one of object, array, string, number, integer, boolean and null, or an array of them";
         let positive = |value| number(value).filter(|number| *number > Decimal::default());
         let expression = |value| string(value).filter(|text| pattern::is_balanced(text)).map(str::to_owned);
-        let mut limits = Limits {
+        let mut limits = Constraints {
             kinds: self.read("type", types, kinds)?.unwrap_or_default(),
             values: self.array("enum")?.map(|values| values.iter().map(Constant::of).collect()),
             minimum: self.bound("minimum", "exclusiveMinimum", Ordering::Greater)?,
@@ -92,19 +100,20 @@ impl<'a> Keywords<'a> {
             let is_listed = limits.values.as_ref().is_none_or(|values| values.contains(&only));
             limits.values = Some(is_listed.then_some(only).into_iter().collect());
         }
-        let keyword = if self.draft < Draft::Of2019 { "dependencies" } else { "dependentRequired" };
+        let keyword = if self.draft < Draft::Year2019 { "dependencies" } else { "dependentRequired" };
         for (name, value) in self.entries(keyword)? {
             if keyword == "dependentRequired" || matches!(value, Json::Array(_)) {
-                let needed = names(value)
-                    .ok_or_else(|| wrong(&format!("{keyword}/{}", clipped(name)), value, "an array of names"))?;
+                let needed = names(value).ok_or_else(|| {
+                    invalid_value(&format!("{keyword}/{}", clipped(name)), value, "an array of names")
+                })?;
                 limits.dependent_required.insert(name.clone(), needed);
             }
         }
         Ok(limits)
     }
 
-    /// The narrower of the two keywords. `inwards` is how a narrower bound compares with a wider one.
-    fn bound(self, keyword: &str, exclusive: &str, inwards: Ordering) -> Result<Option<Bound>, Wrong> {
+    /// Returns the narrower of the two keywords. `inwards` is how a narrower bound compares with a wider one.
+    fn bound(self, keyword: &str, exclusive: &str, inwards: Ordering) -> Result<Option<Bound>, KeywordError> {
         let value = self.read(keyword, "a number", number)?;
         // Draft 4's form is unmistakable, so it is also taken from schemas that do not say which draft they are.
         if self.draft == Draft::Four
@@ -121,7 +130,7 @@ impl<'a> Keywords<'a> {
         })
     }
 
-    fn counts(self, min: &str, max: &str, min_default: u64) -> Result<Counts, Wrong> {
+    fn counts(self, min: &str, max: &str, min_default: u64) -> Result<Counts, KeywordError> {
         let count = |keyword| self.read(keyword, "a whole number from 0 on", |value| number(value)?.count());
         Ok(Counts { min: count(min)?.unwrap_or(min_default), max: count(max)? })
     }

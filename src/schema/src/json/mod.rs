@@ -6,6 +6,7 @@
 //! - A string and a number stand for each other if both have `"connect.type":"bytes"`.
 //! - The reader's `oneOf` counts as an `anyOf`, although it refuses what two of its branches accept.
 //!
+//! `compile` turns the documents into a graph of `node`s, on which `compare` and `validate` work.
 //! Not done: `format` and `content…` are annotations to a comparison.
 
 mod arrays;
@@ -37,9 +38,9 @@ use crate::{DECODED_BYTES_MAX, Difference, Invalid, Language, Referenced, TEXT_B
 pub struct Schema {
     document: Json,
     graph: Graph,
-    /// The keyword, and the text of all documents, if what a dynamic reference means depends on the way to it.
+    /// The keyword and the text of all documents, if a dynamic reference has several possible targets.
     dynamic: Option<(&'static str, String)>,
-    /// Compiled when the first record is checked.
+    /// The patterns, compiled when the first record is checked.
     expressions: OnceLock<Result<validate::Expressions, Invalid>>,
 }
 
@@ -93,7 +94,7 @@ impl Language for Schema {
 }
 
 impl Schema {
-    /// A record that fits the schema, as compact text and with the defaults of the properties that it lacks.
+    /// Validates a record, and returns it as compact text with the defaults of the properties that it lacks.
     pub fn encode(&self, json: &str) -> Result<String, Invalid> {
         if let Some((keyword, _)) = &self.dynamic {
             return Err(Invalid(format!("records cannot be checked: a `{keyword}` has several possible targets")));
@@ -127,7 +128,7 @@ impl Schema {
     }
 }
 
-/// A record as compact text, whatever its schema says.
+/// Returns a record as compact text, without validating it.
 pub fn compact(json: &str) -> Result<String, Invalid> {
     Ok(read_record(json)?.print(Keys::AsWritten))
 }
@@ -136,7 +137,7 @@ fn read_record(json: &str) -> Result<Json, Invalid> {
     text::read(json, &mut 0).map_err(|why| Invalid(format!("the record {why}")))
 }
 
-/// A user's text for a message, which stays short whatever the text is.
+/// Shortens a user's text for an error message.
 fn clipped(text: &str) -> String {
     match text.char_indices().nth(120) {
         Some((end, _)) => format!("{}…", &text[..end]),

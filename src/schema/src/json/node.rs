@@ -12,31 +12,31 @@ use crate::{Invalid, Work};
 
 pub(super) type Id = usize;
 
-/// In every graph: the schema `true`.
+/// The schema `true`, in every graph.
 pub(super) const ANYTHING: Id = 0;
-/// In every graph: the schema `false`.
+/// The schema `false`, in every graph.
 pub(super) const NOTHING: Id = 1;
 pub(super) const ROOT: Id = 2;
 
 #[derive(Debug)]
 pub(super) struct Graph {
     pub nodes: Vec<Node>,
-    /// For each node, what it stands in and the way from there. Whole paths would take quadratic memory.
+    /// Each node's parent, and the JSON pointer from there. Whole paths would take quadratic memory.
     pub places: Vec<(Option<Id>, String)>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Node {
-    pub limits: Limits,
+    pub limits: Constraints,
     pub has_default: bool,
-    /// As JSON text. This and `format` are kept only up to draft 7, and only `validate` reads them.
+    /// The default as JSON text. This and `format` are kept only up to draft 7, and only `validate` reads them.
     pub default: Option<String>,
     pub format: Option<String>,
     /// The schema has `"connect.type":"bytes"`, as Connect's decimals do.
     pub is_connect_bytes: bool,
-    /// What applies to the same value: `$ref`, `allOf`, and a node for each of `anyOf` and `oneOf`.
+    /// The subschemas for the same value: `$ref`, `allOf`, and a node for each of `anyOf` and `oneOf`.
     pub parts: Vec<Id>,
-    /// A node that has this has nothing else.
+    /// A node with a union has no other keywords.
     pub union: Option<Union>,
     pub not: Option<Id>,
     /// `if`, `then` and `else`.
@@ -47,10 +47,10 @@ pub(super) struct Node {
     pub property_names: Option<Id>,
     pub dependent_schemas: BTreeMap<String, Id>,
     pub tuple: Vec<Id>,
-    /// For the items behind the tuple.
+    /// The schema of the items after the tuple.
     pub items: Option<Id>,
     pub contains: Option<Id>,
-    /// These two are left only where they cannot be said with the other keywords.
+    /// The `unevaluated…` keywords remain only where they cannot be rewritten with the other keywords.
     pub unevaluated_properties: Option<Id>,
     pub unevaluated_items: Option<Id>,
 }
@@ -62,9 +62,9 @@ pub(super) struct Union {
     pub branches: Vec<Id>,
 }
 
-/// The keywords that have no schema in them.
+/// The keywords that hold no subschema.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Limits {
+pub(super) struct Constraints {
     pub kinds: Kinds,
     /// `enum` and `const`.
     pub values: Option<BTreeSet<Constant>>,
@@ -94,24 +94,25 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    /// What is within both.
+    /// Returns the intersection.
     pub fn and(self, other: Counts) -> Counts {
         Counts { min: self.min.max(other.min), max: self.max.into_iter().chain(other.max).min() }
     }
 }
 
 impl Graph {
-    /// The nodes that say something and all apply where those of `ids` do, in their order in the graph.
+    /// Returns `ids` and their transitive parts in ascending order, without the nodes that constrain nothing.
     pub fn flatten(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
         let mut found = self.with_parts(ids, work)?;
-        found.retain(|&id| self.nodes[id].says_something());
+        found.retain(|&id| self.nodes[id].constrains());
         found.sort_unstable();
         Ok(found)
     }
 
     pub fn with_parts(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
         let mut open: Vec<Id> = ids.into_iter().collect();
-        let (mut seen, mut found) = (HashSet::new(), Vec::new());
+        let mut seen = HashSet::new();
+        let mut found = Vec::new();
         while let Some(id) = open.pop() {
             work.spend(1)?;
             if seen.insert(id) {
@@ -122,7 +123,7 @@ impl Graph {
         Ok(found)
     }
 
-    /// Such as `#/properties/name`, behind the name of the reference if it is in one.
+    /// Returns a path such as `#/properties/name`. In a referenced schema it begins with the reference's name.
     pub fn path(&self, id: Id) -> String {
         let way = std::iter::successors(Some(id), |&id| self.places[id].0).take(2 * crate::DEPTH_MAX);
         let mut steps: Vec<&str> = way.map(|id| self.places[id].1.as_str()).collect();
@@ -131,33 +132,33 @@ impl Graph {
     }
 }
 
-/// A name as a step of a path.
+/// Returns the JSON pointer to `name` under `keyword`.
 pub(super) fn step(keyword: &str, name: &str) -> String {
     format!("/{keyword}/{}", clipped(name).replace('~', "~0").replace('/', "~1"))
 }
 
 impl Node {
     pub fn nothing() -> Node {
-        Node { limits: Limits { kinds: Kinds::NONE, ..Limits::default() }, ..Node::default() }
+        Node { limits: Constraints { kinds: Kinds::NONE, ..Constraints::default() }, ..Node::default() }
     }
 
-    /// Whether it limits values by other means than its parts.
-    fn says_something(&self) -> bool {
-        self.limits != Limits::default()
+    /// Whether the node constrains values by other means than its parts.
+    fn constrains(&self) -> bool {
+        self.limits != Constraints::default()
             || self.union.is_some()
             || self.condition.is_some()
             || !(self.tuple.is_empty() && self.maps().iter().all(|(_, map)| map.is_empty()))
             || self.singles().iter().any(|(_, id)| id.is_some())
     }
 
-    /// The schemas that apply to the same value, or may.
+    /// Returns the subschemas that may apply to the same value.
     pub fn in_place(&self) -> impl Iterator<Item = Id> {
         let branches = self.union.iter().flat_map(|union| &union.branches);
         let conditional = self.condition.iter().flatten().chain(self.dependent_schemas.values());
         self.parts.iter().chain(branches).chain(&self.not).chain(conditional).copied()
     }
 
-    /// All schemas in it, each with its keyword and name.
+    /// Returns all subschemas, each with its keyword and name.
     pub fn links(&self) -> Vec<(&'static str, &str, Id)> {
         let union = self.union.as_ref().map_or(("", &[][..]), |union| (union.keyword, &union.branches));
         let condition = self.condition.as_ref().map_or(&[][..], |ids| ids);
@@ -192,7 +193,7 @@ impl Node {
     }
 }
 
-/// What it costs to look a text up.
+/// Returns the cost of looking a text up.
 pub(super) fn steps(text: &str) -> usize {
     1 + text.len() / 64
 }

@@ -6,7 +6,7 @@ use std::fmt;
 pub(super) const DIGITS_MAX: usize = 1000;
 const EXPONENT_MAX: u64 = 999_999_999;
 
-/// A JSON number as Java's `BigDecimal` prints it: with all its digits. `None` if it is beyond the limits.
+/// Returns a JSON number as Java's `BigDecimal` prints it, with all its digits, or `None` if it exceeds the limits.
 pub(super) fn stored(text: &str) -> Option<String> {
     let (is_negative, digits, exponent) = parts(text)?;
     let is_within =
@@ -14,7 +14,7 @@ pub(super) fn stored(text: &str) -> Option<String> {
     is_within.then(|| spelled(is_negative, &digits, exponent))
 }
 
-/// The sign, the digits without leading zeros, and the power of ten of the last digit.
+/// Returns the sign, the digits without leading zeros, and the power of ten of the last digit.
 fn parts(text: &str) -> Option<(bool, String, i64)> {
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
@@ -67,12 +67,12 @@ impl Decimal {
         self.exponent >= 0
     }
 
-    /// What a calculation with it costs.
+    /// Returns the cost of a calculation with this number.
     pub fn steps(&self) -> usize {
         1 + self.digits.len() / 16
     }
 
-    /// `None` unless it is a whole number from 0 on. Nothing has more than `u64::MAX` of anything.
+    /// Returns the number as a count, capped at `u64::MAX`, or `None` if it is negative or has a fraction.
     pub fn count(&self) -> Option<u64> {
         let exact = || {
             let power = 10u64.checked_pow(self.exponent.try_into().ok()?)?;
@@ -81,7 +81,7 @@ impl Decimal {
         (self.is_integer() && !self.is_negative).then(|| exact().unwrap_or(u64::MAX))
     }
 
-    /// Of a divisor with more than 19 digits, only the multiples by powers of ten are recognised.
+    /// If the divisor has more than 19 digits, only its multiples by powers of ten are recognised.
     pub fn is_multiple_of(&self, divisor: &Decimal) -> bool {
         if self.digits.is_empty() || self.exponent < divisor.exponent {
             return self.digits.is_empty();

@@ -45,12 +45,12 @@ impl<'a> Pair<'a, '_> {
         self.unevaluated("unevaluatedProperties", reader.unevaluated_properties)
     }
 
-    /// A property that the reader or the writer names.
+    /// Compares a property that the reader or the writer names.
     fn property(&mut self, name: &'a str) -> Result<(), Invalid> {
         let reader = self.reader;
         let named = reader.properties.get(name).copied();
-        let is_theirs = self.writer_has(name, |node| node.properties.contains_key(name))?;
-        if self.goal.policy == Policy::Lenient && named.is_some() != is_theirs {
+        let is_written = self.writer_has(name, |node| node.properties.contains_key(name))?;
+        if self.goal.policy == Policy::Lenient && named.is_some() != is_written {
             return Ok(());
         }
         let mut claims = Vec::new();
@@ -59,21 +59,21 @@ impl<'a> Pair<'a, '_> {
             let matches = self.patterns.matches(pattern, name, self.work)?;
             is_additional &= matches != Some(true);
             if matches != Some(false) {
-                let theirs = self.writer_schemas(name, |other| (other == pattern).then_some(true))?;
-                claims.push(self.accepts(schema, theirs)?);
+                let written = self.writer_schemas(name, |other| (other == pattern).then_some(true))?;
+                claims.push(self.accepts(schema, written)?);
             }
         }
         let additional = reader.additional_properties.filter(|_| is_additional);
         if let Some(schema) = additional {
-            let theirs =
+            let written =
                 self.writer_schemas(name, |other| reader.pattern_properties.contains_key(other).then_some(false))?;
-            claims.push(self.accepts(schema, theirs)?);
+            claims.push(self.accepts(schema, written)?);
         }
         if let Some(schema) = named {
-            let theirs = self.writer_schemas(name, |_| None)?;
-            claims.push(self.accepts(schema, theirs)?);
+            let written = self.writer_schemas(name, |_| None)?;
+            claims.push(self.accepts(schema, written)?);
         }
-        let (rule, text) = match (named, is_theirs) {
+        let (rule, text) = match (named, is_written) {
             (Some(_), true) => {
                 self.claims.extend(claims);
                 return Ok(());
@@ -100,7 +100,7 @@ impl<'a> Pair<'a, '_> {
         Ok(())
     }
 
-    /// The writer's schemas that surely apply to a property. `assumed` says of some patterns whether they match.
+    /// Returns the writer's schemas that surely apply to a property. `assumed` says whether some patterns match.
     fn writer_schemas(&mut self, name: &str, assumed: impl Fn(&str) -> Option<bool>) -> Result<Vec<Id>, Invalid> {
         self.work.spend(steps(name) * self.writer.len())?;
         let mut schemas = Vec::new();
@@ -119,8 +119,8 @@ impl<'a> Pair<'a, '_> {
     }
 
     fn is_open_for(&mut self, name: &str) -> Result<bool, Invalid> {
-        let theirs = self.writer_schemas(name, |_| None)?;
-        Ok(self.writers.flatten(theirs, self.work)?.is_empty())
+        let written = self.writer_schemas(name, |_| None)?;
+        Ok(self.writers.flatten(written, self.work)?.is_empty())
     }
 
     fn writer_has(&mut self, name: &str, has: impl Fn(&Node) -> bool) -> Result<bool, Invalid> {
@@ -146,52 +146,52 @@ impl<'a> Pair<'a, '_> {
     fn additional_properties(&mut self, schema: Id) -> Result<(), Invalid> {
         let reader = self.reader;
         let claim = self.unnamed(schema, 1, |other| !reader.pattern_properties.contains_key(other))?;
-        let way = "/additionalProperties";
+        let pointer = "/additionalProperties";
         let claim = if self.kinds(self.readers, [schema])? == Kinds::NONE {
             let text = "the reader accepts no additional properties, and the writer allows some";
-            claim.or_else(self.reason("ADDITIONAL_PROPERTIES_REMOVED", way, text))
+            claim.or_else(self.reason("ADDITIONAL_PROPERTIES_REMOVED", pointer, text))
         } else {
             let text = "the reader accepts less for additional properties than the writer allows";
-            Claim::Within(Box::new(claim), self.reason("ADDITIONAL_PROPERTIES_NARROWED", way, text))
+            Claim::Within(Box::new(claim), self.reason("ADDITIONAL_PROPERTIES_NARROWED", pointer, text))
         };
         self.claims.push(claim);
         Ok(())
     }
 
-    /// The schema accepts what the writer allows for properties that nobody names. `may_match` says which of the
-    /// writer's patterns such a name may match, at a cost of `asking_steps`.
+    /// Claims that `schema` accepts what the writer allows for properties that neither side names. `may_match` says
+    /// which of the writer's patterns such a name may match, at a cost of `asking_steps`.
     fn unnamed(
         &mut self,
         schema: Id,
         asking_steps: usize,
         may_match: impl Fn(&str) -> bool,
     ) -> Result<Claim<'a>, Invalid> {
-        let mut ways = Vec::new();
+        let mut alternatives = Vec::new();
         for (patterns, additional) in
             self.of_writer(|node| Some((&node.pattern_properties, node.additional_properties?)))
         {
             let mut claims = vec![self.accepts(schema, [additional])?];
-            for (pattern, &theirs) in patterns {
+            for (pattern, &written) in patterns {
                 self.work.spend(asking_steps + steps(pattern))?;
                 if may_match(pattern) {
-                    claims.push(self.accepts(schema, [theirs])?);
+                    claims.push(self.accepts(schema, [written])?);
                 }
             }
-            ways.push(Claim::All(claims));
+            alternatives.push(Claim::All(claims));
         }
-        if ways.is_empty() { self.accepts(schema, [ANYTHING]) } else { Ok(Claim::any(ways)) }
+        if alternatives.is_empty() { self.accepts(schema, [ANYTHING]) } else { Ok(Claim::any(alternatives)) }
     }
 
     fn required(&mut self, name: &str) -> Result<(), Invalid> {
         if self.writer_has(name, |node| node.limits.required.contains(name))? {
             return Ok(());
         }
-        let mine = self.readers.with_parts(self.reader.properties.get(name).copied(), self.work)?;
-        if self.goal.policy != Policy::Exact && mine.iter().any(|&id| self.readers.nodes[id].has_default) {
+        let read = self.readers.with_parts(self.reader.properties.get(name).copied(), self.work)?;
+        if self.goal.policy != Policy::Exact && read.iter().any(|&id| self.readers.nodes[id].has_default) {
             return Ok(());
         }
-        let is_new = !mine.is_empty() && !self.writer_has(name, |node| node.properties.contains_key(name))?;
-        let (rule, way) = if is_new && !self.is_open_for(name)? {
+        let is_new = !read.is_empty() && !self.writer_has(name, |node| node.properties.contains_key(name))?;
+        let (rule, pointer) = if is_new && !self.is_open_for(name)? {
             ("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", step("properties", name))
         } else {
             ("REQUIRED_ATTRIBUTE_ADDED", step("required", name))
@@ -200,7 +200,7 @@ impl<'a> Pair<'a, '_> {
             "the reader requires the property {} and has no default for it, and the writer may leave it out",
             quoted(name)
         );
-        self.refuse(rule, way, text);
+        self.refuse(rule, pointer, text);
         Ok(())
     }
 
@@ -208,14 +208,14 @@ impl<'a> Pair<'a, '_> {
         let reader = self.reader;
         for (name, needed) in &reader.limits.dependent_required {
             self.work.spend(steps(name) * (1 + self.writer.len()))?;
-            let theirs = self.of_writer(|node| node.limits.dependent_required.get(name));
+            let written = self.of_writer(|node| node.limits.dependent_required.get(name));
             for other in needed {
                 if self.writer_has(other, |node| node.limits.required.contains(other))?
-                    || theirs.iter().any(|names| names.contains(other))
+                    || written.iter().any(|names| names.contains(other))
                 {
                     continue;
                 }
-                let rule = match theirs.first() {
+                let rule = match written.first() {
                     None => "DEPENDENCY_ARRAY_ADDED",
                     Some(names) if names.len() < needed.len() => "DEPENDENCY_ARRAY_EXTENDED",
                     Some(_) => "DEPENDENCY_ARRAY_CHANGED",
@@ -230,11 +230,11 @@ impl<'a> Pair<'a, '_> {
             }
         }
         for (name, &schema) in &reader.dependent_schemas {
-            let theirs = self.of_writer(|node| node.dependent_schemas.get(name).copied());
-            let mut goal = self.goal_here(schema, theirs.iter().copied())?;
+            let written = self.of_writer(|node| node.dependent_schemas.get(name).copied());
+            let mut goal = self.goal_here(schema, written.iter().copied())?;
             goal.writer.kinds = Kinds::OBJECT;
             let mut claim = Claim::any([Claim::Goal(goal), self.is_never_written(name)?]);
-            if theirs.is_empty() {
+            if written.is_empty() {
                 let text = format!(
                     "the reader has a schema that depends on the property {}, and the writer has none",
                     quoted(name)
@@ -247,8 +247,8 @@ impl<'a> Pair<'a, '_> {
     }
 
     fn is_never_written(&mut self, name: &str) -> Result<Claim<'a>, Invalid> {
-        let theirs = self.writer_schemas(name, |_| None)?;
-        self.accepts(NOTHING, theirs)
+        let written = self.writer_schemas(name, |_| None)?;
+        self.accepts(NOTHING, written)
     }
 
     fn property_names(&mut self) -> Result<(), Invalid> {

@@ -1,5 +1,5 @@
-//! What can be said of regular expressions. JSON Schema's are JavaScript's; where the crate `regex` may differ from
-//! those, the answer is that it is not known.
+//! Regular expressions in compatibility checks. JSON Schema uses JavaScript's dialect. Where the crate `regex` may
+//! differ from it, the result is "unknown".
 
 use std::collections::HashMap;
 
@@ -9,15 +9,15 @@ use crate::{Invalid, Work};
 
 const PATTERN_BYTES_MAX: usize = 1024;
 const COMPILED_BYTES_MAX: usize = 64 << 10;
-/// It also bounds how many are kept: 500.
+/// The cost of compiling a pattern, which also bounds the cache to 500 patterns.
 const COMPILING_STEPS: usize = 10_000;
 
-/// Those that one comparison has compiled.
+/// The patterns that one comparison has compiled.
 #[derive(Default)]
 pub(super) struct Patterns<'a>(HashMap<&'a str, Option<Regex>>);
 
 impl<'a> Patterns<'a> {
-    /// `None` if it is not known.
+    /// Returns `None` if the result is unknown.
     pub fn matches(&mut self, pattern: &'a str, text: &str, work: &mut Work) -> Result<Option<bool>, Invalid> {
         work.spend((1 + text.len() / 4).saturating_mul(1 + pattern.len() / 16))?;
         // Dialects differ in what letters, digits and ends of lines are, but not within printable ASCII.
@@ -43,13 +43,14 @@ fn compiled(pattern: &str) -> Option<Regex> {
     builder.unicode(false).nest_limit(16).size_limit(COMPILED_BYTES_MAX).dfa_size_limit(COMPILED_BYTES_MAX).build().ok()
 }
 
-/// Whether it is plain that no text matches both.
+/// Whether the prefixes alone prove that no text matches both patterns.
 pub(super) fn are_disjoint(one: &str, other: &str) -> bool {
-    let (one, other) = (prefix(one), prefix(other));
+    let one = prefix(one);
+    let other = prefix(other);
     !one.starts_with(other) && !other.starts_with(one)
 }
 
-/// Something that every matching text begins with.
+/// Returns a prefix of every matching text.
 fn prefix(pattern: &str) -> &str {
     let Some(rest) = pattern.strip_prefix('^').filter(|rest| !rest.contains('|')) else { return "" };
     let plain = rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || b"_-:/@".contains(byte)).count();
@@ -57,13 +58,15 @@ fn prefix(pattern: &str) -> &str {
     &rest[..plain.saturating_sub(last_is_optional.into())]
 }
 
-/// Whether its groups and classes end. More is not asked, because clients have dialects of their own.
+/// Whether all groups and classes are closed. Nothing more is checked, because clients have their own dialects.
 pub(super) fn is_balanced(pattern: &str) -> bool {
     // Dialects disagree on where these end.
     if ["[]", "[^]", "\\Q"].iter().any(|differs| pattern.contains(differs)) {
         return true;
     }
-    let (mut groups, mut is_in_class, mut is_escaped) = (0, false, false);
+    let mut groups = 0;
+    let mut is_in_class = false;
+    let mut is_escaped = false;
     for byte in pattern.bytes() {
         match byte {
             _ if is_escaped => is_escaped = false,

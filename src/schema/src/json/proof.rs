@@ -1,25 +1,25 @@
-//! Decides claims that rest on each other, also in circles. It knows nothing of schemas.
+//! Decides claims that depend on each other, also in cycles. This module knows nothing of schemas.
 //!
-//! A goal holds until something that it rests on fails, which is right for recursive schemas because documents are
-//! finite. Each goal is looked at once, and from a queue: recursion takes no stack. An alternative is only tried when
-//! the one before it has failed.
+//! A goal holds until one of its dependencies fails, which is right for recursive schemas because documents are finite.
+//! Each goal is expanded once, from a queue, so recursion takes no stack. An alternative is only tried when the one
+//! before it has failed.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 
 use crate::{Invalid, Work};
 
-/// What a claim costs that is kept. It bounds the memory of a comparison.
+/// The cost of a stored claim, which bounds the memory of a comparison.
 pub(super) const CLAIM_STEPS: usize = 8;
 
 pub(super) enum Claim<'a, Goal, Reason> {
     Goal(Goal),
     All(Vec<Self>),
-    /// If all fail, the first one says why.
+    /// Holds if one alternative holds. If all fail, the first one gives the reasons.
     Any(Box<dyn Iterator<Item = Self> + 'a>),
-    /// If it fails, the reason stands in place of its own.
+    /// If the inner claim fails, this reason replaces its reasons.
     Else(Box<Self>, Reason),
-    /// If it fails, the reason stands before its own.
+    /// If the inner claim fails, this reason precedes its reasons.
     Within(Box<Self>, Reason),
 }
 
@@ -46,38 +46,38 @@ struct Vertex<'a, Goal, Reason> {
     reason: Option<Reason>,
     hides_reasons: bool,
     alternatives: Option<Box<dyn Iterator<Item = Claim<'a, Goal, Reason>> + 'a>>,
-    rests_on: Vec<usize>,
-    supports: Vec<usize>,
+    dependencies: Vec<usize>,
+    dependents: Vec<usize>,
 }
 
 struct Proof<'a, Goal, Reason> {
     vertices: Vec<Vertex<'a, Goal, Reason>>,
     goals: HashMap<Goal, usize>,
     unopened: Vec<(usize, Goal)>,
-    /// A vertex for each time that something has failed which it rests on.
-    shaken: Vec<usize>,
+    /// Has a vertex once for each failure of one of its dependencies.
+    to_recheck: Vec<usize>,
 }
 
-/// `None` if the goal holds; otherwise the first `reasons_max` different reasons. `open` says what a goal rests on.
+/// Returns `None` if the goal holds, or else the first `reasons_max` distinct reasons. `open` expands a goal.
 pub(super) fn refute<'a, Goal: Clone + Eq + Hash, Reason: PartialEq>(
     goal: Goal,
     reasons_max: usize,
     work: &mut Work,
     mut open: impl FnMut(&Goal, &mut Work) -> Result<Claim<'a, Goal, Reason>, Invalid>,
 ) -> Result<Option<Vec<Reason>>, Invalid> {
-    let mut proof = Proof { vertices: Vec::new(), goals: HashMap::new(), unopened: Vec::new(), shaken: Vec::new() };
+    let mut proof = Proof { vertices: Vec::new(), goals: HashMap::new(), unopened: Vec::new(), to_recheck: Vec::new() };
     let root = proof.vertex();
-    proof.rest(root, Claim::Goal(goal), work)?;
+    proof.depend(root, Claim::Goal(goal), work)?;
     loop {
-        let outcome = if let Some(id) = proof.shaken.pop() {
-            proof.shake(id, work)
+        let outcome = if let Some(id) = proof.to_recheck.pop() {
+            proof.recheck(id, work)
         } else if let Some((id, goal)) = proof.unopened.pop() {
-            open(&goal, work).and_then(|claim| proof.rest(id, claim, work))
+            open(&goal, work).and_then(|claim| proof.depend(id, claim, work))
         } else {
             break;
         };
         match outcome {
-            // The verdict stands, and the work only went into further reasons.
+            // The verdict is known, and the budget ran out only in the search for more reasons.
             Err(_) if proof.vertices[root].has_failed => break,
             outcome => outcome?,
         }
@@ -86,16 +86,16 @@ pub(super) fn refute<'a, Goal: Clone + Eq + Hash, Reason: PartialEq>(
 }
 
 impl<'a, Goal: Clone + Eq + Hash, Reason: PartialEq> Proof<'a, Goal, Reason> {
-    /// Lets a vertex rest on a claim. It recurses as deep as claims are written in the code.
-    fn rest(&mut self, upper: usize, claim: Claim<'a, Goal, Reason>, work: &mut Work) -> Result<(), Invalid> {
+    /// Makes `upper` depend on a claim. The recursion is only as deep as claims are nested in the code.
+    fn depend(&mut self, upper: usize, claim: Claim<'a, Goal, Reason>, work: &mut Work) -> Result<(), Invalid> {
         let hides_reasons = matches!(claim, Claim::Else(..));
         let id = match claim {
             Claim::All(claims) if self.vertices[upper].alternatives.is_none() => {
-                return claims.into_iter().try_for_each(|claim| self.rest(upper, claim, work));
+                return claims.into_iter().try_for_each(|claim| self.depend(upper, claim, work));
             }
             Claim::All(_) => {
                 let id = self.vertex();
-                self.rest(id, claim, work)?;
+                self.depend(id, claim, work)?;
                 id
             }
             Claim::Goal(goal) => self.goals.get(&goal).copied().unwrap_or_else(|| {
@@ -107,51 +107,51 @@ impl<'a, Goal: Clone + Eq + Hash, Reason: PartialEq> Proof<'a, Goal, Reason> {
             Claim::Any(alternatives) => {
                 let id = self.vertex();
                 self.vertices[id].alternatives = Some(alternatives);
-                self.shaken.push(id);
+                self.to_recheck.push(id);
                 id
             }
             Claim::Else(claim, reason) | Claim::Within(claim, reason) => {
                 let id = self.vertex();
                 self.vertices[id].reason = Some(reason);
                 self.vertices[id].hides_reasons = hides_reasons;
-                self.rest(id, *claim, work)?;
+                self.depend(id, *claim, work)?;
                 id
             }
         };
-        self.vertices[upper].rests_on.push(id);
+        self.vertices[upper].dependencies.push(id);
         if self.vertices[id].has_failed {
-            self.shaken.push(upper);
+            self.to_recheck.push(upper);
         } else {
-            self.vertices[id].supports.push(upper);
+            self.vertices[id].dependents.push(upper);
         }
         work.spend(CLAIM_STEPS)
     }
 
-    fn shake(&mut self, id: usize, work: &mut Work) -> Result<(), Invalid> {
+    fn recheck(&mut self, id: usize, work: &mut Work) -> Result<(), Invalid> {
         let vertex = &mut self.vertices[id];
         if let Some(next) = vertex.alternatives.as_mut().and_then(Iterator::next) {
-            return self.rest(id, next, work);
+            return self.depend(id, next, work);
         }
         vertex.has_failed = true;
-        self.shaken.append(&mut vertex.supports);
+        self.to_recheck.append(&mut vertex.dependents);
         Ok(())
     }
 
     fn vertex(&mut self) -> usize {
-        let (rests_on, supports) = (Vec::new(), Vec::new());
         self.vertices.push(Vertex {
             has_failed: false,
             reason: None,
             hides_reasons: false,
             alternatives: None,
-            rests_on,
-            supports,
+            dependencies: Vec::new(),
+            dependents: Vec::new(),
         });
         self.vertices.len() - 1
     }
 
     fn reasons(mut self, root: usize, reasons_max: usize) -> Vec<Reason> {
-        let (mut open, mut reasons) = (vec![root], Vec::new());
+        let mut open = vec![root];
+        let mut reasons = Vec::new();
         while let Some(id) = open.pop().filter(|_| reasons.len() < reasons_max) {
             let vertex = &mut self.vertices[id];
             if !std::mem::take(&mut vertex.has_failed) {
@@ -160,7 +160,7 @@ impl<'a, Goal: Clone + Eq + Hash, Reason: PartialEq> Proof<'a, Goal, Reason> {
             reasons.extend(vertex.reason.take().filter(|reason| !reasons.contains(reason)));
             if !vertex.hides_reasons {
                 let telling = if vertex.alternatives.is_some() { 1 } else { usize::MAX };
-                open.extend(vertex.rests_on.iter().take(telling).rev());
+                open.extend(vertex.dependencies.iter().take(telling).rev());
             }
         }
         reasons

@@ -1,13 +1,13 @@
-//! What a `$ref` points to: among the schema, its references, and what has an `$id` in them. Nothing is fetched.
+//! Resolves a `$ref` among the schema, its references, and their subschemas with an `$id`. Nothing is fetched.
 
 use std::collections::HashMap;
 
 use super::compile::Draft;
-use super::keywords::Wrong;
+use super::keywords::KeywordError;
 use super::node::Id;
 use super::text::Json;
 
-/// Of an `$id` or a `$ref`, also with its base before it.
+/// The longest `$id` or `$ref`, before and after it is joined with its base.
 pub(super) const URI_BYTES_MAX: usize = 2048;
 const ALL_URI_BYTES_MAX: usize = 4 << 20;
 
@@ -27,7 +27,7 @@ pub(super) struct Resources<'a> {
     /// The references, by their names as given.
     pub named: HashMap<&'a str, usize>,
     pub anchors: HashMap<(usize, &'a str), Id>,
-    /// Within one document, and with `None` within all. Of two with the same URI the first counts.
+    /// The key is a document, or `None` for all, and a URI. If two resources have the same URI, the first wins.
     by_uri: HashMap<(Option<usize>, String), usize>,
     uri_bytes: usize,
 }
@@ -39,10 +39,12 @@ pub(super) enum Target<'a> {
 }
 
 impl<'a> Resources<'a> {
-    pub fn call(&mut self, resource: usize, uri: String) -> Result<(), Wrong> {
+    pub fn add_uri(&mut self, resource: usize, uri: String) -> Result<(), KeywordError> {
         self.uri_bytes += uri.len();
         if self.uri_bytes > ALL_URI_BYTES_MAX {
-            return Err(Wrong(format!("all `$id`, each with its base, have more than {ALL_URI_BYTES_MAX} bytes")));
+            return Err(KeywordError(format!(
+                "all `$id`, each with its base, have more than {ALL_URI_BYTES_MAX} bytes"
+            )));
         }
         self.by_uri.entry((Some(self.all[resource].document), uri.clone())).or_insert(resource);
         self.by_uri.entry((None, uri)).or_insert(resource);
@@ -73,17 +75,17 @@ impl<'a> Resources<'a> {
             Json::Array(items) => items.get(step.parse::<usize>().ok()?),
             _ => None,
         });
-        // Some write `#/` for the whole.
+        // Some schemas write `#/` for the root.
         found.or((fragment == "/").then_some(root)).map(|json| Target::Value(resource, json, fragment.to_owned()))
     }
 }
 
-/// What stands before and behind the `#`.
+/// Returns the address and the fragment.
 pub(super) fn split(uri: &str) -> (&str, &str) {
     uri.split_once('#').unwrap_or((uri, ""))
 }
 
-/// RFC 3986, section 5.2, for addresses without a fragment. The base may be relative or empty.
+/// Resolves an address without a fragment by RFC 3986, section 5.2. The base may be relative or empty.
 pub(super) fn join(base: &str, address: &str) -> String {
     let (base_scheme, base_host, base_path) = pieces(base);
     match pieces(address) {
@@ -99,7 +101,7 @@ pub(super) fn join(base: &str, address: &str) -> String {
     }
 }
 
-/// Such as `https:`, `//example.com` and `/a/b`.
+/// Returns the scheme, the host and the path, such as `https:`, `//example.com` and `/a/b`.
 fn pieces(uri: &str) -> (&str, &str, &str) {
     let colon = uri.find([':', '/', '?']).filter(|&at| uri[at..].starts_with(':'));
     let (scheme, rest) = uri.split_at(colon.map_or(0, |at| at + 1));

@@ -1,10 +1,10 @@
-//! The rules for types, enums, numbers and strings. A limit of the reader is met by one of the writer that is as
-//! narrow, or by all the values that the writer lists.
+//! The rules for types, enums, numbers and strings. A reader's constraint is met if the writer has one that is as
+//! narrow, or if all values that the writer enumerates meet it.
 
 use std::cmp::Ordering;
 
 use super::compare::{Pair, Policy};
-use super::node::{Bound, Constant, Counts, Kinds, Limits, steps};
+use super::node::{Bound, Constant, Constraints, Counts, Kinds, steps};
 use super::number::Decimal;
 use super::quoted;
 use crate::Invalid;
@@ -25,24 +25,25 @@ const MAXIMUM: BoundNames = [
 
 impl<'a> Pair<'a, '_> {
     pub fn scalars(&mut self) -> Result<(), Invalid> {
-        let (mine, theirs) = (self.reader.limits.kinds, self.goal.writer.kinds);
+        let read = self.reader.limits.kinds;
+        let written = self.goal.writer.kinds;
         // Connect's converter reads a decimal both from base64 and from a number, whatever `decimal.format` says.
         let is_decimal = self.goal.policy != Policy::Exact
             && self.reader.is_connect_bytes
             && self.writer.iter().any(|node| node.is_connect_bytes)
-            && !mine.meets(theirs)
-            && mine.or(theirs).without(Kinds::STRING.or(Kinds::NUMBER)) == Kinds::NONE;
-        if theirs.without(mine) != Kinds::NONE && !is_decimal {
-            let rule = if mine.meets(theirs) { "TYPE_NARROWED" } else { "TYPE_CHANGED" };
-            self.refuse(rule, "", format!("the reader accepts {mine}, and the writer allows {theirs}"));
+            && !read.meets(written)
+            && read.or(written).without(Kinds::STRING.or(Kinds::NUMBER)) == Kinds::NONE;
+        if written.without(read) != Kinds::NONE && !is_decimal {
+            let rule = if read.meets(written) { "TYPE_NARROWED" } else { "TYPE_CHANGED" };
+            self.refuse(rule, "", format!("the reader accepts {read}, and the writer allows {written}"));
         }
         self.enumeration();
-        if mine.and(theirs).meets(Kinds::NUMBER) {
+        if read.and(written).meets(Kinds::NUMBER) {
             self.bound(MINIMUM, Ordering::Greater, |limits| limits.minimum.as_ref());
             self.bound(MAXIMUM, Ordering::Less, |limits| limits.maximum.as_ref());
             self.multiple()?;
         }
-        if mine.and(theirs).meets(Kinds::STRING) {
+        if read.and(written).meets(Kinds::STRING) {
             self.length();
             self.pattern()?;
         }
@@ -51,62 +52,62 @@ impl<'a> Pair<'a, '_> {
 
     fn enumeration(&mut self) {
         const FEW: [&Constant; 3] = [&Constant::Null, &Constant::Bool(false), &Constant::Bool(true)];
-        let Some(mine) = &self.reader.limits.values else { return };
+        let Some(read) = &self.reader.limits.values else { return };
         let kinds = self.goal.writer.kinds;
         if self.values.is_none() && kinds.without(Kinds::NULL.or(Kinds::BOOLEAN)) != Kinds::NONE {
             let text = format!("the reader has an `enum` or a `const`, and the writer allows {kinds} without one");
             return self.refuse("ENUM_ARRAY_NARROWED", "/enum", text);
         }
-        let theirs = self.values.as_deref().unwrap_or(&FEW).iter().filter(|value| value.kind().meets(kinds));
-        let (kept, lost): (Vec<&Constant>, Vec<&Constant>) = theirs.partition(|value| mine.contains(value));
+        let written = self.values.as_deref().unwrap_or(&FEW).iter().filter(|value| value.kind().meets(kinds));
+        let (kept, lost): (Vec<&Constant>, Vec<&Constant>) = written.partition(|value| read.contains(value));
         if let Some(first) = lost.first() {
-            let rule = if kept.len() == mine.len() { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" };
+            let rule = if kept.len() == read.len() { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" };
             let more = if lost.len() > 1 { format!(" and {} more", lost.len() - 1) } else { String::new() };
             self.refuse(rule, "/enum", format!("the reader lacks the writer's value {first}{more}"));
         }
     }
 
     /// `inwards` is how a narrower bound compares with a wider one.
-    fn bound(&mut self, names: BoundNames, inwards: Ordering, of: fn(&Limits) -> Option<&Bound>) {
-        let Some(mine) = of(&self.reader.limits) else { return };
+    fn bound(&mut self, names: BoundNames, inwards: Ordering, of: fn(&Constraints) -> Option<&Bound>) {
+        let Some(read) = of(&self.reader.limits) else { return };
         let is_within = |value: &Decimal, is_exclusive: bool| {
-            value.cmp(&mine.value) == inwards || (*value == mine.value && (is_exclusive || !mine.is_exclusive))
+            value.cmp(&read.value) == inwards || (*value == read.value && (is_exclusive || !read.is_exclusive))
         };
-        let theirs = self.of_writer(|node| of(&node.limits));
-        if theirs.iter().any(|bound| is_within(&bound.value, bound.is_exclusive))
+        let written = self.of_writer(|node| of(&node.limits));
+        if written.iter().any(|bound| is_within(&bound.value, bound.is_exclusive))
             || self.all_numbers(|value| is_within(value, false))
         {
             return;
         }
-        let [keyword, added, narrowed] = names[usize::from(mine.is_exclusive)];
-        let rule = if theirs.iter().any(|bound| bound.is_exclusive == mine.is_exclusive) { narrowed } else { added };
-        let theirs = theirs.first().map_or("none".to_owned(), |bound| {
+        let [keyword, added, narrowed] = names[usize::from(read.is_exclusive)];
+        let rule = if written.iter().any(|bound| bound.is_exclusive == read.is_exclusive) { narrowed } else { added };
+        let written = written.first().map_or("none".to_owned(), |bound| {
             format!("the `{}` {}", names[usize::from(bound.is_exclusive)][0], bound.value)
         });
         self.refuse(
             rule,
             format!("/{keyword}"),
-            format!("the reader's `{keyword}` is {}, and the writer has {theirs}", mine.value),
+            format!("the reader's `{keyword}` is {}, and the writer has {written}", read.value),
         );
     }
 
     fn multiple(&mut self) -> Result<(), Invalid> {
-        let Some(mine) = &self.reader.limits.multiple_of else { return Ok(()) };
-        let theirs = self.of_writer(|node| node.limits.multiple_of.as_ref());
-        self.work.spend(theirs.iter().map(|step| step.steps() * mine.steps()).sum())?;
+        let Some(read) = &self.reader.limits.multiple_of else { return Ok(()) };
+        let written = self.of_writer(|node| node.limits.multiple_of.as_ref());
+        self.work.spend(written.iter().map(|step| step.steps() * read.steps()).sum())?;
         let are_integers = !self.goal.writer.kinds.meets(Kinds::FRACTION);
-        if theirs.iter().any(|step| step.is_multiple_of(mine))
-            || (are_integers && Decimal::of("1").is_multiple_of(mine))
-            || self.all_numbers(|value| value.is_multiple_of(mine))
+        if written.iter().any(|step| step.is_multiple_of(read))
+            || (are_integers && Decimal::of("1").is_multiple_of(read))
+            || self.all_numbers(|value| value.is_multiple_of(read))
         {
             return Ok(());
         }
-        let (rule, theirs) = match theirs.first() {
+        let (rule, written) = match written.first() {
             None => ("MULTIPLE_OF_ADDED", "none".to_owned()),
-            Some(step) if mine.is_multiple_of(step) => ("MULTIPLE_OF_EXPANDED", step.to_string()),
+            Some(step) if read.is_multiple_of(step) => ("MULTIPLE_OF_EXPANDED", step.to_string()),
             Some(step) => ("MULTIPLE_OF_CHANGED", step.to_string()),
         };
-        self.refuse(rule, "/multipleOf", format!("the reader's `multipleOf` is {mine}, and the writer has {theirs}"));
+        self.refuse(rule, "/multipleOf", format!("the reader's `multipleOf` is {read}, and the writer has {written}"));
         Ok(())
     }
 
@@ -123,24 +124,24 @@ impl<'a> Pair<'a, '_> {
     }
 
     fn pattern(&mut self) -> Result<(), Invalid> {
-        let Some(mine) = &self.reader.limits.pattern else { return Ok(()) };
-        let theirs = self.of_writer(|node| node.limits.pattern.as_ref());
-        self.work.spend(steps(mine) * theirs.len())?;
-        if theirs.contains(&mine) {
+        let Some(read) = &self.reader.limits.pattern else { return Ok(()) };
+        let written = self.of_writer(|node| node.limits.pattern.as_ref());
+        self.work.spend(steps(read) * written.len())?;
+        if written.contains(&read) {
             return Ok(());
         }
         let strings = self.strings();
         let mut all_match = strings.is_some();
         for text in strings.unwrap_or_default() {
-            all_match = all_match && self.patterns.matches(mine, text, self.work)? == Some(true);
+            all_match = all_match && self.patterns.matches(read, text, self.work)? == Some(true);
         }
         if !all_match {
-            let (rule, theirs) =
-                theirs.first().map_or(("PATTERN_ADDED", "none".to_owned()), |text| ("PATTERN_CHANGED", quoted(text)));
+            let (rule, written) =
+                written.first().map_or(("PATTERN_ADDED", "none".to_owned()), |text| ("PATTERN_CHANGED", quoted(text)));
             self.refuse(
                 rule,
                 "/pattern",
-                format!("the reader's `pattern` is {}, and the writer has {theirs}", quoted(mine)),
+                format!("the reader's `pattern` is {}, and the writer has {written}", quoted(read)),
             );
         }
         Ok(())

@@ -1,11 +1,11 @@
-//! Says `unevaluatedProperties` and `unevaluatedItems` with the older keywords, where what is evaluated does not
-//! depend on the value. That is their usual use: to close a schema that is put together by `allOf` and `$ref`.
+//! Rewrites `unevaluatedProperties` and `unevaluatedItems` with the older keywords, where what is evaluated does not
+//! depend on the value. That is their usual use: to close a schema that is composed with `allOf` and `$ref`.
 
 use super::node::{ANYTHING, Graph, Id, Node, steps};
 use crate::{Invalid, Work};
 
 pub(super) fn rewrite(graph: &mut Graph) {
-    // A tenth of a request's work, which also bounds the memory. What is left as it is can only be found unchanged.
+    // A tenth of the usual budget also bounds the memory. A keyword that stays is compatible only if it is unchanged.
     let mut work = Work(Work::STEPS_MAX / 10);
     let has_any = |node: &Node| node.unevaluated_properties.or(node.unevaluated_items).is_some();
     let ids = (0..graph.nodes.len()).filter(|&id| has_any(&graph.nodes[id]));
@@ -13,7 +13,8 @@ pub(super) fn rewrite(graph: &mut Graph) {
     for (id, part) in rewritten {
         let next = graph.nodes.len();
         let node = &mut graph.nodes[id];
-        (node.unevaluated_properties, node.unevaluated_items) = (None, None);
+        node.unevaluated_properties = None;
+        node.unevaluated_items = None;
         node.parts.push(next);
         graph.nodes.push(part);
         graph.places.push((Some(id), String::new()));

@@ -5,7 +5,7 @@ use super::node::{Kinds, Union};
 use crate::Invalid;
 
 impl<'a> Pair<'a, '_> {
-    /// For each union of the writer, the claim that the reader accepts all its branches. One of them is enough.
+    /// Returns, for each union of the writer, the claim that the reader accepts all its branches. One claim suffices.
     pub fn writer_unions(&mut self) -> Result<Vec<(&'a Union, Claim<'a>)>, Invalid> {
         let mut claims = Vec::new();
         for union in self.of_writer(|node| node.union.as_ref()) {
@@ -26,26 +26,27 @@ impl<'a> Pair<'a, '_> {
         if may_overlap && self.goal.policy == Policy::Exact {
             return Ok(self.is_unchanged());
         }
-        let mut ways = Vec::new();
-        for (theirs, claim) in self.writer_unions()? {
-            let (count, their_count) = (union.branches.len(), theirs.branches.len());
-            let was_any_of = theirs.keyword == "anyOf" && their_count > 1 && !self.goal.writer.is_in_one_of;
-            ways.push(if may_overlap && was_any_of {
+        let mut alternatives = Vec::new();
+        for (written, claim) in self.writer_unions()? {
+            let count = union.branches.len();
+            let written_count = written.branches.len();
+            let was_any_of = written.keyword == "anyOf" && written_count > 1 && !self.goal.writer.is_in_one_of;
+            alternatives.push(if may_overlap && was_any_of {
                 let text = "the reader has `oneOf` for the writer's `anyOf`, and refuses what two branches accept";
                 Claim::fails(self.reason("COMBINED_TYPE_CHANGED", "", text))
-            } else if count < their_count {
-                let text = format!("the reader's `{keyword}` has {count} of the writer's {their_count} branches");
+            } else if count < written_count {
+                let text = format!("the reader's `{keyword}` has {count} of the writer's {written_count} branches");
                 claim.or_else(self.reason("SUM_TYPE_NARROWED", "", text))
             } else {
                 claim
             });
         }
-        if ways.len() > 1 || (ways.len() == 1 && self.goal.policy == Policy::Exact) {
+        if alternatives.len() > 1 || (alternatives.len() == 1 && self.goal.policy == Policy::Exact) {
             // A branch of the reader may need all the writer's unions together, or an unchanged `oneOf` as a whole.
-            ways.push(self.some_branch(union)?);
+            alternatives.push(self.some_branch(union)?);
         }
-        if !ways.is_empty() {
-            return Ok(Claim::any(ways));
+        if !alternatives.is_empty() {
+            return Ok(Claim::any(alternatives));
         }
         let writer = self.goal.writer.clone();
         if writer.kinds.each().count() > 1 {
@@ -53,18 +54,18 @@ impl<'a> Pair<'a, '_> {
                 writer.kinds.each().map(|kinds| self.case(Writer { kinds, ..writer.clone() })).collect(),
             ));
         }
-        ways.push(self.some_branch(union)?);
+        alternatives.push(self.some_branch(union)?);
         if let Some(values) = self.values.as_ref().filter(|values| values.len() > 1) {
             self.work.spend(values.len().saturating_mul(writer.steps()))?;
             let case = |(branch, &value)| self.case(Writer { value: Some(value), branch, ..writer.clone() });
-            ways.push(Claim::All(values.iter().enumerate().map(case).collect()));
+            alternatives.push(Claim::All(values.iter().enumerate().map(case).collect()));
         }
         let text =
             format!("no branch of the reader's `{keyword}` accepts all that the writer allows as {}", writer.kinds);
-        Ok(Claim::Within(Box::new(Claim::any(ways)), self.reason("COMBINED_TYPE_SUBSCHEMAS_CHANGED", "", text)))
+        Ok(Claim::Within(Box::new(Claim::any(alternatives)), self.reason("COMBINED_TYPE_SUBSCHEMAS_CHANGED", "", text)))
     }
 
-    /// The same node of the reader, for some of the writer's values.
+    /// Claims that the same node of the reader accepts a subset of the writer's values.
     fn case(&self, writer: Writer<'a>) -> Claim<'a> {
         Claim::Goal(Goal { question: Question::AcceptsItself, writer, ..self.goal })
     }
@@ -72,14 +73,14 @@ impl<'a> Pair<'a, '_> {
     fn some_branch(&mut self, union: &'a Union) -> Result<Claim<'a>, Invalid> {
         let count = union.branches.len();
         let mut first = self.goal.writer.branch % count;
-        // The first that is tried gives the reasons, so it should be of the writer's kind.
+        // The first branch that is tried gives the reasons, so it should be of the writer's kind.
         for _ in 0..count {
             if self.kinds(self.readers, [union.branches[first]])?.meets(self.goal.writer.kinds) {
                 break;
             }
             first = (first + 1) % count;
         }
-        // Outwards from there, because branches that were added or removed before it have moved it by a few places.
+        // Search outwards, because added or removed branches shift the matching one by only a few places.
         let places =
             (0..count).map(move |turn| if turn % 2 == 1 { first + turn.div_ceil(2) } else { first + count - turn / 2 });
         let goal = Goal { question: Question::Accepts, ..self.goal.clone() };

@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use chrono::DateTime;
 use ottla_base::pattern::Pattern;
 
-use super::node::{Bound, Constant, Counts, Graph, Id, Kinds, Limits, Node, ROOT, Union, steps};
+use super::node::{Bound, Constant, Constraints, Counts, Graph, Id, Kinds, Node, ROOT, Union, steps};
 use super::number::Decimal;
 use super::text::{self, Json, Keys, Members};
 use super::{clipped, quoted};
@@ -21,7 +21,7 @@ const PATTERNS_MAX: usize = 1000;
 
 pub(super) type Expressions = HashMap<String, Pattern>;
 
-/// All patterns of a schema.
+/// Compiles all patterns of a schema.
 pub(super) fn compile(graph: &Graph) -> Result<Expressions, Invalid> {
     let texts = graph.nodes.iter().flat_map(|node| node.limits.pattern.iter().chain(node.pattern_properties.keys()));
     let texts: HashSet<&String> = texts.collect();
@@ -35,7 +35,7 @@ pub(super) fn compile(graph: &Graph) -> Result<Expressions, Invalid> {
     texts.into_iter().map(compiled).collect()
 }
 
-/// The value as compact text, with its defaults. Those are left out if the value would no longer fit.
+/// Returns the value as compact text, with its defaults. They are left out if they would make the value invalid.
 pub(super) fn record(graph: &Graph, expressions: &Expressions, mut value: Json) -> Result<String, Invalid> {
     let mut checker = Checker { graph, expressions, work: Work::default() };
     checker.check(ROOT, &value, 0)?;
@@ -46,39 +46,39 @@ pub(super) fn record(graph: &Graph, expressions: &Expressions, mut value: Json) 
     Ok(as_given)
 }
 
-enum Stop {
-    /// The steps from the place to the record's root, and the reason.
-    Unfit(Vec<String>, String),
+enum Failure {
+    /// The path from the invalid value up to the record's root, and the reason.
+    Violation(Vec<String>, String),
     /// No verdict could be reached.
     Limit(String),
 }
 
-impl Stop {
-    fn within(mut self, step: impl ToString) -> Stop {
-        if let Stop::Unfit(steps, _) = &mut self {
+impl Failure {
+    fn within(mut self, step: impl ToString) -> Failure {
+        if let Failure::Violation(steps, _) = &mut self {
             steps.push(clipped(&step.to_string()));
         }
         self
     }
 }
 
-impl From<Stop> for Invalid {
-    fn from(stop: Stop) -> Invalid {
+impl From<Failure> for Invalid {
+    fn from(stop: Failure) -> Invalid {
         Invalid(match stop {
-            Stop::Unfit(steps, why) => {
+            Failure::Violation(steps, why) => {
                 format!("at #{}: {why}", String::from_iter(steps.iter().rev().map(|step| format!("/{step}"))))
             }
-            Stop::Limit(why) => why,
+            Failure::Limit(why) => why,
         })
     }
 }
 
-fn unfit<T>(why: String) -> Result<T, Stop> {
-    Err(Stop::Unfit(Vec::new(), why))
+fn violation<T>(why: String) -> Result<T, Failure> {
+    Err(Failure::Violation(Vec::new(), why))
 }
 
 /// The positions of the members or items that were evaluated.
-type Checked = Result<Vec<usize>, Stop>;
+type Checked = Result<Vec<usize>, Failure>;
 
 struct Checker<'a> {
     graph: &'a Graph,
@@ -108,7 +108,7 @@ impl<'a> Checker<'a> {
         if let Some(not) = node.not
             && self.fits(not, value, depth)?.is_some()
         {
-            return unfit("the value fits the schema of `not`".into());
+            return violation("the value fits the schema of `not`".into());
         }
         if let Some([test, then, otherwise]) = node.condition {
             let tested = self.fits(test, value, depth)?;
@@ -119,15 +119,16 @@ impl<'a> Checker<'a> {
         self.unevaluated(node, value, evaluated, depth)
     }
 
-    fn fits(&mut self, id: Id, value: &Json, depth: usize) -> Result<Option<Vec<usize>>, Stop> {
+    fn fits(&mut self, id: Id, value: &Json, depth: usize) -> Result<Option<Vec<usize>>, Failure> {
         match self.check(id, value, depth) {
-            Err(Stop::Unfit(..)) => Ok(None),
+            Err(Failure::Violation(..)) => Ok(None),
             checked => checked.map(Some),
         }
     }
 
     fn union(&mut self, union: &Union, value: &Json, depth: usize) -> Checked {
-        let (mut fitting, mut evaluated) = (0, Vec::new());
+        let mut fitting = 0;
+        let mut evaluated = Vec::new();
         let mut deepest = (Vec::new(), format!("the value fits no branch of `{}`", union.keyword));
         for &branch in &union.branches {
             match self.check(branch, value, depth) {
@@ -136,14 +137,14 @@ impl<'a> Checker<'a> {
                     evaluated.extend(positions);
                 }
                 // The branch that gets furthest into the value is most likely the one that was meant.
-                Err(Stop::Unfit(steps, why)) if steps.len() > deepest.0.len() => deepest = (steps, why),
-                Err(Stop::Unfit(..)) => {}
+                Err(Failure::Violation(steps, why)) if steps.len() > deepest.0.len() => deepest = (steps, why),
+                Err(Failure::Violation(..)) => {}
                 Err(limit) => return Err(limit),
             }
         }
         match fitting {
-            0 => Err(Stop::Unfit(deepest.0, deepest.1)),
-            2.. if union.keyword == "oneOf" => unfit(format!("the value fits {fitting} branches of `oneOf`")),
+            0 => Err(Failure::Violation(deepest.0, deepest.1)),
+            2.. if union.keyword == "oneOf" => violation(format!("the value fits {fitting} branches of `oneOf`")),
             _ => Ok(evaluated),
         }
     }
@@ -172,7 +173,8 @@ impl<'a> Checker<'a> {
 
     fn array(&mut self, node: &Node, items: &[Json], depth: usize) -> Checked {
         self.spend(items.len() / 16)?;
-        let (mut evaluated, mut contained) = (Vec::new(), 0);
+        let mut evaluated = Vec::new();
+        let mut contained = 0;
         for (position, item) in items.iter().enumerate() {
             if let Some(id) = node.tuple.get(position).copied().or(node.items) {
                 self.check(id, item, depth).map_err(|stop| stop.within(position))?;
@@ -204,9 +206,9 @@ impl<'a> Checker<'a> {
         Ok((0..all.len()).collect())
     }
 
-    /// Not inlined, so that its locals are on the stack only once.
+    /// This function is not inlined, so that its locals stay out of the recursion's stack frames.
     #[inline(never)]
-    fn limits(&mut self, node: &Node, value: &Json) -> Result<(), Stop> {
+    fn limits(&mut self, node: &Node, value: &Json) -> Result<(), Failure> {
         let limits = &node.limits;
         let kind = match value {
             Json::Array(_) => Kinds::ARRAY,
@@ -215,15 +217,15 @@ impl<'a> Checker<'a> {
             scalar => Constant::of(scalar).kind(),
         };
         if limits.kinds == Kinds::NONE {
-            return unfit("the schema allows no value here".into());
+            return violation("the schema allows no value here".into());
         }
         if !limits.kinds.meets(kind) {
-            return unfit(format!("the type is {kind}, and must be {}", limits.kinds));
+            return violation(format!("the type is {kind}, and must be {}", limits.kinds));
         }
         if let Some(values) = &limits.values {
             let constant = self.constant(value)?;
             if !values.contains(&constant) {
-                return unfit(format!("{constant} is not among the values of `enum` or `const`"));
+                return violation(format!("{constant} is not among the values of `enum` or `const`"));
             }
         }
         match value {
@@ -235,48 +237,49 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn string(&mut self, node: &Node, text: &str) -> Result<(), Stop> {
+    fn string(&mut self, node: &Node, text: &str) -> Result<(), Failure> {
         self.spend(steps(text))?;
         counted(text.chars().count(), node.limits.length, "characters")?;
         if let Some(pattern) = &node.limits.pattern
             && !self.matches(pattern, text)?
         {
-            return unfit(format!("{} does not match the pattern {}", quoted(text), quoted(pattern)));
+            return violation(format!("{} does not match the pattern {}", quoted(text), quoted(pattern)));
         }
         match node.format.as_deref().filter(|format| !has_format(text, format)) {
-            Some(format) => unfit(format!("{} does not have the format `{format}`", quoted(text))),
+            Some(format) => violation(format!("{} does not have the format `{format}`", quoted(text))),
             None => Ok(()),
         }
     }
 
-    fn items(&mut self, limits: &Limits, items: &[Json]) -> Result<(), Stop> {
+    fn items(&mut self, limits: &Constraints, items: &[Json]) -> Result<(), Failure> {
         counted(items.len(), limits.items, "items")?;
         let mut seen = HashSet::new();
         for item in if limits.has_unique_items { items } else { &[] } {
             if let Some(twice) = seen.replace(self.constant(item)?) {
-                return unfit(format!("{twice} is there twice, and the items must be unique"));
+                return violation(format!("{twice} is there twice, and the items must be unique"));
             }
         }
         Ok(())
     }
 
-    fn names(&mut self, limits: &Limits, members: &Members) -> Result<(), Stop> {
+    fn names(&mut self, limits: &Constraints, members: &Members) -> Result<(), Failure> {
         counted(members.len(), limits.properties, "properties")?;
         self.spend(limits.dependent_required.len())?;
         let dependent = limits.dependent_required.iter().filter(|(name, _)| members.contains_key(*name));
         for name in limits.required.iter().chain(dependent.flat_map(|(_, needed)| needed)) {
             self.spend(1)?;
             if !members.contains_key(name) {
-                return unfit(format!("the required property {} is missing", quoted(name)));
+                return violation(format!("the required property {} is missing", quoted(name)));
             }
         }
         Ok(())
     }
 
     /// Returns whether a default was added.
-    fn fill(&mut self, id: Id, value: &mut Json, depth: usize) -> Result<bool, Stop> {
+    fn fill(&mut self, id: Id, value: &mut Json, depth: usize) -> Result<bool, Failure> {
         let node = self.enter(id, depth)?;
-        let (depth, mut has_added) = (depth + 1, false);
+        let depth = depth + 1;
+        let mut has_added = false;
         let branches = node.union.iter().flat_map(|union| &union.branches);
         for &part in node.parts.iter().chain(branches) {
             if node.union.is_none() || self.fits(part, value, depth)?.is_some() {
@@ -291,7 +294,7 @@ impl<'a> Checker<'a> {
                         has_added |= self.fill(id, member, depth)?;
                     } else if let Some(default) = &self.graph.nodes[id].default {
                         self.spend(name.len() + default.len())?;
-                        members.insert(name.clone(), text::read(default, &mut 0).map_err(Stop::Limit)?);
+                        members.insert(name.clone(), text::read(default, &mut 0).map_err(Failure::Limit)?);
                         has_added = true;
                     }
                 }
@@ -307,52 +310,52 @@ impl<'a> Checker<'a> {
         Ok(has_added)
     }
 
-    fn enter(&mut self, id: Id, depth: usize) -> Result<&'a Node, Stop> {
+    fn enter(&mut self, id: Id, depth: usize) -> Result<&'a Node, Failure> {
         if depth > APPLIED_MAX {
-            return Err(Stop::Limit(format!("more than {APPLIED_MAX} schemas apply inside each other")));
+            return Err(Failure::Limit(format!("more than {APPLIED_MAX} schemas apply inside each other")));
         }
         self.spend(1)?;
         Ok(&self.graph.nodes[id])
     }
 
-    fn constant(&mut self, value: &Json) -> Result<Constant, Stop> {
+    fn constant(&mut self, value: &Json) -> Result<Constant, Failure> {
         let constant = Constant::of(value);
         self.spend(constant.steps())?;
         Ok(constant)
     }
 
-    fn matches(&mut self, pattern: &str, text: &str) -> Result<bool, Stop> {
+    fn matches(&mut self, pattern: &str, text: &str) -> Result<bool, Failure> {
         self.spend(steps(text))?;
-        let found = self.expressions[pattern].find_all(text).map_err(|error| Stop::Limit(error.to_string()))?;
+        let found = self.expressions[pattern].find_all(text).map_err(|error| Failure::Limit(error.to_string()))?;
         Ok(!found.is_empty())
     }
 
-    fn spend(&mut self, steps: usize) -> Result<(), Stop> {
-        let too_much = |_| Stop::Limit(format!("checking the record takes more than {} steps", Work::STEPS_MAX));
+    fn spend(&mut self, steps: usize) -> Result<(), Failure> {
+        let too_much = |_| Failure::Limit(format!("checking the record takes more than {} steps", Work::STEPS_MAX));
         self.work.spend(steps).map_err(too_much)
     }
 }
 
-fn number(limits: &Limits, number: &Decimal) -> Result<(), Stop> {
+fn number(limits: &Constraints, number: &Decimal) -> Result<(), Failure> {
     let bounds = [(&limits.minimum, Ordering::Less, "minimum"), (&limits.maximum, Ordering::Greater, "maximum")];
     for (bound, outside, name) in bounds {
         let Some(Bound { value, is_exclusive }) = bound else { continue };
         if number.cmp(value) == outside || (*is_exclusive && number == value) {
             let exclusive = if *is_exclusive { "exclusive " } else { "" };
-            return unfit(format!("{number} is not within the {exclusive}{name} of {value}"));
+            return violation(format!("{number} is not within the {exclusive}{name} of {value}"));
         }
     }
     match limits.multiple_of.as_ref().filter(|divisor| !number.is_multiple_of(divisor)) {
-        Some(divisor) => unfit(format!("{number} is no multiple of {divisor}")),
+        Some(divisor) => violation(format!("{number} is no multiple of {divisor}")),
         None => Ok(()),
     }
 }
 
-fn counted(count: usize, allowed: Counts, what: &str) -> Result<(), Stop> {
+fn counted(count: usize, allowed: Counts, what: &str) -> Result<(), Failure> {
     match allowed {
-        Counts { min, .. } if (count as u64) < min => unfit(format!("there are {count} {what}, of at least {min}")),
+        Counts { min, .. } if (count as u64) < min => violation(format!("there are {count} {what}, of at least {min}")),
         Counts { max: Some(max), .. } if count as u64 > max => {
-            unfit(format!("there are {count} {what}, of at most {max}"))
+            violation(format!("there are {count} {what}, of at most {max}"))
         }
         _ => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! Whether a reader reads what a writer writes, by Confluent's rules: messages match by name, and fields by number.
+//! Protobuf compatibility, by Confluent's rules: messages match by name, and fields by number.
 //!
 //! Messages from imports are compared where a field leads to them, because the references may differ in version.
 //! The rules allow more than the encoding keeps: an `int64` may become an `int32`, and `bytes` a `string`.
@@ -12,7 +12,8 @@ const DIFFERENCES_MAX: usize = 100;
 
 pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
     let mut comparison = Comparison { reader, writer, waiting: Vec::new(), seen: HashSet::new(), found: Vec::new() };
-    let (read, written) = (&reader.file.package, &writer.file.package);
+    let read = &reader.file.package;
+    let written = &writer.file.package;
     if read != written {
         let text = format!("the reader's package is '{read}', and the writer's is '{written}'");
         comparison.refuse("PACKAGE_CHANGED", written, text);
@@ -98,7 +99,8 @@ impl<'a> Comparison<'a> {
             (None, None) => self.elements(read, written),
             _ => Some("FIELD_KIND_CHANGED"),
         }?;
-        let (read, written) = (type_name(self.reader, read), type_name(self.writer, written));
+        let read = type_name(self.reader, read);
+        let written = type_name(self.writer, written);
         Some((rule, format!("has the type {read} in the reader, and {written} in the writer")))
     }
 
@@ -109,7 +111,8 @@ impl<'a> Comparison<'a> {
         if read.kind != written.kind {
             return Some("FIELD_KIND_CHANGED");
         }
-        let (read, written) = (&self.reader.messages[read.target], &self.writer.messages[written.target]);
+        let read = &self.reader.messages[read.target];
+        let written = &self.writer.messages[written.target];
         if read.name != written.name {
             return Some("FIELD_NAMED_TYPE_CHANGED");
         }

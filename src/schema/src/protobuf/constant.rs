@@ -1,4 +1,4 @@
-//! The value of an option as a tree, from text and to text.
+//! The value of an option as a tree, with its parser and printer.
 
 use std::iter::Peekable;
 
@@ -34,8 +34,8 @@ impl Constant {
         word.map(Constant::Word)
     }
 
-    /// The value after Java's client has read it and printed it anew. Java takes an escaped byte for a Latin-1
-    /// character, and gathers the values of a repeated name in a list.
+    /// Returns the value as Java's client reprints it. Java takes an escaped byte for a Latin-1 character, and gathers
+    /// the values of a repeated name in a list.
     pub fn reprinted(self) -> Constant {
         match self {
             Constant::Word(_) => self,
@@ -65,13 +65,13 @@ impl Constant {
         }
     }
 
-    /// `indent` is that of the line in which it begins.
+    /// `indent` is the indentation of the line in which the value begins.
     pub fn print(&self, out: &mut String, indent: usize) {
         let (brackets, items): (_, Vec<_>) = match self {
             // Outside braces the parser takes no sign before a name.
-            Constant::Word(word) if word == "-inf" => return *out += "-1e999",
-            Constant::Word(word) => return *out += word,
-            Constant::Text(bytes) => return *out += &quoted(bytes),
+            Constant::Word(word) if word == "-inf" => return out.push_str("-1e999"),
+            Constant::Word(word) => return out.push_str(word),
+            Constant::Text(bytes) => return out.push_str(&quoted(bytes)),
             Constant::List(items) => (["[", "]"], items.iter().map(|item| (None, item)).collect()),
             Constant::Fields(fields) => (["{", "}"], fields.iter().map(|(name, value)| (Some(name), value)).collect()),
         };

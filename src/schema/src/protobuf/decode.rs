@@ -1,6 +1,6 @@
-//! A record as JSON, by Protobuf's own mapping: camelCase names, 64-bit integers as strings, bytes in base64, and the
-//! well-known types in their short forms. One of those that has no short form, such as a time in the year 10000 or an
-//! `Any` of an unknown type, is shown as the message that it is. Fields that the schema lacks are left out.
+//! Decodes a record to Protobuf's JSON mapping: camelCase names, 64-bit integers as strings, bytes in base64, and the
+//! well-known types in their short forms. A value without a short form, such as a time in the year 10000 or an `Any` of
+//! an unknown type, is shown as a plain message. Fields that the schema lacks are left out.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,11 +18,11 @@ use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// Only what is set, and maps by their keys.
+    /// Shows only the fields that are set, and sorts maps by key.
     Brief,
-    /// As Confluent's console consumer prints it: with the defaults of fields, and with Java's numbers and escapes.
+    /// Prints like Confluent's console consumer: with the defaults of fields, and with Java's numbers and escapes.
     Java,
-    /// The same, with the names that the fields have in the schema.
+    /// Like `Java`, but with the field names of the schema.
     JavaWithFieldNames,
 }
 
@@ -58,7 +58,7 @@ struct Decoder<'a> {
 
 /// The well-known types that are not shown as an object of their fields.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Short {
+pub enum WellKnown {
     /// `Struct`, `ListValue` and the wrappers are their only field.
     OnlyField,
     Value,
@@ -68,15 +68,15 @@ pub enum Short {
     Any,
 }
 
-pub fn short(message: &Message) -> Option<Short> {
+pub fn well_known_type(message: &Message) -> Option<WellKnown> {
     Some(match message.name.strip_prefix("google.protobuf.")? {
         "Struct" | "ListValue" | "DoubleValue" | "FloatValue" | "Int64Value" | "UInt64Value" | "Int32Value"
-        | "UInt32Value" | "BoolValue" | "StringValue" | "BytesValue" => Short::OnlyField,
-        "Value" => Short::Value,
-        "Timestamp" => Short::Timestamp,
-        "Duration" => Short::Duration,
-        "FieldMask" => Short::FieldMask,
-        "Any" => Short::Any,
+        | "UInt32Value" | "BoolValue" | "StringValue" | "BytesValue" => WellKnown::OnlyField,
+        "Value" => WellKnown::Value,
+        "Timestamp" => WellKnown::Timestamp,
+        "Duration" => WellKnown::Duration,
+        "FieldMask" => WellKnown::FieldMask,
+        "Any" => WellKnown::Any,
         _ => return None,
     })
 }
@@ -100,13 +100,15 @@ impl Decoder<'_> {
         self.depth += 1;
         let values = self.read(message, parts)?;
         let raws = |number| values.get(&number).map_or(&[][..], Vec::as_slice);
-        match short(message) {
-            Some(Short::OnlyField) if let Some(field) = message.fields.get(&1) => self.field(field, raws(1))?,
-            Some(Short::Value) => match values.first_key_value() {
+        match well_known_type(message) {
+            Some(WellKnown::OnlyField) if let Some(field) = message.fields.get(&1) => self.field(field, raws(1))?,
+            Some(WellKnown::Value) => match values.first_key_value() {
                 Some((number, raws)) => self.field(&message.fields[number], raws)?,
                 None => self.out += "null",
             },
-            Some(Short::Any) if let Some((url, inner)) = self.packed_type(raws(1)) => self.any(url, inner, raws(2))?,
+            Some(WellKnown::Any) if let Some((url, inner)) = self.packed_type(raws(1)) => {
+                self.any(url, inner, raws(2))?
+            }
             Some(kind) if let Some(text) = short_text(kind, raws(1), raws(2)) => self.string(&text)?,
             _ => {
                 self.out.push('{');
@@ -117,7 +119,7 @@ impl Decoder<'_> {
         Ok(())
     }
 
-    /// The rest of an object that is open.
+    /// Writes the members and the closing brace of an object.
     fn members(&mut self, message: &Message, values: &Values<'_>) -> Decoded {
         if self.style != Style::Brief {
             return self.all_members(message, values);
@@ -234,7 +236,7 @@ impl Decoder<'_> {
             }
             (Scalar::Integer(number), _) => number.to_string(),
             (Scalar::Bool(truth), _) => truth.to_string(),
-            // A float goes by way of its shortest digits: widening it would add more.
+            // Widen a float through its shortest digits: a cast would add more digits.
             (Scalar::Float(number), _) if self.style != Style::Brief && number.is_finite() => {
                 double_text(number.to_string().parse().unwrap_or(number.into()))
             }
@@ -268,7 +270,7 @@ impl Decoder<'_> {
     fn any(&mut self, url: &str, inner: &Message, raws: &[Raw<'_>]) -> Decoded {
         self.out += "{\"@type\":";
         self.string(url)?;
-        if short(inner).is_none() {
+        if well_known_type(inner).is_none() {
             let values = self.read(inner, raws)?;
             return self.members(inner, &values);
         }
@@ -291,22 +293,23 @@ fn utf8<'a>(field: &Field, bytes: &'a [u8]) -> Result<&'a str, Invalid> {
     str::from_utf8(bytes).map_err(|_| Invalid(format!("the string `{}` is not UTF-8", field.name)))
 }
 
-/// From the values of the fields 1 and 2.
-fn short_text(kind: Short, first: &[Raw<'_>], second: &[Raw<'_>]) -> Option<String> {
+/// Returns the short form of a well-known type from the values of its fields 1 and 2.
+fn short_text(kind: WellKnown, first: &[Raw<'_>], second: &[Raw<'_>]) -> Option<String> {
     let integer = |raws: &[Raw<'_>]| if let Some(&Raw::Varint(bits)) = raws.last() { bits as i64 } else { 0 };
-    let (seconds, nanos) = (integer(first), integer(second));
+    let seconds = integer(first);
+    let nanos = integer(second);
     let fraction = format!(".{:09}", nanos.unsigned_abs());
     let fraction = fraction.trim_end_matches("000").trim_end_matches('.');
     match kind {
-        Short::Timestamp if (0..1_000_000_000).contains(&nanos) => {
+        WellKnown::Timestamp if (0..1_000_000_000).contains(&nanos) => {
             let time = DateTime::from_timestamp(seconds, 0).filter(|time| (1..=9999).contains(&time.year()))?;
             let date = format!("{:04}-{:02}-{:02}", time.year(), time.month(), time.day());
             Some(format!("{date}T{:02}:{:02}:{:02}{fraction}Z", time.hour(), time.minute(), time.second()))
         }
-        Short::Duration if nanos.unsigned_abs() < 1_000_000_000 && seconds.signum() * nanos.signum() >= 0 => {
+        WellKnown::Duration if nanos.unsigned_abs() < 1_000_000_000 && seconds.signum() * nanos.signum() >= 0 => {
             Some(format!("{}{}{fraction}s", if seconds < 0 || nanos < 0 { "-" } else { "" }, seconds.unsigned_abs()))
         }
-        Short::FieldMask => {
+        WellKnown::FieldMask => {
             let path = |raw: &Raw<'_>| {
                 if let Raw::Bytes(path) = raw { str::from_utf8(path).ok().map(camel_case) } else { None }
             };

@@ -1,4 +1,4 @@
-//! A `FileDescriptorProto` from bytes and to bytes.
+//! Decodes and encodes a `FileDescriptorProto`.
 //!
 //! prost's types have no room for custom options. So in memory every option is an `UninterpretedOption`, as from the
 //! parser, and the bytes are rewritten on the way in and out. That walk also bounds what prost gets to see.
@@ -21,7 +21,7 @@ pub enum Unresolved {
     Drop,
 }
 
-/// Of the custom options, it has those that `pool` declares.
+/// Decodes a descriptor. Only the custom options that `pool` declares are kept.
 pub fn read(bytes: &[u8], pool: &Pool) -> Result<FileDescriptorProto, Invalid> {
     let mut work = Work::default();
     let mut as_written = |holder: &str, _: &str, mut bytes: &[u8]| {
@@ -129,7 +129,8 @@ impl Walk<'_> {
         if self.declarations > DECLARATIONS_MAX {
             return Err(Invalid(format!("the schema has more than {DECLARATIONS_MAX} declarations")));
         }
-        let (mut out, mut inner_scope) = (Vec::new(), None);
+        let mut out = Vec::new();
+        let mut inner_scope = None;
         let (options_number, holder) = part.options();
         while !bytes.is_empty() {
             let (number, raw) = wire::field(&mut bytes)?;

@@ -1,5 +1,5 @@
-//! Text that Confluent's parser takes and protoc's grammar does not: package names with `-` or a leading digit, which
-//! Connect makes from names of databases, `/*` inside a block comment, and a raw NUL in a string.
+//! Text that Confluent's parser accepts and protoc's grammar does not: package names with `-` or a leading digit, which
+//! Connect derives from database names, `/*` inside a block comment, and a raw NUL in a string.
 //!
 //! Such text is rewritten for our parser, with markers in the names, and the markers are taken out of the result.
 
@@ -10,7 +10,7 @@ use super::tokens::{is_identifier, is_number, is_package_part, tokens};
 
 /// Both markers begin with this.
 const MARKER: &str = "ZqMark";
-/// Stands before a part of a package's name that is no identifier.
+/// Marks a part of a package name that is not an identifier.
 const START: &str = "ZqMark0";
 const HYPHEN: &str = "ZqMark1";
 

@@ -1,5 +1,5 @@
-//! From Protobuf's JSON mapping to a record, as Java's `JsonFormat.parser()` reads the one and its runtime writes the
-//! other: fields by ascending number, and without the zeros of fields that have no presence.
+//! Converts Protobuf's JSON mapping, as Java's `JsonFormat.parser()` reads it, to a record as Java's runtime writes it:
+//! fields by ascending number, and without the zeros of fields that have no presence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use chrono::{DateTime, Datelike};
 use prost::encoding::encode_varint;
 
-use super::decode::{Short, short};
+use super::decode::{WellKnown, well_known_type};
 use super::pool::{Field, Label, Message, Pool, Type, joined, keyword};
 use super::tokens::unescaped;
 use super::values;
@@ -23,7 +23,7 @@ const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 /// declare a well-known wrapper that wraps itself.
 const MESSAGE_DEPTH_MAX: usize = 2 * DEPTH_MAX + 1;
 
-/// `name` may lack the package. Without a name it is the first message.
+/// Encodes a record of the message `name`, which may lack the package. The default is the first message.
 pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, Invalid> {
     let (indexes, message) = find(pool, name)?;
     let json = text::read(text, &mut 0).map_err(|why| Invalid(format!("the record {why}")))?;
@@ -37,7 +37,7 @@ pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, In
     Ok(out)
 }
 
-/// A message of the schema's own file, and the positions that lead to it.
+/// Returns the message indexes of a message in the schema's own file, and the message.
 pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a Message), Invalid> {
     let Some(name) = name else {
         let first = pool.file.messages.first().ok_or_else(|| Invalid("the schema has no message".into()))?;
@@ -45,15 +45,16 @@ pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a M
     };
     let lacking = || Invalid(format!("the schema has no message `{name:.200}`"));
     let wanted = pool.message(name).or_else(|| pool.message(&joined(&pool.file.package, name))).ok_or_else(lacking)?;
-    let leads_there = |&position: &usize| {
+    let encloses_wanted = |&position: &usize| {
         let rest = wanted.name.strip_prefix(&pool.messages[position].name);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    let (mut indexes, mut among) = (Vec::new(), &pool.file.messages);
+    let mut indexes = Vec::new();
+    let mut among = &pool.file.messages;
     loop {
         // Java's client does not count the entries of `map<…>` fields.
         let mut blocks = among.iter().filter(|&&position| !pool.messages[position].is_implied_entry).enumerate();
-        let (index, &position) = blocks.find(|&(_, position)| leads_there(position)).ok_or_else(lacking)?;
+        let (index, &position) = blocks.find(|&(_, position)| encloses_wanted(position)).ok_or_else(lacking)?;
         indexes.push(index);
         let message = &pool.messages[position];
         if message.name == wanted.name {
@@ -63,7 +64,7 @@ pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a M
     }
 }
 
-/// What a field of proto2 has while it is not set, encoded as field 1. Empty where that is its type's zero.
+/// Returns the value of an unset proto2 field, encoded as field 1, or nothing if that is its type's zero.
 pub fn default_of(pool: &Pool, field: &Field) -> Vec<u8> {
     let default = match (&field.default, field.kind) {
         (Some(default), Type::Bytes) => STANDARD.encode(unescaped(default).unwrap_or_default()),
@@ -93,11 +94,11 @@ impl Encoder<'_> {
             return Err("the messages are nested too deep".to_owned());
         }
         self.depth += 1;
-        let encoded = match (short(message), json) {
+        let encoded = match (well_known_type(message), json) {
             (None, Json::Object(members)) => self.members(message, members, None),
-            (Some(Short::Any), Json::Object(members)) => self.any(members),
-            (Some(Short::OnlyField), _) => self.field(1, field(1)?, json),
-            (Some(Short::Value), _) => {
+            (Some(WellKnown::Any), Json::Object(members)) => self.any(members),
+            (Some(WellKnown::OnlyField), _) => self.field(1, field(1)?, json),
+            (Some(WellKnown::Value), _) => {
                 let number = match json {
                     Json::Null => 1,
                     Json::Number(_) => 2,
@@ -115,12 +116,13 @@ impl Encoder<'_> {
         encoded
     }
 
-    /// The member `passed_over` is no field.
-    fn members(&mut self, message: &Message, members: &Members, passed_over: Option<&str>) -> Encoded {
+    /// Encodes an object's members as fields, except for the member `ignored`.
+    fn members(&mut self, message: &Message, members: &Members, ignored: Option<&str>) -> Encoded {
         let steps = (1 + members.len()).saturating_mul(1 + message.fields.len() / 64);
         self.work.spend(steps).map_err(|_| format!("encoding the record takes more than {} steps", Work::STEPS_MAX))?;
-        let (mut encoded, mut oneofs) = (BTreeMap::new(), BTreeSet::new());
-        for (name, json) in members.iter().filter(|(name, _)| Some(name.as_str()) != passed_over) {
+        let mut encoded = BTreeMap::new();
+        let mut oneofs = BTreeSet::new();
+        for (name, json) in members.iter().filter(|(name, _)| Some(name.as_str()) != ignored) {
             let found = message.fields.iter().find(|(_, field)| field.json_name == *name || field.name == *name);
             let (&number, field) = found.ok_or_else(|| format!("`{}` has no field `{name:.200}`", message.name))?;
             if matches!(json, Json::Null) && (field.label == Label::Repeated || !self.has_null(field)) {
@@ -144,7 +146,7 @@ impl Encoder<'_> {
     /// Whether JSON's null is a value of the field's type. Otherwise it stands for a field that is not set.
     fn has_null(&self, field: &Field) -> bool {
         match field.kind {
-            Type::Message => short(&self.pool.messages[field.target]) == Some(Short::Value),
+            Type::Message => well_known_type(&self.pool.messages[field.target]) == Some(WellKnown::Value),
             Type::Enum => self.pool.enums[field.target].name == "google.protobuf.NullValue",
             _ => false,
         }
@@ -198,14 +200,15 @@ impl Encoder<'_> {
     }
 
     fn any(&mut self, members: &Members) -> Encoded {
-        let (pool, mut out) = (self.pool, Vec::new());
+        let pool = self.pool;
+        let mut out = Vec::new();
         if members.is_empty() {
             return Ok(out);
         }
         let Some(Json::String(url)) = members.get("@type") else { return Err("an `Any` needs a `@type`".into()) };
         let name = url.rsplit('/').next().unwrap_or_default();
         let inner = pool.message(name).ok_or_else(|| format!("the schema has no message `{name:.200}`"))?;
-        let value = match short(inner) {
+        let value = match well_known_type(inner) {
             Some(_) => self.message(inner, members.get("value").unwrap_or(&Json::Null))?,
             None => self.members(inner, members, Some("@type"))?,
         };
@@ -217,7 +220,7 @@ impl Encoder<'_> {
     }
 }
 
-/// `None` if the value does not fit. As in Java, quotes around it make no difference.
+/// Returns `None` if the value does not fit the field. As in Java, quotes around it make no difference.
 fn scalar(pool: &Pool, field: &Field, json: &Json, put: Put<'_>) -> Option<()> {
     let text = match json {
         Json::String(text) | Json::Number(text) => text.as_str(),
@@ -262,16 +265,16 @@ fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
     T::try_from(text.parse().ok().or_else(|| whole().map(|number| number as i128))?).ok()
 }
 
-fn of_short_text(kind: Short, text: &str) -> Option<Vec<u8>> {
+fn of_short_text(kind: WellKnown, text: &str) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let (seconds, nanos) = match kind {
-        Short::Timestamp => {
+        WellKnown::Timestamp => {
             let time = DateTime::parse_from_rfc3339(text).ok()?.to_utc();
             let nanos = i64::from(time.timestamp_subsec_nanos());
             ((1..=9999).contains(&time.year()) && nanos < 1_000_000_000).then_some((time.timestamp(), nanos))?
         }
-        Short::Duration => duration(text)?,
-        Short::FieldMask => {
+        WellKnown::Duration => duration(text)?,
+        WellKnown::FieldMask => {
             for path in text.split(',').filter(|path| !path.is_empty()) {
                 let spelled = |letter: char| letter.is_ascii_uppercase().then_some('_').into_iter().chain([letter]);
                 let path = String::from_iter(path.chars().flat_map(spelled)).to_ascii_lowercase();
@@ -279,7 +282,7 @@ fn of_short_text(kind: Short, text: &str) -> Option<Vec<u8>> {
             }
             return Some(out);
         }
-        Short::OnlyField | Short::Value | Short::Any => return None,
+        WellKnown::OnlyField | WellKnown::Value | WellKnown::Any => return None,
     };
     for (number, value) in [(1, seconds), (2, nanos)].into_iter().filter(|(_, value)| *value != 0) {
         wire::put(&mut out, number, Raw::Varint(value as u64));
@@ -287,7 +290,7 @@ fn of_short_text(kind: Short, text: &str) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Seconds and nanoseconds, from a text such as `-1.5s`.
+/// Parses a text such as `-1.5s` into seconds and nanoseconds.
 fn duration(text: &str) -> Option<(i64, i64)> {
     let (sign, unsigned) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let number = unsigned.strip_suffix('s')?;

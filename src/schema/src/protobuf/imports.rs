@@ -1,4 +1,4 @@
-//! Finds the files that a schema imports, among its references and the well-known ones, and links each behind its own.
+//! Finds a schema's imports among its references and the well-known files, and links each file after its own imports.
 //!
 //! As in Confluent's registry, an import that is not found does no harm until a type of it is used. Files such as
 //! `gogoproto/gogo.proto` only declare options.
@@ -11,7 +11,7 @@ use super::pool::{Files, Pool};
 use super::{Referenced, link, well_known};
 use crate::Invalid;
 
-/// Also gives `file` full names, and what else protoc would add to it.
+/// Builds the pool, and completes `file` as protoc would, with full names for example.
 pub fn link(file: &mut FileDescriptorProto, references: &[Referenced<'_>]) -> Result<Pool, Invalid> {
     let texts: HashMap<&str, &str> = references.iter().map(|reference| (reference.name, reference.text)).collect();
     let mut pool = Pool::default();
@@ -76,16 +76,17 @@ fn link_one(
     index: usize,
     exports: &HashMap<String, Option<Files>>,
 ) -> Result<Files, Invalid> {
-    let (mut sees, mut exported) = (Files::of(index), Files::of(index));
+    let mut visible = Files::of(index);
+    let mut exported = Files::of(index);
     let public: HashSet<i32> = file.public_dependency.iter().copied().collect();
     for (import, position) in file.dependency.iter().zip(0..) {
         let files = exports.get(import).copied().flatten().unwrap_or_default();
-        sees.add(&files);
+        visible.add(&files);
         if public.contains(&position) {
             exported.add(&files);
         }
     }
-    link::file(pool, file, index, sees)?;
+    link::file(pool, file, index, visible)?;
     Ok(exported)
 }
 

@@ -16,10 +16,10 @@ use super::values;
 use super::wire::{self, Raw};
 use crate::Invalid;
 
-/// Each message that a record may be is decoded.
+/// Bounds the work for an ambiguous record, which is decoded once for each candidate.
 const CANDIDATES_MAX: usize = 16;
 
-/// What a text declares that bears on the positions of its messages.
+/// The declarations of a text that affect the positions of its messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Positions {
     /// The text has a `map<…>` field or a group.

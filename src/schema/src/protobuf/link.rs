@@ -1,4 +1,4 @@
-//! Adds one file to a pool: first its names, then its fields. The file gets full names, types and JSON names, as from
+//! Adds one file to a pool: first its names, then its fields. The file gets full names, types and JSON names as in
 //! protoc.
 
 use std::collections::{HashMap, HashSet};
@@ -10,14 +10,14 @@ use super::tokens::{is_identifier, is_package_part};
 use super::{EDITIONS, NAME_BYTES_MAX, indexes, options, rules};
 use crate::Invalid;
 
-pub fn file(pool: &mut Pool, file: &mut FileDescriptorProto, index: usize, sees: Files) -> Result<(), Invalid> {
+pub fn file(pool: &mut Pool, file: &mut FileDescriptorProto, index: usize, visible: Files) -> Result<(), Invalid> {
     let is_proto3 = match file.syntax() {
         "" | "proto2" => false,
         "proto3" => true,
         _ => return Err(Invalid(EDITIONS.into())),
     };
     let package = file.package().to_string();
-    pool.file = File { index, package: package.clone(), messages: Vec::new(), sees };
+    pool.file = File { index, package: package.clone(), messages: Vec::new(), visible };
     let mut linker = Linker { pool, is_proto3 };
     linker.declare_package(&package)?;
     let messages = linker.declare_types(&package, &mut file.message_type, &file.enum_type)?;
@@ -230,7 +230,7 @@ fn separate_json_names(message: &mut Message) {
     }
 }
 
-/// The oneof that stands for proto3's `optional` gives way to the names that were written, as in protoc.
+/// Renames the oneof of a proto3 `optional` field if a declared name collides with it, as protoc does.
 fn rename_synthetic_oneofs(message: &mut DescriptorProto) {
     let optional = || message.field.iter().filter(|field| field.proto3_optional());
     let synthetic: HashSet<i32> = optional().map(|field| field.oneof_index()).collect();

@@ -1,10 +1,11 @@
 //! Protobuf (proto2 and proto3), from `.proto` text or from a `FileDescriptorProto` in base64.
 //!
-//! A descriptor is first printed as text, so a schema has one way in: `text` parses it, `imports` finds what it needs,
-//! and `link` resolves its names into a `Pool`. The pool is all that comparing and decoding look at.
+//! A descriptor is first printed as text, so every schema takes the same path: `text` parses it, `imports` finds its
+//! imports, and `link` resolves its names into a `Pool`. Comparing and decoding use only the pool.
 //!
 //! Invariant: every printed form keeps the positions of the messages, because a record names its message by them.
 //! `indexes` says how clients count.
+//!
 //! Not done: editions, which the parser lacks. Comments are not kept.
 
 mod compare;
@@ -38,11 +39,11 @@ use self::pool::Pool;
 use self::print::Layout;
 use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
-/// Of a full name. Every declaration holds a copy of the names around it.
+/// The longest full name. Every declaration holds a copy of the enclosing names.
 const NAME_BYTES_MAX: usize = 512;
-/// Of the fields, constants, ranges, options and so on in one file, and in all its references together.
+/// The most fields, constants, ranges, options and so on in one file, and in all its references together.
 const DECLARATIONS_MAX: usize = 100_000;
-/// Of messages inside each other, which is protoc's limit, and of the values in an option.
+/// The deepest nesting of messages, which is protoc's limit, and of the values in an option.
 const NESTING_MAX: usize = 31;
 const EDITIONS: &str = "Protobuf editions are not supported: the syntax must be \"proto2\" or \"proto3\"";
 
@@ -59,7 +60,7 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// The full names of the messages that this file declares, nested ones too.
+    /// Returns the full names of the messages that this file declares, nested ones too.
     pub fn message_names(&self) -> impl Iterator<Item = &str> {
         let own = self.pool.messages.iter().filter(|message| message.file == self.pool.file.index);
         own.filter(|message| !message.is_map_entry).map(|message| message.name.as_str())
@@ -137,8 +138,8 @@ impl Schema {
         self.positions.is_ambiguous
     }
 
-    /// Whether its sender may get the id of an ambiguous text with the same identity. A text with `map<…>` may be
-    /// Java's reprint of one. Whoever sends a descriptor, or entries written out, counts positions by what was sent.
+    /// Whether a look-up of this schema may find an ambiguous text with the same identity. A text with `map<…>` may be
+    /// Java's reprint of one. A client that sends a descriptor, or written-out entries, counts by what it sent.
     pub fn may_find_ambiguous(&self) -> bool {
         self.positions.has_implied && !self.is_from_descriptor
     }
@@ -149,7 +150,7 @@ impl Schema {
         self.normalized_for_java.as_deref()
     }
 
-    /// The bytes behind the schema's id, from Protobuf's JSON mapping. Without a name the message is the first one.
+    /// Converts Protobuf's JSON mapping to the bytes after the schema id. The default message is the first one.
     pub fn encode(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
         encode::record(&self.pool, message, json)
     }
@@ -158,7 +159,7 @@ impl Schema {
         decode::record(&self.pool, payload, style)
     }
 
-    /// The full name of the message that [`Schema::encode`] writes.
+    /// Returns the full name of the message that [`Schema::encode`] writes.
     pub fn message_name(&self, message: Option<&str>) -> Result<&str, Invalid> {
         encode::find(&self.pool, message).map(|(_, message)| message.name.as_str())
     }

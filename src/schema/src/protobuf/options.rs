@@ -1,5 +1,4 @@
-//! Options between their two forms: as text has them (`UninterpretedOption`), and as fields of `FieldOptions` and its
-//! kin.
+//! Converts options between their text form (`UninterpretedOption`) and the fields of `FieldOptions` and the like.
 //!
 //! An option that no import declares, or whose value does not fit, is not an error: it stays in the text, and is left
 //! out of the descriptor. Nothing that a registry decides depends on it.
@@ -16,7 +15,7 @@ use super::wire::{self, Raw};
 use super::{NAME_BYTES_MAX, NESTING_MAX, well_known};
 use crate::{Invalid, Work};
 
-/// The options of any declaration.
+/// Returns the options of any declaration.
 macro_rules! written {
     ($declared:expr) => {
         $declared.options.as_ref().map_or(&[][..], |options| &options.uninterpreted_option[..])
@@ -36,14 +35,14 @@ pub fn is_map_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|options| options.map_entry()) || is_set(written!(message), "map_entry")
 }
 
-/// `None` if the field does not say.
+/// Returns `None` if the field does not set the option.
 pub fn is_packed(field: &prost_types::FieldDescriptorProto) -> Option<bool> {
     let is_named = |option: &&UninterpretedOption| matches!(&option.name[..], [only] if !only.is_extension && only.name_part == "packed");
     let as_written = written!(field).iter().find(is_named).map(|option| option.identifier_value() == "true");
     as_written.or(field.options.as_ref().and_then(|options| options.packed))
 }
 
-/// The shortest text that gives this `f32` or `f64` again.
+/// Returns the shortest text that parses to this `f32` or `f64`.
 pub fn float(number: &dyn Debug) -> String {
     let text = format!("{number:?}").to_ascii_lowercase();
     text.strip_suffix(".0").filter(|whole| *whole != "-0").unwrap_or(&text).into()
@@ -92,7 +91,8 @@ fn put(out: &mut Vec<u8>, pool: &Pool, number: i32, field: &Field, constant: &Co
             items.iter().try_for_each(|item| put(out, pool, number, field, item))?;
         }
         Constant::Fields(fields) => {
-            let (message, mut inside) = (inner_message(pool, field)?, Vec::new());
+            let message = inner_message(pool, field)?;
+            let mut inside = Vec::new();
             for (name, value) in fields {
                 // A group goes by the name of its type.
                 let number = *message.numbers.get(name).or_else(|| message.numbers.get(&name.to_ascii_lowercase()))?;
@@ -131,7 +131,7 @@ fn encoded_word(pool: &Pool, field: &Field, word: &str) -> Option<Raw<'static>> 
     matches!(values::scalar(field.kind, Some(&raw)), Scalar::Integer(kept) if kept == number).then_some(raw)
 }
 
-/// The standard options and those that `pool` declares, by their numbers.
+/// Decodes the standard options and those that `pool` declares, in the order of their numbers.
 pub fn decode(pool: &Pool, holder: &str, bytes: &[u8], work: &mut Work) -> Result<Vec<UninterpretedOption>, Invalid> {
     let mut options = Vec::new();
     for (pool, is_extension) in [(well_known::descriptors(), false), (pool, true)] {

@@ -1,4 +1,4 @@
-//! The types of a schema and of all that it imports, with names resolved to positions. `link` fills it.
+//! The types of a schema and of its imports, with names resolved to positions. `link` fills the pool.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,7 +8,7 @@ pub use prost_types::field_descriptor_proto::{Label, Type};
 pub struct Pool {
     pub messages: Vec<Message>,
     pub enums: Vec<Enum>,
-    /// By full name, without a dot in front.
+    /// The key is the full name, without a leading dot.
     pub symbols: HashMap<String, Symbol>,
     /// The file that was linked last, which in the end is the schema's own.
     pub file: File,
@@ -20,10 +20,10 @@ pub struct Pool {
 pub struct File {
     pub index: usize,
     pub package: String,
-    /// Those at the top level.
+    /// The top-level messages.
     pub messages: Vec<usize>,
-    /// The files whose names it may use.
-    pub sees: Files,
+    /// The files whose names this file may use.
+    pub visible: Files,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,14 +46,14 @@ pub enum Kind {
 pub struct Message {
     pub name: String,
     pub file: usize,
-    /// With the extensions.
+    /// The fields and extensions, by number.
     pub fields: BTreeMap<i32, Field>,
     pub numbers: HashMap<String, i32>,
     pub oneofs: Vec<String>,
     pub nested: Vec<usize>,
-    /// Sorted, and without their ends.
+    /// Sorted ranges with exclusive ends.
     pub extension_ranges: Vec<(i64, i64)>,
-    /// Then it has the fields 1 and 2.
+    /// A map entry always has the fields 1 and 2.
     pub is_map_entry: bool,
     /// The entry was declared as `map<…>`, so Java's client does not count it in message indexes.
     pub is_implied_entry: bool,
@@ -61,27 +61,27 @@ pub struct Message {
 
 #[derive(Debug)]
 pub struct Field {
-    /// Of an extension: its full name in brackets, as in `json_name`.
+    /// An extension has its full name in brackets here and in `json_name`.
     pub name: String,
     pub json_name: String,
     pub label: Label,
     pub kind: Type,
-    /// The position of its message or enum, if it has one.
+    /// The position of the field's message or enum type, if it has one.
     pub target: usize,
-    /// Never the one that stands for proto3's `optional`.
+    /// The synthetic oneof of a proto3 `optional` field does not count.
     pub oneof: Option<usize>,
     /// Whether being set to the default differs from not being set.
     pub has_presence: bool,
     pub is_proto3: bool,
     pub is_packed: bool,
-    /// As a descriptor has it.
+    /// The default in a descriptor's spelling.
     pub default: Option<String>,
 }
 
 #[derive(Debug, Default)]
 pub struct Enum {
     pub name: String,
-    /// Of aliases, the first.
+    /// The first name of each number.
     pub names: BTreeMap<i32, String>,
     pub numbers: HashMap<String, i32>,
     pub first: i32,
@@ -128,18 +128,18 @@ impl Pool {
         }
     }
 
-    /// The key and the value, if the field is a map.
+    /// Returns the key and the value, if the field is a map.
     pub fn map(&self, field: &Field) -> Option<(&Field, &Field)> {
         let is_list = field.kind == Type::Message && field.label == Label::Repeated;
         let entry = self.messages.get(field.target).filter(|entry| is_list && entry.is_map_entry)?;
         Some((entry.fields.get(&1)?, entry.fields.get(&2)?))
     }
 
-    /// By protoc's rule: the innermost scope that has the first part of `name` must have all of it.
+    /// Resolves a name by protoc's rule: the innermost scope that has the first part of `name` must have all of it.
     pub fn resolve(&self, mut scope: &str, name: &str, fits: fn(Kind) -> bool) -> Option<Kind> {
         let seen = |name: &str| {
             let symbol = self.symbols.get(name)?;
-            (symbol.kind == Kind::Package || self.file.sees.has(symbol.file)).then_some(symbol.kind)
+            (symbol.kind == Kind::Package || self.file.visible.has(symbol.file)).then_some(symbol.kind)
         };
         if let Some(full) = name.strip_prefix('.') {
             return seen(full).filter(|kind| fits(*kind));
@@ -162,12 +162,12 @@ pub fn joined(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.into() } else { [scope, ".", name].concat() }
 }
 
-/// As `.proto` text has it, such as `sint32`.
+/// Returns the type's keyword in `.proto` text, such as `sint32`.
 pub fn keyword(kind: Type) -> String {
     kind.as_str_name().trim_start_matches("TYPE_").to_ascii_lowercase()
 }
 
-/// The name that a field has in JSON unless it is given one.
+/// Returns a field's default JSON name.
 pub fn camel_case(name: &str) -> String {
     let mut parts = name.split('_');
     let first = parts.next().unwrap_or_default().to_string();

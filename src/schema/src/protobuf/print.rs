@@ -1,4 +1,4 @@
-//! A descriptor as `.proto` text, laid out as Confluent's registry does: in a message first what is reserved, then
+//! Prints a descriptor as `.proto` text in the layout of Confluent's registry. A message has first `reserved`, then
 //! options, fields, oneofs, extension ranges, `extend`, messages and enums.
 //!
 //! For protoc a map or a group takes a position among the nested messages. So a message that comes before one is
@@ -23,12 +23,12 @@ use crate::Invalid;
 pub enum Layout {
     AsWritten,
     /// A written-out map entry becomes `map<…>` unless another message follows it, whose index would change for Java.
-    /// JSON names that say nothing new are left out.
+    /// Default JSON names are left out.
     Canonical,
     /// Canonical, with imports, options, ranges, fields and constants sorted.
     Sorted,
     /// Canonical, without what changes when Java's client prints a text anew: the places of maps and groups, the order
-    /// of imports, and the spelling of options. It is only compared.
+    /// of imports, and the spelling of options. This layout is only used for comparing.
     Identity,
 }
 
@@ -65,7 +65,7 @@ struct Printer {
 /// The messages of one scope that are still to be printed.
 struct Nested<'a> {
     scope: &'a str,
-    /// In their order. `None` is the position of one of `implied`.
+    /// The messages in their order. `None` stands for one of `implied`.
     queue: VecDeque<Option<&'a DescriptorProto>>,
     /// The groups and the entries of maps, by the name of the field that declares them.
     implied: HashMap<&'a str, &'a DescriptorProto>,
@@ -77,7 +77,7 @@ impl Printer {
         text::check_size(self.out.len()).map_err(|why| Invalid(format!("in its stored form, {why}")))
     }
 
-    /// What `print` adds is set off by an empty line, unless it opens a block.
+    /// Sets off the output of `print` by an empty line, unless it comes first in a block.
     fn section(&mut self, print: impl FnOnce(&mut Printer) -> Printed) -> Printed {
         let start = self.out.len();
         print(self)?;
@@ -100,7 +100,7 @@ impl Printer {
         Ok(())
     }
 
-    /// In their order, or by `key` if the layout is sorted.
+    /// Returns the items in their order, or by `key` if the layout is sorted.
     fn ordered<'a, T>(&self, items: &'a [T], key: impl Fn(&'a T) -> (i64, &'a str)) -> Vec<&'a T> {
         let mut keys: Vec<_> = items.iter().map(key).zip(0..items.len()).collect();
         if self.layout == Layout::Sorted {
@@ -135,7 +135,8 @@ impl Printer {
     ) -> Nested<'a> {
         let by_name: HashMap<&str, _> = messages.iter().enumerate().map(|it| (it.1.name(), it)).collect();
         let last_message = messages.iter().rposition(|message| !is_map_entry(message));
-        let (mut implied, mut names) = (HashMap::new(), HashSet::new());
+        let mut implied = HashMap::new();
+        let mut names = HashSet::new();
         for field in fields.iter().chain(extensions) {
             let name = field.type_name().rsplit('.').next().unwrap_or_default();
             let Some(&(position, message)) = by_name.get(name) else { continue };
@@ -167,7 +168,7 @@ impl Printer {
         self.messages_before_implied(nested)
     }
 
-    fn make_way(&mut self, fields: &[&FieldDescriptorProto], nested: &mut Nested<'_>) -> Printed {
+    fn messages_before_fields(&mut self, fields: &[&FieldDescriptorProto], nested: &mut Nested<'_>) -> Printed {
         if self.layout != Layout::Identity && fields.iter().any(|field| nested.implied.contains_key(field.name())) {
             self.messages_before_implied(nested)?;
         }
@@ -181,7 +182,8 @@ impl Printer {
         self.reserved(&ranges, NUMBER_MAX, &message.reserved_name)?;
         self.section(|printer| printer.options(written!(message)))?;
 
-        let (mut plain, mut members) = (Vec::new(), vec![Vec::new(); message.oneof_decl.len()]);
+        let mut plain = Vec::new();
+        let mut members = vec![Vec::new(); message.oneof_decl.len()];
         let mut fields = self.ordered(&message.field, |field| (field.number().into(), ""));
         if self.layout == Layout::Identity {
             fields.sort_by_key(|field| field.r#type() == Type::Group);
@@ -192,14 +194,14 @@ impl Printer {
         }
         self.section(|printer| {
             plain.iter().try_for_each(|field| {
-                printer.make_way(&[field], nested)?;
+                printer.messages_before_fields(&[field], nested)?;
                 printer.field(field, nested)
             })
         })?;
         let oneofs: Vec<_> = message.oneof_decl.iter().zip(members).filter(|(_, fields)| !fields.is_empty()).collect();
         self.section(|printer| {
             for (oneof, fields) in printer.ordered(&oneofs, |(_, fields)| (fields[0].number().into(), "")) {
-                printer.make_way(fields, nested)?;
+                printer.messages_before_fields(fields, nested)?;
                 printer.block(&format!("oneof {}", oneof.name()), |printer| {
                     printer.options(written!(oneof))?;
                     fields.iter().try_for_each(|field| printer.field(field, nested))
@@ -224,7 +226,9 @@ impl Printer {
             }
             Label::Optional => "",
         };
-        let (name, number, options) = (field.name(), field.number(), self.field_options(field)?);
+        let name = field.name();
+        let number = field.number();
+        let options = self.field_options(field)?;
         let implied = nested.implied.get(name).copied();
         if implied.is_some() {
             nested.queue.pop_front_if(|next| next.is_none());
@@ -256,8 +260,8 @@ impl Printer {
                 _ => format!("default = {default}"),
             });
         }
-        let is_told = |name: &&String| self.layout == Layout::AsWritten || **name != camel_case(field.name());
-        if let Some(name) = field.json_name.as_ref().filter(is_told) {
+        let is_printed = |name: &&String| self.layout == Layout::AsWritten || **name != camel_case(field.name());
+        if let Some(name) = field.json_name.as_ref().filter(is_printed) {
             special.push(format!("json_name = {}", quoted(name.as_bytes())));
         }
         self.bracketed(special, written!(field))
@@ -275,7 +279,7 @@ impl Printer {
         let fields = self.ordered(extensions, |field| (field.number().into(), field.extendee()));
         // A group begins a block, so that messages can stand before it.
         for fields in fields.chunk_by(|one, next| one.extendee == next.extendee && next.r#type() != Type::Group) {
-            self.make_way(fields, nested)?;
+            self.messages_before_fields(fields, nested)?;
             self.block(&format!("extend {}", fields[0].extendee()), |printer| {
                 fields.iter().try_for_each(|field| printer.field(field, nested))
             })?;

@@ -1,7 +1,7 @@
-//! What a declaration must keep to beyond its grammar, so that Java's runtime can load it and records can be decoded.
+//! The checks beyond the grammar that Java's runtime needs to load a file, and that records need to be decoded.
 //!
-//! Not checked, because Confluent's registry and Java take it: what only protoc refuses, such as a reserved number that
-//! is used, two fields with one JSON name, or an enum of proto3 that does not begin with 0.
+//! What only protoc refuses is not checked, because Confluent's registry and Java accept it: for example a reserved
+//! number that is used, two fields with one JSON name, or a proto3 enum that does not begin with 0.
 
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto};
 
@@ -12,11 +12,11 @@ use crate::Invalid;
 
 pub const NUMBER_MAX: i32 = (1 << 29) - 1;
 
-fn broken<T>(place: &str, rule: &str) -> Result<T, Invalid> {
+fn violation<T>(place: &str, rule: &str) -> Result<T, Invalid> {
     Err(Invalid(format!("`{place:.600}`: {rule:.600}")))
 }
 
-/// Returns the extension ranges.
+/// Checks a message, and returns its extension ranges.
 pub fn message(name: &str, message: &DescriptorProto) -> Result<Vec<(i64, i64)>, Invalid> {
     let extensions = message.extension_range.iter().map(|range| (range.start().into(), range.end().into()));
     let ranges = message.reserved_range.iter().map(|range| (range.start().into(), range.end().into()));
@@ -24,11 +24,11 @@ pub fn message(name: &str, message: &DescriptorProto) -> Result<Vec<(i64, i64)>,
     for field in &message.field {
         let own = field.name();
         if field.oneof_index.is_some_and(|index| index as usize >= message.oneof_decl.len()) {
-            return broken(name, &format!("the field `{own}` is in a oneof that is not declared"));
+            return violation(name, &format!("the field `{own}` is in a oneof that is not declared"));
         }
     }
     if options::is_map_entry(message) && !is_key_and_value(message) {
-        return broken(
+        return violation(
             name,
             "the entry of a map has only `key` = 1, which is an integer, bool or string, and `value` = 2",
         );
@@ -47,7 +47,7 @@ fn is_key_and_value(entry: &DescriptorProto) -> bool {
 
 pub fn enumeration(name: &str, declared: &EnumDescriptorProto) -> Result<(), Invalid> {
     if declared.value.is_empty() {
-        return broken(name, "an enum needs a constant");
+        return violation(name, "an enum needs a constant");
     }
     let ranges = declared.reserved_range.iter().map(|range| (range.start().into(), i64::from(range.end()) + 1));
     reserved(name, ranges, &declared.reserved_name)
@@ -55,15 +55,15 @@ pub fn enumeration(name: &str, declared: &EnumDescriptorProto) -> Result<(), Inv
 
 pub fn extension(name: &str, field: &FieldDescriptorProto, extended: &Message) -> Result<(), Invalid> {
     if !covers(&extended.extension_ranges, field.number()) {
-        return broken(name, &format!("`{}` has no extension range with {}", extended.name, field.number()));
+        return violation(name, &format!("`{}` has no extension range with {}", extended.name, field.number()));
     }
     Ok(())
 }
 
-/// Also gives the default one spelling.
+/// Checks a field, and makes its default canonical.
 pub fn field(place: &str, field: &mut FieldDescriptorProto, constants: Option<&Enum>) -> Result<(), Invalid> {
     if !(1..=NUMBER_MAX).contains(&field.number()) {
-        return broken(place, &format!("its number {} is not within 1 to {NUMBER_MAX}", field.number()));
+        return violation(place, &format!("its number {} is not within 1 to {NUMBER_MAX}", field.number()));
     }
     let Some(default) = &field.default_value else { return Ok(()) };
     let canonical = match field.r#type() {
@@ -77,7 +77,7 @@ pub fn field(place: &str, field: &mut FieldDescriptorProto, constants: Option<&E
         _ => default.parse::<i128>().ok().map(|number| number.to_string()),
     };
     if canonical.is_none() {
-        return broken(place, &format!("the default `{default}` is no value of its {}", keyword(field.r#type())));
+        return violation(place, &format!("the default `{default}` is no value of its {}", keyword(field.r#type())));
     }
     field.default_value = canonical;
     Ok(())
@@ -85,7 +85,7 @@ pub fn field(place: &str, field: &mut FieldDescriptorProto, constants: Option<&E
 
 fn reserved(place: &str, mut ranges: impl Iterator<Item = (i64, i64)>, names: &[String]) -> Result<(), Invalid> {
     if let Some(name) = names.iter().find(|name| !is_identifier(name)) {
-        return broken(place, &format!("the reserved \"{name}\" is not a name"));
+        return violation(place, &format!("the reserved \"{name}\" is not a name"));
     }
     ranges.try_for_each(|range| disjoint(place, vec![range]).map(drop))
 }
@@ -95,7 +95,7 @@ fn disjoint(place: &str, mut ranges: Vec<(i64, i64)>) -> Result<Vec<(i64, i64)>,
     let mut free = i64::MIN;
     for &(start, end) in &ranges {
         if start < free || end <= start {
-            return broken(place, &format!("the range {start} to {} is empty or overlaps another", end - 1));
+            return violation(place, &format!("the range {start} to {} is empty or overlaps another", end - 1));
         }
         free = end;
     }

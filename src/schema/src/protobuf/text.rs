@@ -1,4 +1,4 @@
-//! `.proto` text to a descriptor whose names and options are as they were written.
+//! Parses `.proto` text into a descriptor whose names and options are as they were written.
 
 use prost_types::FileDescriptorProto;
 
@@ -32,10 +32,12 @@ fn parse_strictly(text: &str) -> Result<FileDescriptorProto, Invalid> {
     Ok(file)
 }
 
-/// The parser takes options behind `extensions 5 to 5`, but not behind `extensions 5`.
+/// Writes `extensions 5` as `extensions 5 to 5`, because the parser accepts options only after a whole range.
 fn with_whole_ranges(text: &str) -> String {
-    let (mut whole, mut copied) = (String::new(), 0);
-    let (mut is_in_ranges, mut before) = (false, ["", ""]);
+    let mut whole = String::new();
+    let mut copied = 0;
+    let mut is_in_ranges = false;
+    let mut before = ["", ""];
     for token in tokens(text) {
         if is_in_ranges && token == "[" && before[0] != "to" && is_number(before[1]) {
             let at = token.as_ptr().addr() - text.as_ptr().addr();
@@ -59,14 +61,15 @@ pub fn check_size(bytes: usize) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// Keeps the parser's memory linear. It copies the name behind `extend` for each field, and the options behind
+/// Keeps the parser's memory linear. The parser copies the name after `extend` for each field, and the options after
 /// `extensions` for each range.
 pub fn check_limits(text: &str) -> Result<(), Invalid> {
     check_size(text.len())?;
     if declarations(text) > DECLARATIONS_MAX {
         return Err(Invalid(format!("the schema has more than {DECLARATIONS_MAX} declarations")));
     }
-    let (mut tokens, mut copied_bytes) = (tokens(text).peekable(), 0usize);
+    let mut tokens = tokens(text).peekable();
+    let mut copied_bytes = 0usize;
     while let Some(token) = tokens.next() {
         if token == "extend" {
             let name = std::iter::from_fn(|| tokens.next_if(|token| *token == "." || is_identifier(token)));
@@ -75,7 +78,7 @@ pub fn check_limits(text: &str) -> Result<(), Invalid> {
             }
         } else if token == "extensions" {
             let copies = std::iter::from_fn(|| tokens.next_if(is_of_range)).filter(|token| *token == ",").count();
-            // The list is looked at again by this loop: it may be none, and have a real statement in it.
+            // Only peek at the list: it may be malformed and hide a statement, which this loop must see.
             if let Some(open) = tokens.peek().filter(|token| copies > 0 && **token == "[") {
                 let list = &text[open.as_ptr().addr() - text.as_ptr().addr()..];
                 copied_bytes = copied_bytes.saturating_add(copies.saturating_mul(list_bytes(list)));
@@ -90,12 +93,12 @@ pub fn check_limits(text: &str) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// At most so many.
+/// Returns an upper bound for the number of declarations.
 pub fn declarations(text: &str) -> usize {
     tokens(text).filter(|token| matches!(*token, ";" | "," | "{")).count()
 }
 
-/// Of the list of options with which `text` begins, up to the `]` that stands outside all braces.
+/// Returns the size of the option list with which `text` begins, up to the first `]` outside all braces.
 fn list_bytes(text: &str) -> usize {
     let mut braces = 0;
     let inside = tokens(text).take_while(|token| {

@@ -1,9 +1,9 @@
-//! The words, strings and signs of `.proto` text, for the two places that the parser leaves to us: the limits that must
-//! hold before it runs, and the text between the braces of an option.
+//! A tokenizer for `.proto` text. It serves the limits that must hold before the parser runs, and the text between the
+//! braces of an option, which the parser does not interpret.
 
 use std::fmt::Write;
 
-/// The tokens without comments. A string has its quotes, and a dotted name comes in parts.
+/// Returns the tokens without comments. A string keeps its quotes, and a dotted name comes in parts.
 pub fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         loop {
@@ -64,7 +64,7 @@ pub fn is_package_part(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| is_of_word(byte) || byte == b'-')
 }
 
-/// A string literal. UTF-8 stays legible.
+/// Returns a string literal in which valid UTF-8 is not escaped.
 pub fn quoted(bytes: &[u8]) -> String {
     let mut text = String::from('"');
     for chunk in bytes.utf8_chunks() {
@@ -79,7 +79,7 @@ pub fn quoted(bytes: &[u8]) -> String {
     text + "\""
 }
 
-/// With C's escapes, as a descriptor holds the default of `bytes`.
+/// Applies C's escapes, as a descriptor does to the default of a `bytes` field.
 pub fn escaped(bytes: &[u8]) -> String {
     let mut text = String::new();
     for &byte in bytes {
@@ -92,7 +92,8 @@ pub fn escaped(bytes: &[u8]) -> String {
 }
 
 pub fn unescaped(text: &str) -> Option<Vec<u8>> {
-    let (mut bytes, mut rest) = (Vec::new(), text);
+    let mut bytes = Vec::new();
+    let mut rest = text;
     while let Some((plain, escape)) = rest.split_once('\\') {
         bytes.extend(plain.bytes());
         let number = |start: usize, radix: u32, digits_max: usize| {

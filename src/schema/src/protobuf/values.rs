@@ -6,7 +6,7 @@ use super::pool::{Field, Label, Message, Type};
 use super::wire::{self, Raw};
 use crate::{Invalid, Work};
 
-/// By number. A single field has one value, unless it is a message: then they are the parts that are to be merged.
+/// The values by field number. A singular field has one value, except that a message has the parts to be merged.
 pub type Values<'a> = BTreeMap<i32, Vec<Raw<'a>>>;
 
 /// Fields that `message` lacks, or has with another wire type, are left out.
@@ -64,7 +64,7 @@ pub enum Scalar<'a> {
     Bytes(&'a [u8]),
 }
 
-/// Without a value it is the type's zero.
+/// Interprets a raw value. A missing one is the type's zero.
 pub fn scalar<'a>(kind: Type, raw: Option<&Raw<'a>>) -> Scalar<'a> {
     let (bits, bytes): (u64, &[u8]) = match raw.copied() {
         Some(Raw::Varint(bits) | Raw::Fixed64(bits)) => (bits, &[]),

@@ -8,7 +8,7 @@ use prost_types::FileDescriptorProto;
 use super::pool::Pool;
 use super::{imports, text};
 
-/// Each begins with a line that has `// file ` and its path.
+/// Each file begins with a line that has `// file ` and its path.
 const FILES: &str = include_str!("well_known.txt");
 
 pub fn texts() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -21,7 +21,7 @@ pub fn file(path: &str) -> Option<FileDescriptorProto> {
     texts().find(|(known, _)| *known == path).and_then(|(_, file)| text::parse(file).ok())
 }
 
-/// descriptor.proto, which declares the standard options.
+/// Returns the pool of descriptor.proto, which declares the standard options.
 pub fn descriptors() -> &'static Pool {
     static POOL: OnceLock<Pool> = OnceLock::new();
     POOL.get_or_init(|| {

@@ -1,4 +1,4 @@
-//! Protobuf's encoding, without a schema: numbered values, one behind the other.
+//! Protobuf's wire format, without a schema: a sequence of numbered values.
 
 use prost::encoding::{decode_varint, encode_varint};
 
@@ -46,7 +46,8 @@ fn key(bytes: &mut &[u8]) -> Result<(i32, u64), Invalid> {
 }
 
 fn group<'a>(bytes: &mut &'a [u8], number: i32) -> Result<Raw<'a>, Invalid> {
-    let (start, mut open) = (*bytes, vec![number]);
+    let start = *bytes;
+    let mut open = vec![number];
     loop {
         let length = start.len() - bytes.len();
         match key(bytes)? {

@@ -1,3 +1,5 @@
+//! No input causes a panic, a deep stack, or unbounded work.
+
 use super::rules::cases;
 use super::{json, parse, rules, schema};
 use crate::json::Schema;

@@ -1,3 +1,5 @@
+//! Tests of JSON Schema through `Language`.
+
 mod limits;
 mod reading;
 mod rules;

@@ -1,3 +1,5 @@
+//! Parsing, the stored form, and references.
+
 use super::super::resolve::join;
 use super::{json, parse, rules, schema};
 use crate::Language;

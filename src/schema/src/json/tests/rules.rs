@@ -1,3 +1,5 @@
+//! The compatibility rules, from the table `rules.cases`.
+
 use super::{rules, schema};
 use crate::{Difference, Language, Work};
 
