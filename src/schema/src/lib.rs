@@ -6,13 +6,12 @@
 //! Invariant: no text and no record causes a panic, a stack of more than 512 KiB, or more work than [`Work`] allows.
 
 pub mod avro;
-
-pub mod json;
-
-pub mod protobuf;
-
+mod decimal;
 #[cfg(test)]
 mod encoding_tests;
+pub mod json;
+mod json_text;
+pub mod protobuf;
 
 /// The largest text of a schema. Together with its references it may be sixteen times as large.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;

@@ -7,9 +7,8 @@ use std::collections::{HashMap, HashSet};
 
 use indexmap::IndexMap;
 
-use super::Schema;
-use super::json::shown;
 use super::types::{Field, Id, Kind, Named, Primitive, Type, Types};
+use super::{Schema, quoted};
 use crate::{DEPTH_MAX, Difference, Invalid, Work};
 
 const DIFFERENCES_MAX: usize = 100;
@@ -185,10 +184,10 @@ impl<'a> Comparison<'a> {
                         path: "/".to_owned(),
                         text: format!(
                             "by its name and aliases, the reader's field {} of {} matches the writer's {} and {}",
-                            shown(name),
-                            shown(record.full_name()),
-                            shown(one),
-                            shown(other)
+                            quoted(name),
+                            quoted(record.full_name()),
+                            quoted(one),
+                            quoted(other)
                         ),
                     });
                 }
@@ -286,7 +285,7 @@ impl<'a> Comparison<'a> {
                 format!("the reader's {reader} has {read} bytes, and the writer's has {written}"),
             ),
             Mismatch::Symbols(missing) => {
-                let some: Vec<String> = missing.iter().take(10).map(|symbol| shown(symbol)).collect();
+                let some: Vec<String> = missing.iter().take(10).map(|symbol| quoted(symbol)).collect();
                 let more = if missing.len() > some.len() { " and more" } else { "" };
                 let text =
                     format!("the reader's {reader} has no default and lacks the writer's {}{more}", some.join(", "));
@@ -300,7 +299,7 @@ impl<'a> Comparison<'a> {
                 };
                 let text = format!(
                     "the field {} of the reader's {reader} has no default, and the writer lacks it",
-                    shown(name)
+                    quoted(name)
                 );
                 (rule, format!("/fields/{position}"), text)
             }
@@ -308,7 +307,7 @@ impl<'a> Comparison<'a> {
         let (skipped, path) = path.split_at(path.len().saturating_sub(2 * DEPTH_MAX));
         let field = path.iter().rev().find_map(|step| match step {
             Step::Field { name, record, .. } => {
-                Some(format!("in the field {} of {}, ", shown(name), shown(record.full_name())))
+                Some(format!("in the field {} of {}, ", quoted(name), quoted(record.full_name())))
             }
             _ => None,
         });
@@ -347,7 +346,7 @@ fn have_fitting_names(reader: &Type, writer: &Type) -> bool {
 
 fn described(this: &Type) -> String {
     match &this.named {
-        Some(named) => format!("{} {}", this.kind.word(), shown(named.name.full())),
+        Some(named) => format!("{} {}", this.kind.word(), quoted(named.name.full())),
         None => this.kind.word().to_owned(),
     }
 }

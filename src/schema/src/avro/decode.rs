@@ -3,9 +3,10 @@
 //! Bytes are a string with one character for each, as in Avro. Every value adds to the text, so the limit of the text
 //! also bounds the time for values that take no bytes.
 
-use super::json::{self, Json, shown};
 use super::logical::LogicalType;
+use super::quoted;
 use super::types::{Id, Kind, Primitive, Type, Types};
+use crate::json_text::{self, Json, Keys};
 use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -24,7 +25,7 @@ pub fn record(types: &Types, root: Id, payload: &[u8], style: Style) -> Result<S
         Kind::Primitive(Primitive::Bytes) => decoder.bytes(&types[root], payload.len()),
         _ => decoder.value(root, 0),
     };
-    let field = decoder.field.map(|name| format!(", in the field {}", shown(name))).unwrap_or_default();
+    let field = decoder.field.map(|name| format!(", in the field {}", quoted(name))).unwrap_or_default();
     let at = payload.len() - decoder.rest.len();
     match decoded.and_then(|()| decoder.check_size(0)) {
         Err(why) => Err(Invalid(format!("{why} (at byte {at}{field})"))),
@@ -69,14 +70,14 @@ impl<'a> Decoder<'a> {
         }
         if is_wrapped {
             self.out.push('{');
-            json::key(this.full_name(), &mut self.out);
+            json_text::key(this.full_name(), &mut self.out);
         }
         match &this.kind {
             Kind::Primitive(primitive) => self.primitive(this, *primitive)?,
             Kind::Fixed(size) => self.bytes(this, *size)?,
             Kind::Enum { symbols, .. } => {
                 let index = self.index(symbols.len(), "symbols of the enum")?;
-                json::quote(&symbols[index], &mut self.out);
+                json_text::quote(&symbols[index], &mut self.out);
             }
             Kind::Array(inner) | Kind::Map(inner) => self.blocks(&this.kind, *inner, depth)?,
             Kind::Record { fields, .. } => {
@@ -84,7 +85,7 @@ impl<'a> Decoder<'a> {
                 self.out.push('{');
                 for (name, field) in fields {
                     self.field = Some(name);
-                    json::key(name, &mut self.out);
+                    json_text::key(name, &mut self.out);
                     self.value(field.type_id, depth + 1)?;
                 }
                 self.out.push('}');
@@ -115,7 +116,7 @@ impl<'a> Decoder<'a> {
                 self.long()?;
             }
             for _ in 0..count.unsigned_abs() {
-                json::separate(&mut self.out);
+                json_text::separate(&mut self.out);
                 if is_map {
                     self.string()?;
                     self.out.push(':');
@@ -141,15 +142,15 @@ impl<'a> Decoder<'a> {
                     return Err(format!("an int is {value}, which takes more than 32 bits"));
                 }
                 match self.logical(this).and_then(|logical| logical.number_text(value)) {
-                    Some(text) => json::quote(&text, &mut self.out),
+                    Some(text) => json_text::quote(&text, &mut self.out),
                     None => self.out.push_str(&value.to_string()),
                 }
             }
             Primitive::Float if self.style == Style::Java => {
-                Json::double(f32::from_le_bytes(self.array()?).into()).write(&mut self.out);
+                Json::double(f32::from_le_bytes(self.array()?).into()).write(Keys::AsWritten, &mut self.out);
             }
-            Primitive::Float => Json::float(f32::from_le_bytes(self.array()?)).write(&mut self.out),
-            Primitive::Double => Json::double(f64::from_le_bytes(self.array()?)).write(&mut self.out),
+            Primitive::Float => Json::float(f32::from_le_bytes(self.array()?)).write(Keys::AsWritten, &mut self.out),
+            Primitive::Double => Json::double(f64::from_le_bytes(self.array()?)).write(Keys::AsWritten, &mut self.out),
             Primitive::Bytes => self.length().and_then(|length| self.bytes(this, length))?,
             Primitive::String => self.string()?,
         }
@@ -158,14 +159,14 @@ impl<'a> Decoder<'a> {
 
     fn string(&mut self) -> Result<(), String> {
         let length = self.length()?;
-        json::quote(&String::from_utf8_lossy(self.take(length)?), &mut self.out);
+        json_text::quote(&String::from_utf8_lossy(self.take(length)?), &mut self.out);
         Ok(())
     }
 
     fn bytes(&mut self, this: &Type, length: usize) -> Result<(), String> {
         let bytes = self.take(length)?;
         let text = self.logical(this).and_then(|logical| logical.bytes_text(bytes));
-        json::quote(&text.unwrap_or_else(|| bytes.iter().copied().map(char::from).collect()), &mut self.out);
+        json_text::quote(&text.unwrap_or_else(|| bytes.iter().copied().map(char::from).collect()), &mut self.out);
         Ok(())
     }
 

@@ -1,8 +1,9 @@
 //! Checks that a field's default fits its type, by the rules of Java's `Schema.Parser`. A reader with an invalid
 //! default cannot read the records that lack the field.
 
-use super::json::{Json, shown};
 use super::types::{Id, Kind, Primitive, Types};
+use super::{excerpt, quoted};
+use crate::json_text::Json;
 use crate::{DEPTH_MAX, Invalid, Work};
 
 /// Checks the records from `first` on. Those before it belong to references.
@@ -12,11 +13,11 @@ pub fn check(types: &Types, first: Id, work: &mut Work) -> Result<(), Invalid> {
         for (name, field) in fields {
             let Some(default) = &field.default else { continue };
             if !fits(types, field.type_id, default, 0, work)? {
-                let place = format!("in the field {} of {}", shown(name), shown(record.full_name()));
-                let kind = shown(types[field.type_id].full_name());
+                let place = format!("in the field {} of {}", quoted(name), quoted(record.full_name()));
+                let kind = quoted(types[field.type_id].full_name());
                 return Err(Invalid(format!(
                     "{place}, the default {} is no value of the type {kind}",
-                    default.shown()
+                    excerpt(default)
                 )));
             }
         }
@@ -63,12 +64,10 @@ fn fits(types: &Types, id: Id, value: &Json, depth: usize, work: &mut Work) -> R
 
 fn fits_primitive(primitive: Primitive, value: &Json) -> bool {
     match (primitive, value) {
-        (Primitive::Null, Json::Literal(text)) => text == "null",
-        (Primitive::Boolean, Json::Literal(text)) => text == "true" || text == "false",
-        (Primitive::Int, Json::Literal(text)) => text.parse::<i32>().is_ok(),
-        (Primitive::Long, Json::Literal(text)) => text.parse::<i64>().is_ok(),
-        (Primitive::Float | Primitive::Double, Json::Literal(text)) => !["null", "true", "false"].contains(&&text[..]),
-        (Primitive::Float | Primitive::Double, Json::NotFinite(_)) => true,
+        (Primitive::Null, Json::Null) | (Primitive::Boolean, Json::Bool(_)) => true,
+        (Primitive::Int, Json::Number(text)) => text.parse::<i32>().is_ok(),
+        (Primitive::Long, Json::Number(text)) => text.parse::<i64>().is_ok(),
+        (Primitive::Float | Primitive::Double, Json::Number(_)) => true,
         (Primitive::Bytes | Primitive::String, Json::String(_)) => true,
         _ => false,
     }

@@ -5,16 +5,14 @@
 
 use prost::encoding::encode_varint;
 
-use super::json::{Json, shown};
 use super::types::{Id, Kind, Primitive, Type, Types};
+use super::{excerpt, quoted};
+use crate::json_text::{self, Dialect, Json};
 use crate::{DEPTH_MAX, Invalid};
-
-/// From here on a double no longer tells one integer from the next.
-const EXACT_MAX: f64 = (1u64 << 53) as f64;
 
 /// Returns `None` for a null, which serializers send as a record without a value.
 pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
-    let json = Json::read(text).map_err(|Invalid(why)| Invalid(why.replacen("the schema", "the record", 1)))?;
+    let json = json_text::parse(text, "the record", Dialect::Avro)?;
     let mut encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
     let encoded = match types[root].kind {
         // Confluent's serializers write the bytes of this schema without their length.
@@ -22,9 +20,9 @@ pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, In
         _ => encoder.value(root, &json, 0),
     };
     match encoded {
-        Ok(()) => Ok((literal(&json) != Some("null")).then_some(encoder.out)),
+        Ok(()) => Ok((json != Json::Null).then_some(encoder.out)),
         Err(why) if encoder.path.is_empty() => Err(Invalid(why)),
-        Err(why) => Err(Invalid(format!("in the field {}: {why}", shown(&encoder.path.join("."))))),
+        Err(why) => Err(Invalid(format!("in the field {}: {why}", quoted(&encoder.path.join("."))))),
     }
 }
 
@@ -74,7 +72,7 @@ impl<'a> Encoder<'a> {
         let types = self.types;
         let wrapped = match json {
             Json::Object(members) if members.len() == 1 => members.first().map(|(name, inner)| (name.as_str(), inner)),
-            _ => (literal(json) == Some("null")).then_some(("null", json)),
+            _ => (*json == Json::Null).then_some(("null", json)),
         };
         let found = wrapped.and_then(|(name, inner)| {
             Some((branches.iter().position(|&branch| types[branch].full_name() == name)?, inner))
@@ -85,23 +83,18 @@ impl<'a> Encoder<'a> {
                 name => format!("{{\"{name}\": ...}}"),
             });
             let forms = Vec::from_iter(forms).join(" or ");
-            return Err(format!("{} is no value of the union, which is written as {forms}", json.shown()));
+            return Err(format!("{} is no value of the union, which is written as {forms}", excerpt(json)));
         };
         self.long(index as i64);
         Ok((&types[branches[index]], inner))
     }
 
     fn scalar(&mut self, this: &Type, json: &Json) -> Result<(), String> {
-        let unfit = || format!("{} is no value of the type {}", json.shown(), this.full_name());
+        let unfit = || format!("{} is no value of the type {}", excerpt(json), this.full_name());
         match &this.kind {
-            Kind::Primitive(Primitive::Null) if literal(json) == Some("null") => {}
-            Kind::Primitive(Primitive::Boolean) => {
-                let truth: bool = literal(json).and_then(|text| text.parse().ok()).ok_or_else(unfit)?;
-                self.out.push(truth.into());
-            }
-            Kind::Primitive(Primitive::Int) => {
-                self.long(integer(json).filter(|number| i32::try_from(*number).is_ok()).ok_or_else(unfit)?);
-            }
+            Kind::Primitive(Primitive::Null) if *json == Json::Null => {}
+            Kind::Primitive(Primitive::Boolean) if let Json::Bool(truth) = json => self.out.push((*truth).into()),
+            Kind::Primitive(Primitive::Int) => self.long(integer::<i32>(json).ok_or_else(unfit)?.into()),
             Kind::Primitive(Primitive::Long) => self.long(integer(json).ok_or_else(unfit)?),
             Kind::Primitive(Primitive::Float) => self.out.extend(real::<f32>(json).ok_or_else(unfit)?.to_le_bytes()),
             Kind::Primitive(Primitive::Double) => self.out.extend(real::<f64>(json).ok_or_else(unfit)?.to_le_bytes()),
@@ -136,24 +129,18 @@ impl<'a> Encoder<'a> {
     }
 }
 
-fn literal(json: &Json) -> Option<&str> {
-    if let Json::Literal(text) = json { Some(text) } else { None }
-}
-
-fn integer(json: &Json) -> Option<i64> {
-    let text = literal(json)?;
-    let whole = || text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
-    text.parse().ok().or_else(|| whole().map(|number| number as i64))
+fn integer<T: TryFrom<i128>>(json: &Json) -> Option<T> {
+    json_text::integer(json.as_number()?)
 }
 
 /// Java prints a number that is not finite as a string, so that is read too.
 fn real<T: std::str::FromStr>(json: &Json) -> Option<T> {
     let not_finite = || json.as_str().filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity"));
-    literal(json).or_else(not_finite)?.parse().ok()
+    json.as_number().or_else(not_finite)?.parse().ok()
 }
 
 fn bytes(json: &Json) -> Result<Vec<u8>, String> {
     let bytes = json.as_str().and_then(|text| text.chars().map(|letter| u8::try_from(letter).ok()).collect());
     let allowed = "which are a string with one character from \\u0000 to \\u00ff for each";
-    bytes.ok_or_else(|| format!("{} is no value of bytes, {allowed}", json.shown()))
+    bytes.ok_or_else(|| format!("{} is no value of bytes, {allowed}", excerpt(json)))
 }

@@ -2,8 +2,8 @@
 
 use chrono::{DateTime, NaiveTime, SecondsFormat};
 
-use super::json::{Json, Object};
 use super::types::{Kind, Primitive};
+use crate::json_text::{Json, Members};
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 /// Java ignores the logical type of a schema that names a class for its values.
@@ -30,7 +30,7 @@ pub enum LogicalType {
 }
 
 impl LogicalType {
-    pub fn of(kind: &Kind, properties: &Object) -> Option<LogicalType> {
+    pub fn of(kind: &Kind, properties: &Members) -> Option<LogicalType> {
         use Primitive::{Bytes, Int, Long, String};
         if CLASS_PROPERTIES.iter().any(|&key| properties.get(key).and_then(Json::as_str).is_some()) {
             return None;
@@ -98,7 +98,7 @@ impl LogicalType {
     }
 }
 
-fn decimal(properties: &Object, digits_max: f64) -> Option<LogicalType> {
+fn decimal(properties: &Members, digits_max: f64) -> Option<LogicalType> {
     let precision = properties.get("precision")?.as_int()?;
     let scale = properties.get("scale").map_or(Some(0), Json::as_int)?;
     let is_valid = precision > 0 && f64::from(precision) <= digits_max && (0..=precision).contains(&scale);

@@ -7,7 +7,6 @@ mod compare;
 mod decode;
 mod defaults;
 mod encode;
-mod json;
 mod logical;
 mod parse;
 mod print;
@@ -21,6 +20,7 @@ use self::decode::Style;
 use self::parse::Parser;
 use self::print::Form;
 use self::types::{Id, Types};
+use crate::json_text::{Json, Keys};
 use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
 #[derive(Debug)]
@@ -120,7 +120,7 @@ fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, Id, Has
     let mut roots = Vec::new();
     for reference in references {
         let root = parser.add(reference.text);
-        roots.push(root.map_err(|why| Invalid(format!("in the reference {}: {why}", json::shown(reference.name))))?);
+        roots.push(root.map_err(|why| Invalid(format!("in the reference {}: {why}", quoted(reference.name))))?);
     }
     let first_own = parser.next_id();
     let root = parser.add(text)?;
@@ -135,4 +135,18 @@ fn check_size(text: &str) -> Result<(), Invalid> {
         return Err(Invalid(format!("the schema has {} bytes; {TEXT_BYTES_MAX} are allowed", text.len())));
     }
     Ok(())
+}
+
+/// Quotes and shortens a name for an error message.
+fn quoted(name: &str) -> String {
+    format!("'{}'", clipped(name))
+}
+
+/// Prints and shortens a value for an error message.
+fn excerpt(value: &Json) -> String {
+    clipped(&value.print(Keys::AsWritten))
+}
+
+fn clipped(text: &str) -> String {
+    text.char_indices().nth(200).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
 }

@@ -6,9 +6,10 @@ use std::fmt::Display;
 
 use indexmap::{IndexMap, IndexSet};
 
-use super::json::{Json, Object, shown};
 use super::logical::LogicalType;
 use super::types::{Field, Id, Kind, Name, Named, Primitive, Type, Types};
+use super::{excerpt, quoted};
+use crate::json_text::{self, Dialect, Json, Members};
 use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
 
 /// Bounds the sum of all uses of full names. A long namespace is written once, but is copied into every name in it.
@@ -38,7 +39,7 @@ impl Parser {
     /// Parses `text`, which may use the names of earlier texts, and returns its outermost type.
     pub fn add(&mut self, text: &str) -> Result<Id, Invalid> {
         let first = self.types.len();
-        let root = self.any(Json::read(text)?, Location::default())?;
+        let root = self.any(json_text::parse(text, "the schema", Dialect::Avro)?, Location::default())?;
         for id in first..self.types.len() {
             self.link(id)?;
         }
@@ -64,7 +65,7 @@ impl Parser {
             Json::String(name) => self.by_name(&name, place),
             Json::Array(branches) => self.union(branches, place),
             Json::Object(object) => self.object(object, place),
-            Json::Literal(_) | Json::NotFinite(_) => {
+            Json::Null | Json::Bool(_) | Json::Number(_) => {
                 Err(place.wrong("a type", Some(&json), "a name, an object or an array"))
             }
         }
@@ -90,7 +91,7 @@ impl Parser {
         Ok(self.push(Kind::Union(ids)))
     }
 
-    fn object(&mut self, mut object: Box<Object>, place: Location<'_>) -> Result<Id, Invalid> {
+    fn object(&mut self, mut object: Box<Members>, place: Location<'_>) -> Result<Id, Invalid> {
         let word = place.required_text(&mut object, "type")?;
         let id = match (word.as_str(), Primitive::named(&word)) {
             (_, Some(primitive)) => self.push(Kind::Primitive(primitive)),
@@ -101,15 +102,15 @@ impl Parser {
         self.complete(id, &mut object, place)
     }
 
-    fn collection(&mut self, word: &str, object: &mut Object, place: Location<'_>) -> Result<Id, Invalid> {
+    fn collection(&mut self, word: &str, object: &mut Members, place: Location<'_>) -> Result<Id, Invalid> {
         let (key, kind): (_, fn(Id) -> Kind) =
             if word == "map" { ("values", Kind::Map) } else { ("items", Kind::Array) };
-        let inner = object.shift_remove(key).ok_or_else(|| place.wrong(&shown(key), None, "a type"))?;
+        let inner = object.shift_remove(key).ok_or_else(|| place.wrong(&quoted(key), None, "a type"))?;
         let inner = self.any(inner, place)?;
         Ok(self.push(kind(inner)))
     }
 
-    fn named(&mut self, word: &str, object: &mut Object, outer: Location<'_>) -> Result<Id, Invalid> {
+    fn named(&mut self, word: &str, object: &mut Members, outer: Location<'_>) -> Result<Id, Invalid> {
         let named = self.naming(object, outer)?;
         let place = Location { owner: Some(&named.name), field: None, ..outer };
         let id = match word {
@@ -121,7 +122,7 @@ impl Parser {
         Ok(id)
     }
 
-    fn naming(&mut self, object: &mut Object, outer: Location<'_>) -> Result<Box<Named>, Invalid> {
+    fn naming(&mut self, object: &mut Members, outer: Location<'_>) -> Result<Box<Named>, Invalid> {
         let written = outer.required_text(object, "name")?;
         let name = match take_text(object, "namespace") {
             Some(namespace) => Name::new(&written, &namespace),
@@ -129,7 +130,7 @@ impl Parser {
         };
         outer.check_name("name", name.simple())?;
         if Primitive::named(name.full()).is_some() {
-            return Err(outer.invalid(format_args!("the name {} is that of a primitive type", shown(name.full()))));
+            return Err(outer.invalid(format_args!("the name {} is that of a primitive type", quoted(name.full()))));
         }
         let place = Location { owner: Some(&name), field: None, ..outer };
         let mut aliases = IndexSet::new();
@@ -141,7 +142,7 @@ impl Parser {
         Ok(Box::new(Named { name, doc: take_text(object, "doc"), aliases }))
     }
 
-    fn record(&mut self, word: &str, object: &mut Object, record: Location<'_>) -> Result<Id, Invalid> {
+    fn record(&mut self, word: &str, object: &mut Members, record: Location<'_>) -> Result<Id, Invalid> {
         let mut fields = IndexMap::new();
         for field in record.required_array(object, "fields")? {
             let (name, type_json, mut object) = record.field_parts(field)?;
@@ -158,7 +159,7 @@ impl Parser {
         fields: &mut IndexMap<String, Field>,
         name: &str,
         type_id: Id,
-        object: &mut Object,
+        object: &mut Members,
         place: Location<'_>,
     ) -> Result<(), Invalid> {
         let order = object.shift_remove("order");
@@ -186,23 +187,23 @@ impl Parser {
         }
     }
 
-    fn enumeration(&mut self, object: &mut Object, place: Location<'_>) -> Result<Id, Invalid> {
+    fn enumeration(&mut self, object: &mut Members, place: Location<'_>) -> Result<Id, Invalid> {
         let mut symbols = IndexSet::new();
         for json in place.required_array(object, "symbols")? {
             let symbol = json.as_str().ok_or_else(|| place.wrong("a symbol", Some(&json), "a string"))?;
             place.check_name("symbol", symbol)?;
             if !symbols.insert(symbol.to_owned()) {
-                return Err(place.invalid(format_args!("the symbol {} is there twice", shown(symbol))));
+                return Err(place.invalid(format_args!("the symbol {} is there twice", quoted(symbol))));
             }
         }
         let default = take_text(object, "default");
         if let Some(default) = default.as_ref().filter(|&default| !symbols.contains(default)) {
-            return Err(place.invalid(format_args!("the default {} is not one of the symbols", shown(default))));
+            return Err(place.invalid(format_args!("the default {} is not one of the symbols", quoted(default))));
         }
         Ok(self.push(Kind::Enum { symbols, default }))
     }
 
-    fn fixed(&mut self, object: &Object, place: Location<'_>) -> Result<Id, Invalid> {
+    fn fixed(&mut self, object: &Members, place: Location<'_>) -> Result<Id, Invalid> {
         let size = object.get("size");
         match size.and_then(Json::as_int) {
             Some(size @ 0..=FIXED_BYTES_MAX) => Ok(self.push(Kind::Fixed(size as usize))),
@@ -211,14 +212,14 @@ impl Parser {
     }
 
     /// Stores the remaining attributes as the type's properties, and registers its name.
-    fn complete(&mut self, id: Id, object: &mut Object, place: Location<'_>) -> Result<Id, Invalid> {
+    fn complete(&mut self, id: Id, object: &mut Members, place: Location<'_>) -> Result<Id, Invalid> {
         let new = &mut self.types[id];
         new.properties = object.drain(..).filter(|(key, _)| !RESERVED.contains(&key.as_str())).collect();
         new.logical = LogicalType::of(&new.kind, &new.properties);
         if let Some(named) = &self.types[id].named {
             let first = *self.defined.entry(named.name.full().to_owned()).or_insert(id);
             if first != id && !self.have_equal_definitions(id, first) {
-                let name = shown(named.name.full());
+                let name = quoted(named.name.full());
                 return Err(place.invalid(format_args!("the type {name} is already defined in another way")));
             }
         }
@@ -276,7 +277,9 @@ impl Parser {
                     *branch = self.target(*branch, place)?;
                     let name = self.types[*branch].full_name();
                     if !names.insert(name) {
-                        return Err(place.invalid(format_args!("a union has two branches of the type {}", shown(name))));
+                        return Err(
+                            place.invalid(format_args!("a union has two branches of the type {}", quoted(name)))
+                        );
                     }
                 }
             }
@@ -288,7 +291,7 @@ impl Parser {
 
     fn target(&self, id: Id, place: Location<'_>) -> Result<Id, Invalid> {
         let Kind::Pending(name) = &self.types[id].kind else { return Ok(id) };
-        let undefined = || format!("the type {} is defined neither in the schema nor in a reference", shown(name));
+        let undefined = || format!("the type {} is defined neither in the schema nor in a reference", quoted(name));
         self.defined.get(name).copied().ok_or_else(|| place.invalid(undefined()))
     }
 
@@ -309,7 +312,7 @@ impl Parser {
 
 impl Location<'_> {
     /// Returns a field's name, its type, and its other attributes.
-    fn field_parts(self, field: Json) -> Result<(String, Json, Box<Object>), Invalid> {
+    fn field_parts(self, field: Json) -> Result<(String, Json, Box<Members>), Invalid> {
         let Json::Object(mut object) = field else { return Err(self.wrong("a field", Some(&field), "an object")) };
         let name = self.required_text(&mut object, "name")?;
         self.check_name("field name", &name)?;
@@ -318,7 +321,7 @@ impl Location<'_> {
         Ok((name, type_json, object))
     }
 
-    fn aliases(self, object: &mut Object) -> Result<IndexSet<String>, Invalid> {
+    fn aliases(self, object: &mut Members) -> Result<IndexSet<String>, Invalid> {
         if !object.contains_key("aliases") {
             return Ok(IndexSet::new());
         }
@@ -329,17 +332,17 @@ impl Location<'_> {
         self.required_array(object, "aliases")?.into_iter().map(text).collect()
     }
 
-    fn required_text(self, object: &mut Object, key: &str) -> Result<String, Invalid> {
+    fn required_text(self, object: &mut Members, key: &str) -> Result<String, Invalid> {
         match object.shift_remove(key) {
             Some(Json::String(text)) => Ok(text),
-            other => Err(self.wrong(&shown(key), other.as_ref(), "a string")),
+            other => Err(self.wrong(&quoted(key), other.as_ref(), "a string")),
         }
     }
 
-    fn required_array(self, object: &mut Object, key: &str) -> Result<Vec<Json>, Invalid> {
+    fn required_array(self, object: &mut Members, key: &str) -> Result<Vec<Json>, Invalid> {
         match object.shift_remove(key) {
             Some(Json::Array(items)) => Ok(items),
-            other => Err(self.wrong(&shown(key), other.as_ref(), "an array")),
+            other => Err(self.wrong(&quoted(key), other.as_ref(), "an array")),
         }
     }
 
@@ -350,25 +353,25 @@ impl Location<'_> {
             return Ok(());
         }
         let rule = "must begin with a letter or '_', and have only letters, digits and '_'";
-        Err(self.invalid(format_args!("the {what} {} {rule}", shown(name))))
+        Err(self.invalid(format_args!("the {what} {} {rule}", quoted(name))))
     }
 
     fn wrong(self, what: &str, found: Option<&Json>, allowed: &str) -> Invalid {
-        let found = found.map_or_else(|| "missing".to_owned(), Json::shown);
+        let found = found.map_or_else(|| "missing".to_owned(), excerpt);
         self.invalid(format_args!("{what} is {found}; it must be {allowed}"))
     }
 
     fn invalid(self, why: impl Display) -> Invalid {
         Invalid(match (self.owner.map(Name::full), self.field) {
-            (Some(owner), Some(field)) => format!("in the field {} of {}, {why}", shown(field), shown(owner)),
-            (Some(owner), None) => format!("in {}, {why}", shown(owner)),
+            (Some(owner), Some(field)) => format!("in the field {} of {}, {why}", quoted(field), quoted(owner)),
+            (Some(owner), None) => format!("in {}, {why}", quoted(owner)),
             (None, _) => why.to_string(),
         })
     }
 }
 
 /// Java ignores an optional attribute that is no string.
-fn take_text(object: &mut Object, key: &str) -> Option<String> {
+fn take_text(object: &mut Members, key: &str) -> Option<String> {
     if let Json::String(text) = object.shift_remove(key)? { Some(text) } else { None }
 }
 

@@ -1,11 +1,10 @@
 //! Prints a schema like Java's `Schema.toString`: a named type in full where it first appears, then by its name.
 
-use std::cmp::Ordering;
 use std::collections::HashSet;
 
-use super::json::{self, Json, Object};
 use super::logical::LogicalType;
 use super::types::{Field, Id, Kind, Name, Named, Primitive, Type, Types};
+use crate::json_text::{self, Json, Keys, Members, java_order};
 use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
 
 /// Names may be longer where they are printed than where they were read.
@@ -40,15 +39,15 @@ impl Printer<'_> {
         let this = &self.types[id];
         match (&this.kind, &this.named) {
             (_, Some(named)) if !self.by_name.insert(named.name.full().to_owned()) => {
-                json::quote(named.name.within(namespace), &mut self.out);
+                json_text::quote(named.name.within(namespace), &mut self.out);
             }
             (Kind::Primitive(primitive), _) if this.properties.is_empty() => {
-                json::quote(primitive.word(), &mut self.out)
+                json_text::quote(primitive.word(), &mut self.out)
             }
             (Kind::Union(branches), _) => {
                 self.out.push('[');
                 for &branch in branches {
-                    json::separate(&mut self.out);
+                    json_text::separate(&mut self.out);
                     self.any(branch, namespace, depth + 1)?;
                 }
                 self.out.push(']');
@@ -79,7 +78,7 @@ impl Printer<'_> {
         }
         match &this.kind {
             Kind::Array(inner) | Kind::Map(inner) => {
-                json::key(if matches!(this.kind, Kind::Map(_)) { "values" } else { "items" }, &mut self.out);
+                json_text::key(if matches!(this.kind, Kind::Map(_)) { "values" } else { "items" }, &mut self.out);
                 self.any(*inner, namespace, depth + 1)?;
             }
             Kind::Record { fields, .. } => {
@@ -105,10 +104,10 @@ impl Printer<'_> {
     }
 
     fn field(&mut self, name: &str, field: &Field, namespace: &str, depth: usize) -> Result<(), Invalid> {
-        json::separate(&mut self.out);
+        json_text::separate(&mut self.out);
         self.out.push('{');
         self.member("name", Some(name));
-        json::key("type", &mut self.out);
+        json_text::key("type", &mut self.out);
         self.any(field.type_id, namespace, depth + 1)?;
         self.member("doc", field.doc.as_deref());
         if let Some(default) = &field.default {
@@ -135,7 +134,7 @@ impl Printer<'_> {
         self.list("aliases", aliases.iter().map(|alias| alias.within(named.name.namespace())));
     }
 
-    fn properties(&mut self, properties: &Object, logical: Option<LogicalType>) {
+    fn properties(&mut self, properties: &Members, logical: Option<LogicalType>) {
         let mut properties: Vec<_> = properties.iter().collect();
         if self.form == Form::Normalized {
             let leading: &[&str] = match logical {
@@ -153,28 +152,28 @@ impl Printer<'_> {
     }
 
     fn value(&mut self, key: &str, value: &Json, type_id: Option<Id>) {
-        json::key(key, &mut self.out);
+        json_text::key(key, &mut self.out);
         if self.form == Form::AsWritten {
-            return value.write(&mut self.out);
+            return value.write(Keys::AsWritten, &mut self.out);
         }
         let mut value = value.clone();
         normalize(&mut value, type_id, self.types);
-        value.write(&mut self.out);
+        value.write(Keys::AsWritten, &mut self.out);
     }
 
     fn member(&mut self, key: &str, text: Option<&str>) {
         if let Some(text) = text {
-            json::key(key, &mut self.out);
-            json::quote(text, &mut self.out);
+            json_text::key(key, &mut self.out);
+            json_text::quote(text, &mut self.out);
         }
     }
 
     fn list<'a>(&mut self, key: &str, texts: impl Iterator<Item = &'a str>) {
-        json::key(key, &mut self.out);
+        json_text::key(key, &mut self.out);
         self.out.push('[');
         for text in texts {
-            json::separate(&mut self.out);
-            json::quote(text, &mut self.out);
+            json_text::separate(&mut self.out);
+            json_text::quote(text, &mut self.out);
         }
         self.out.push(']');
     }
@@ -187,12 +186,12 @@ fn normalize(value: &mut Json, type_id: Option<Id>, types: &Types) {
         kind => kind,
     };
     match value {
-        Json::Literal(text) => match (kind, text.parse::<f64>()) {
+        Json::Number(text) => match (kind, text.parse::<f64>()) {
             (Some(Kind::Primitive(Primitive::Float)), Ok(number)) => *value = Json::float(number as f32),
             (Some(Kind::Primitive(Primitive::Double)), Ok(number)) => *value = Json::double(number),
             _ => {}
         },
-        Json::NotFinite(_) | Json::String(_) => {}
+        Json::Null | Json::Bool(_) | Json::String(_) => {}
         Json::Array(items) => {
             let inner = if let Some(Kind::Array(inner)) = kind { Some(*inner) } else { None };
             for item in items {
@@ -211,8 +210,4 @@ fn normalize(value: &mut Json, type_id: Option<Id>, types: &Types) {
             }
         }
     }
-}
-
-fn java_order(one: &str, other: &str) -> Ordering {
-    one.encode_utf16().cmp(other.encode_utf16())
 }

@@ -3,8 +3,8 @@
 
 use indexmap::{IndexMap, IndexSet};
 
-use super::json::{Json, Object};
 use super::logical::LogicalType;
+use crate::json_text::{Json, Members};
 
 pub type Types = Vec<Type>;
 pub type Id = usize;
@@ -15,7 +15,7 @@ pub struct Type {
     /// Set for a record, an enum and a fixed.
     pub named: Option<Box<Named>>,
     /// The attributes that Avro does not reserve.
-    pub properties: Object,
+    pub properties: Members,
     pub logical: Option<LogicalType>,
 }
 
@@ -65,7 +65,7 @@ pub struct Field {
     /// `None` is ascending.
     pub order: Option<&'static str>,
     pub aliases: IndexSet<String>,
-    pub properties: Object,
+    pub properties: Members,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -76,7 +76,7 @@ pub struct Name {
 
 impl Type {
     pub fn of(kind: Kind) -> Type {
-        Type { kind, named: None, properties: Object::new(), logical: None }
+        Type { kind, named: None, properties: Members::new(), logical: None }
     }
 
     /// Returns the name that tells the branches of a union apart.

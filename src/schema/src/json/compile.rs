@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use super::keywords::{KeywordError, Keywords, invalid_value};
 use super::node::{ANYTHING, Graph, Id, Node, ROOT, Union, step};
 use super::resolve::{self, Resource, Resources, Target, URI_BYTES_MAX};
-use super::text::{Json, Keys};
 use super::{clipped, pattern, quoted, unevaluated};
 use crate::Invalid;
+use crate::json_text::{Json, Keys};
 
 /// Bounds the memory of a schema with its references.
 const SUBSCHEMAS_MAX: usize = 100_000;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use super::compile::Draft;
 use super::node::{Bound, Constant, Constraints, Counts, Kinds};
-use super::number::Decimal;
-use super::text::{Json, Keys, Members};
 use super::{clipped, pattern};
+use crate::decimal::Decimal;
+use crate::json_text::{Json, Keys, Members};
 
 /// An error message that still lacks its location in the schema.
 pub(super) struct KeywordError(pub String);
@@ -52,7 +52,7 @@ impl<'a> Keywords<'a> {
     }
 
     pub fn string(self, keyword: &str) -> Result<Option<&'a str>, KeywordError> {
-        self.read(keyword, "a string", string)
+        self.read(keyword, "a string", Json::as_str)
     }
 
     pub fn flag(self, keyword: &str) -> Result<bool, KeywordError> {
@@ -80,7 +80,7 @@ impl<'a> Keywords<'a> {
         }
         let types = "one of object, array, string, number, integer, boolean and null, or an array of them";
         let positive = |value| number(value).filter(|number| *number > Decimal::default());
-        let expression = |value| string(value).filter(|text| pattern::is_balanced(text)).map(str::to_owned);
+        let expression = |value: &Json| value.as_str().filter(|text| pattern::is_balanced(text)).map(str::to_owned);
         let mut limits = Constraints {
             kinds: self.read("type", types, kinds)?.unwrap_or_default(),
             values: self.array("enum")?.map(|values| values.iter().map(Constant::of).collect()),
@@ -136,21 +136,18 @@ impl<'a> Keywords<'a> {
     }
 }
 
-fn string(value: &Json) -> Option<&str> {
-    if let Json::String(text) = value { Some(text) } else { None }
-}
-
 fn number(value: &Json) -> Option<Decimal> {
-    if let Json::Number(text) = value { Some(Decimal::of(text)) } else { None }
+    value.as_number().map(Decimal::of)
 }
 
 fn names(value: &Json) -> Option<BTreeSet<String>> {
     let Json::Array(items) = value else { return None };
-    items.iter().map(|item| string(item).map(str::to_owned)).collect()
+    items.iter().map(|item| item.as_str().map(str::to_owned)).collect()
 }
 
 fn kinds(value: &Json) -> Option<Kinds> {
-    let named = |value| Kinds::NAMED.iter().find(|(name, _)| Some(*name) == string(value)).map(|(_, kinds)| *kinds);
+    let named =
+        |value: &Json| Kinds::NAMED.iter().find(|(name, _)| Some(*name) == value.as_str()).map(|(_, kinds)| *kinds);
     match value {
         Json::Array(items) if !items.is_empty() => {
             items.iter().try_fold(Kinds::NONE, |all, item| Some(all.or(named(item)?)))

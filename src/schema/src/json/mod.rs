@@ -14,7 +14,6 @@ mod compare;
 mod compile;
 mod keywords;
 mod node;
-mod number;
 mod objects;
 mod pattern;
 mod proof;
@@ -22,16 +21,16 @@ mod resolve;
 mod scalars;
 #[cfg(test)]
 mod tests;
-pub(crate) mod text;
 mod unevaluated;
 mod unions;
 mod validate;
 
+use std::str::Utf8Error;
 use std::sync::OnceLock;
 
 use self::compare::Policy;
 use self::node::Graph;
-use self::text::{Json, Keys};
+use crate::json_text::{self, Dialect, Json, Keys};
 use crate::{DECODED_BYTES_MAX, Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
 #[derive(Debug)]
@@ -57,15 +56,15 @@ impl Language for Schema {
             )));
         }
         let mut values = 0;
-        let document = text::read_schema(text, &mut values).map_err(|why| Invalid(format!("the schema {why}")))?;
+        let document = json_text::parse_schema(text, "the schema", &mut values)?;
         // Some numbers get longer, and what is stored must be read again.
         if document.print(Keys::AsWritten).len() > TEXT_BYTES_MAX {
             return Err(Invalid(format!("in its stored form the schema has more than {TEXT_BYTES_MAX} bytes")));
         }
         let mut others = Vec::new();
         for Referenced { name, text } in references {
-            let refused = |why| Invalid(format!("the reference {} {why}", quoted(name)));
-            others.push((*name, text::read_schema(text, &mut values).map_err(refused)?));
+            let what = format!("the reference {}", quoted(name));
+            others.push((*name, json_text::parse_schema(text, &what, &mut values)?));
         }
         let (graph, dynamic) = compile::compile(&document, &others)?;
         let dynamic = dynamic.map(|keyword| {
@@ -87,9 +86,10 @@ impl Language for Schema {
         if payload.len() > DECODED_BYTES_MAX {
             return Err(Invalid(format!("the record has more than {DECODED_BYTES_MAX} bytes")));
         }
-        let not_text = |error: std::str::Utf8Error| format!("is not UTF-8 at byte {}", error.valid_up_to());
-        let checked = std::str::from_utf8(payload).map_err(not_text).and_then(|text| text::check(text).map(|()| text));
-        checked.map(|text| text.trim().to_owned()).map_err(|why| Invalid(format!("the record {why}")))
+        let not_text = |error: Utf8Error| Invalid(format!("the record is not UTF-8 at byte {}", error.valid_up_to()));
+        let text = str::from_utf8(payload).map_err(not_text)?;
+        json_text::check(text, "the record")?;
+        Ok(text.trim().to_owned())
     }
 }
 
@@ -105,7 +105,7 @@ impl Schema {
 
     pub fn title(&self) -> Option<&str> {
         let Json::Object(members) = &self.document else { return None };
-        if let Json::String(title) = members.get("title")? { Some(title) } else { None }
+        members.get("title")?.as_str()
     }
 
     /// As [`Language::differences`], for the policy LENIENT: optional properties, and items of tuples, may be added
@@ -134,7 +134,7 @@ pub fn compact(json: &str) -> Result<String, Invalid> {
 }
 
 fn read_record(json: &str) -> Result<Json, Invalid> {
-    text::read(json, &mut 0).map_err(|why| Invalid(format!("the record {why}")))
+    json_text::parse(json, "the record", Dialect::Strict)
 }
 
 /// Shortens a user's text for an error message.

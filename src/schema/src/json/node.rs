@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 
-use super::number::Decimal;
-use super::text::{Json, Keys};
 use super::{clipped, quoted};
+use crate::decimal::Decimal;
+use crate::json_text::{Json, Keys};
 use crate::{Invalid, Work};
 
 pub(super) type Id = usize;

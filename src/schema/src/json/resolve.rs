@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::compile::Draft;
 use super::keywords::KeywordError;
 use super::node::Id;
-use super::text::Json;
+use crate::json_text::Json;
 
 /// The longest `$id` or `$ref`, before and after it is joined with its base.
 pub(super) const URI_BYTES_MAX: usize = 2048;

@@ -5,9 +5,9 @@ use std::cmp::Ordering;
 
 use super::compare::{Pair, Policy};
 use super::node::{Bound, Constant, Constraints, Counts, Kinds, steps};
-use super::number::Decimal;
 use super::quoted;
 use crate::Invalid;
+use crate::decimal::Decimal;
 
 const LENGTH: (&str, [&str; 4]) =
     ("Length", ["MIN_LENGTH_ADDED", "MIN_LENGTH_INCREASED", "MAX_LENGTH_ADDED", "MAX_LENGTH_DECREASED"]);

@@ -10,9 +10,9 @@ use chrono::DateTime;
 use ottla_base::pattern::Pattern;
 
 use super::node::{Bound, Constant, Constraints, Counts, Graph, Id, Kinds, Node, ROOT, Union, steps};
-use super::number::Decimal;
-use super::text::{self, Json, Keys, Members};
 use super::{clipped, quoted};
+use crate::decimal::Decimal;
+use crate::json_text::{self, Dialect, Json, Keys, Members};
 use crate::{DEPTH_MAX, Invalid, Work};
 
 /// The depth to which subschemas may apply inside each other. Each `$ref`, `allOf` and branch adds a level.
@@ -294,7 +294,8 @@ impl<'a> Checker<'a> {
                         has_added |= self.fill(id, member, depth)?;
                     } else if let Some(default) = &self.graph.nodes[id].default {
                         self.spend(name.len() + default.len())?;
-                        members.insert(name.clone(), text::read(default, &mut 0).map_err(Failure::Limit)?);
+                        let default = json_text::parse(default, "the default", Dialect::Strict);
+                        members.insert(name.clone(), default.map_err(|why| Failure::Limit(why.0))?);
                         has_added = true;
                     }
                 }

@@ -13,11 +13,9 @@ use super::pool::{Field, Label, Message, Pool, Type, joined, keyword};
 use super::tokens::unescaped;
 use super::values;
 use super::wire::{self, Raw};
-use crate::json::text::{self, Json, Keys, Members};
+use crate::json_text::{self, Dialect, Json, Keys, Members, integer};
 use crate::{DEPTH_MAX, Invalid, Work};
 
-/// From here on a double no longer tells one integer from the next.
-const EXACT_MAX: f64 = (1u64 << 53) as f64;
 const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 /// A level of JSON takes two messages where it is a `Value`. The JSON's depth alone is no bound, because a schema may
 /// declare a well-known wrapper that wraps itself.
@@ -26,7 +24,7 @@ const MESSAGE_DEPTH_MAX: usize = 2 * DEPTH_MAX + 1;
 /// Encodes a record of the message `name`, which may lack the package. The default is the first message.
 pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, Invalid> {
     let (indexes, message) = find(pool, name)?;
-    let json = text::read(text, &mut 0).map_err(|why| Invalid(format!("the record {why}")))?;
+    let json = json_text::parse(text, "the record", Dialect::Strict)?;
     let mut out = Vec::new();
     if indexes == [0] {
         out.push(0);
@@ -258,11 +256,6 @@ fn scalar(pool: &Pool, field: &Field, json: &Json, put: Put<'_>) -> Option<()> {
         Type::Message | Type::Group => return None,
     });
     Some(())
-}
-
-fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
-    let whole = || text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
-    T::try_from(text.parse().ok().or_else(|| whole().map(|number| number as i128))?).ok()
 }
 
 fn of_short_text(kind: WellKnown, text: &str) -> Option<Vec<u8>> {

@@ -3,11 +3,11 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-pub(super) const DIGITS_MAX: usize = 1000;
+pub const DIGITS_MAX: usize = 1000;
 const EXPONENT_MAX: u64 = 999_999_999;
 
 /// Returns a JSON number as Java's `BigDecimal` prints it, with all its digits, or `None` if it exceeds the limits.
-pub(super) fn stored(text: &str) -> Option<String> {
+pub fn stored(text: &str) -> Option<String> {
     let (is_negative, digits, exponent) = parts(text)?;
     let is_within =
         digits.len() <= DIGITS_MAX && (exponent + digits.len().max(1) as i64).unsigned_abs() <= EXPONENT_MAX;
@@ -43,7 +43,7 @@ fn spelled(is_negative: bool, digits: &str, exponent: i64) -> String {
 
 /// `digits` times ten to the `exponent`. The digits neither begin nor end with a zero; zero has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Decimal {
+pub struct Decimal {
     is_negative: bool,
     digits: String,
     exponent: i64,

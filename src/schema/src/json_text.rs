@@ -1,0 +1,404 @@
+//! The JSON parser and printer of all three languages.
+//!
+//! `serde_json::Value` would change a schema's stored form, and so its id: it rounds numbers to 64 bits, may miss a
+//! double by one bit, refuses comments, and prints numbers and escapes differently from Java.
+
+use std::cmp::Ordering;
+use std::fmt::Write;
+
+use indexmap::IndexMap;
+
+use crate::decimal::{self, Decimal};
+use crate::{DEPTH_MAX, Invalid};
+
+/// Bounds the memory of a text, or of a schema with its references, in the strict dialect.
+const VALUES_MAX: usize = 1_000_000;
+/// An Avro record inside a record takes three levels of JSON, and the innermost one may have a default.
+const AVRO_DEPTH_MAX: usize = 4 * DEPTH_MAX;
+/// From here on a double no longer tells one integer from the next.
+const EXACT_MAX: f64 = (1u64 << 53) as f64;
+
+/// A repeated key keeps its first position and its last value.
+pub type Members = IndexMap<String, Json>;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Json {
+    Null,
+    Bool(bool),
+    /// The number as it is printed. Avro's NaN and infinities include their quotes.
+    Number(String),
+    String(String),
+    Array(Vec<Json>),
+    Object(Box<Members>),
+}
+
+/// The dialects also differ in their limits, and in the words of some errors.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Dialect {
+    /// Jackson as Avro uses it: comments are allowed, and a number with a fraction or an exponent is a double.
+    Avro,
+    /// RFC 8259, for JSON Schema and Protobuf. A number keeps all its digits, as Java's `BigDecimal` does.
+    Strict,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Keys {
+    AsWritten,
+    Sorted,
+    /// Sorted, and with one spelling for each number: equal values have equal texts.
+    Canonical,
+}
+
+/// Parses one JSON value. An error begins with `what`, such as "the record".
+pub fn parse(text: &str, what: &str, dialect: Dialect) -> Result<Json, Invalid> {
+    Parser::new(text, what, dialect).document()
+}
+
+/// Parses a JSON Schema. As in Confluent's registry, text after an object is ignored. `values` counts across calls.
+pub fn parse_schema(text: &str, what: &str, values: &mut usize) -> Result<Json, Invalid> {
+    let mut parser = Parser { values: *values, ..Parser::new(text, what, Dialect::Strict) };
+    let schema = if parser.peek() == Some(b'{') { parser.value(0) } else { parser.document() };
+    *values = parser.values;
+    schema
+}
+
+/// Checks that `text` is one JSON value, without building it.
+pub fn check(text: &str, what: &str) -> Result<(), Invalid> {
+    Parser { keeps_values: false, ..Parser::new(text, what, Dialect::Strict) }.document().map(drop)
+}
+
+struct Parser<'a> {
+    text: &'a str,
+    what: &'a str,
+    dialect: Dialect,
+    keeps_values: bool,
+    at: usize,
+    values: usize,
+}
+
+impl<'a> Parser<'a> {
+    fn new(text: &'a str, what: &'a str, dialect: Dialect) -> Parser<'a> {
+        Parser { text, what, dialect, keeps_values: true, at: 0, values: 0 }
+    }
+
+    fn document(&mut self) -> Result<Json, Invalid> {
+        let value = self.value(0)?;
+        // After the value, Avro accepts control characters but no comment.
+        let (is_blank, end): (fn(&u8) -> bool, _) = match self.dialect {
+            Dialect::Avro => (|byte| *byte <= b' ', "the end of the text"),
+            Dialect::Strict => (is_whitespace, "the end"),
+        };
+        self.skip_while(is_blank);
+        if self.rest().is_empty() { Ok(value) } else { Err(self.expected(end)) }
+    }
+
+    fn value(&mut self, depth: usize) -> Result<Json, Invalid> {
+        let first = self.peek();
+        self.count_value(first, depth)?;
+        match first {
+            Some(b'[') => self.array(depth + 1),
+            Some(b'{') => self.object(depth + 1),
+            Some(b'"') => self.string().map(Json::String),
+            _ if self.dialect == Dialect::Avro => self.avro_literal(),
+            _ => self.literal(),
+        }
+    }
+
+    /// Enforces the limits. This function is not inlined, so that its locals stay out of the recursion's stack frames.
+    #[inline(never)]
+    fn count_value(&mut self, first: Option<u8>, depth: usize) -> Result<(), Invalid> {
+        self.values += 1;
+        let what = self.what;
+        Err(Invalid(match self.dialect {
+            Dialect::Avro if depth > AVRO_DEPTH_MAX => {
+                format!("{what}'s JSON is nested more than {AVRO_DEPTH_MAX} levels deep")
+            }
+            Dialect::Strict if self.keeps_values && self.values > VALUES_MAX => {
+                format!("{what} has more than {VALUES_MAX} JSON values, those of references included")
+            }
+            Dialect::Strict if depth == DEPTH_MAX && matches!(first, Some(b'[' | b'{')) => {
+                format!("{what} is nested more than {DEPTH_MAX} deep {}", self.position())
+            }
+            _ => return Ok(()),
+        }))
+    }
+
+    fn array(&mut self, depth: usize) -> Result<Json, Invalid> {
+        let mut items = Vec::new();
+        let mut has_next = self.has_first("]");
+        while has_next {
+            let item = self.value(depth)?;
+            if self.keeps_values {
+                items.push(item);
+            }
+            has_next = self.has_next("]")?;
+        }
+        Ok(Json::Array(items))
+    }
+
+    fn object(&mut self, depth: usize) -> Result<Json, Invalid> {
+        let mut members = Box::<Members>::default();
+        let mut has_next = self.has_first("}");
+        while has_next {
+            let key = self.key()?;
+            let value = self.value(depth)?;
+            if self.keeps_values {
+                members.insert(key, value);
+            }
+            has_next = self.has_next("}")?;
+        }
+        Ok(Json::Object(members))
+    }
+
+    /// Consumes the opening bracket, and also `end` if the array or object is empty.
+    fn has_first(&mut self, end: &str) -> bool {
+        self.at += 1;
+        self.peek();
+        !self.eat(end)
+    }
+
+    /// Consumes a comma or `end`.
+    fn has_next(&mut self, end: &str) -> Result<bool, Invalid> {
+        self.peek();
+        let has_next = self.eat(",");
+        if has_next || self.eat(end) { Ok(has_next) } else { Err(self.expected(&format!("',' or '{end}'"))) }
+    }
+
+    fn key(&mut self) -> Result<String, Invalid> {
+        if self.peek() != Some(b'"') {
+            return Err(self.expected_string("a name in double quotes"));
+        }
+        let key = self.string()?;
+        self.peek();
+        if self.eat(":") { Ok(key) } else { Err(self.expected("':'")) }
+    }
+
+    fn string(&mut self) -> Result<String, Invalid> {
+        let mut end = self.at + 1;
+        loop {
+            match self.text.as_bytes().get(end) {
+                Some(b'"') => break,
+                Some(b'\\') => end += 2,
+                Some(_) => end += 1,
+                None => return Err(self.expected_string("a string that ends")),
+            }
+        }
+        let string = serde_json::from_str(&self.text[self.at..=end])
+            .map_err(|_| self.expected_string("a string without control characters or wrong escapes"))?;
+        self.at = end + 1;
+        Ok(string)
+    }
+
+    /// Reads a literal as one word, so that an error points to the word's start.
+    fn avro_literal(&mut self) -> Result<Json, Invalid> {
+        let start = self.at;
+        let literal = self.literal().ok();
+        let is_cut = self.skip_while(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(byte));
+        literal.filter(|_| !is_cut).ok_or_else(|| {
+            self.at = start;
+            self.expected("a value")
+        })
+    }
+
+    fn literal(&mut self) -> Result<Json, Invalid> {
+        match self.rest().first().copied() {
+            Some(b'-' | b'0'..=b'9') => self.number(),
+            _ if self.eat("null") => Ok(Json::Null),
+            _ if self.eat("true") => Ok(Json::Bool(true)),
+            _ if self.eat("false") => Ok(Json::Bool(false)),
+            _ => Err(self.expected("a value")),
+        }
+    }
+
+    fn number(&mut self) -> Result<Json, Invalid> {
+        let start = self.at;
+        self.eat("-");
+        if !self.eat("0") {
+            self.digits()?;
+        }
+        let integer_end = self.at;
+        if self.eat(".") {
+            self.digits()?;
+        }
+        if self.eat("e") || self.eat("E") {
+            let _has_sign = self.eat("+") || self.eat("-");
+            self.digits()?;
+        }
+        let text = &self.text[start..self.at];
+        match self.dialect {
+            _ if !self.keeps_values => Ok(Json::Null),
+            Dialect::Avro if self.at > integer_end => Ok(Json::double(text.parse().unwrap_or(f64::NAN))),
+            Dialect::Avro => Ok(Json::Number(if text == "-0" { "0" } else { text }.to_owned())),
+            Dialect::Strict => decimal::stored(text).map(Json::Number).ok_or_else(|| {
+                let excess = format!("more than {} digits, or too large an exponent", decimal::DIGITS_MAX);
+                Invalid(format!("{} has a number with {excess}, {}", self.what, self.position()))
+            }),
+        }
+    }
+
+    fn digits(&mut self) -> Result<(), Invalid> {
+        if self.skip_while(u8::is_ascii_digit) { Ok(()) } else { Err(self.expected("a digit")) }
+    }
+
+    /// Consumes `word` if it comes next.
+    fn eat(&mut self, word: &str) -> bool {
+        let is_next = self.rest().starts_with(word.as_bytes());
+        self.at += if is_next { word.len() } else { 0 };
+        is_next
+    }
+
+    /// Returns whether anything was skipped.
+    fn skip_while(&mut self, matches: impl Fn(&u8) -> bool) -> bool {
+        let count = self.rest().iter().take_while(|byte| matches(byte)).count();
+        self.at += count;
+        count > 0
+    }
+
+    /// Skips white space and Avro's comments, and returns the next byte. A comment that does not end is not skipped.
+    fn peek(&mut self) -> Option<u8> {
+        loop {
+            self.skip_while(is_whitespace);
+            let comment = match self.text[self.at..].split_at_checked(2).filter(|_| self.dialect == Dialect::Avro) {
+                Some(("//", rest)) => rest.split_once(['\n', '\r']),
+                Some(("/*", rest)) => rest.split_once("*/"),
+                _ => None,
+            };
+            let Some((_, rest)) = comment else { return self.rest().first().copied() };
+            self.at = self.text.len() - rest.len();
+        }
+    }
+
+    fn rest(&self) -> &[u8] {
+        &self.text.as_bytes()[self.at..]
+    }
+
+    fn expected_string(&self, strict: &str) -> Invalid {
+        self.expected(if self.dialect == Dialect::Avro { "a well-formed string in double quotes" } else { strict })
+    }
+
+    fn expected(&self, token: &str) -> Invalid {
+        Invalid(format!("{} is not JSON: expected {token} {}", self.what, self.position()))
+    }
+
+    fn position(&self) -> String {
+        let before = &self.text[..self.at];
+        let column = before.chars().rev().take_while(|&letter| letter != '\n').count() + 1;
+        format!("at line {}, column {column}", before.matches('\n').count() + 1)
+    }
+}
+
+fn is_whitespace(byte: &u8) -> bool {
+    b" \t\r\n".contains(byte)
+}
+
+impl Json {
+    /// Returns a double as Jackson prints it: by `Double.toString`, and in quotes if it is not finite.
+    pub fn double(value: f64) -> Json {
+        Json::Number(if value.is_nan() {
+            r#""NaN""#.to_owned()
+        } else if value.is_infinite() {
+            if value > 0.0 { r#""Infinity""# } else { r#""-Infinity""# }.to_owned()
+        } else if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
+            format!("{value:?}")
+        } else {
+            let shortest = format!("{value:E}");
+            if shortest.contains('.') { shortest } else { format!("{value:.1E}") }
+        })
+    }
+
+    /// Returns a float with the digits that it needs, not with those of the double that equals it.
+    pub fn float(value: f32) -> Json {
+        Json::double(format!("{value:e}").parse().unwrap_or(f64::NAN))
+    }
+
+    pub fn as_str(&self) -> Option<&str> {
+        if let Json::String(text) = self { Some(text) } else { None }
+    }
+
+    pub fn as_number(&self) -> Option<&str> {
+        if let Json::Number(text) = self { Some(text) } else { None }
+    }
+
+    pub fn as_int(&self) -> Option<i32> {
+        self.as_number()?.parse().ok()
+    }
+
+    /// Prints without spaces. The escapes and the order of sorted keys are Java's.
+    pub fn print(&self, keys: Keys) -> String {
+        let mut out = String::new();
+        self.write(keys, &mut out);
+        out
+    }
+
+    pub fn write(&self, keys: Keys, out: &mut String) {
+        match self {
+            Json::Null => out.push_str("null"),
+            Json::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
+            Json::Number(text) if keys == Keys::Canonical => out.push_str(&Decimal::of(text).to_string()),
+            Json::Number(text) => out.push_str(text),
+            Json::String(text) => quote(text, out),
+            Json::Array(items) => {
+                out.push('[');
+                for item in items {
+                    separate(out);
+                    item.write(keys, out);
+                }
+                out.push(']');
+            }
+            Json::Object(members) => {
+                let mut members = Vec::from_iter(members.iter());
+                if keys != Keys::AsWritten {
+                    members.sort_by(|(one, _), (other, _)| java_order(one, other));
+                }
+                out.push('{');
+                for (name, value) in members {
+                    key(name, out);
+                    value.write(keys, out);
+                }
+                out.push('}');
+            }
+        }
+    }
+}
+
+/// Writes a comma, unless the next item is the first of its array or object.
+pub fn separate(out: &mut String) {
+    if !out.ends_with(['[', '{']) {
+        out.push(',');
+    }
+}
+
+/// Writes what precedes the value of an object's member.
+pub fn key(name: &str, out: &mut String) {
+    separate(out);
+    quote(name, out);
+    out.push(':');
+}
+
+pub fn quote(text: &str, out: &mut String) {
+    out.push('"');
+    for letter in text.chars() {
+        match letter {
+            '"' | '\\' => out.extend(['\\', letter]),
+            '\u{8}' => out.push_str("\\b"),
+            '\t' => out.push_str("\\t"),
+            '\n' => out.push_str("\\n"),
+            '\u{c}' => out.push_str("\\f"),
+            '\r' => out.push_str("\\r"),
+            ..' ' => _ = write!(out, "\\u{:04X}", u32::from(letter)),
+            _ => out.push(letter),
+        }
+    }
+    out.push('"');
+}
+
+/// Compares like Java's `String.compareTo`.
+pub fn java_order(one: &str, other: &str) -> Ordering {
+    one.encode_utf16().cmp(other.encode_utf16())
+}
+
+/// Parses an integer, which may also be written like `1.0` or `1e3`.
+pub fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
+    let whole = || text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
+    T::try_from(text.parse().ok().or_else(|| whole().map(|number| number as i128))?).ok()
+}
