@@ -113,6 +113,13 @@ pub fn by_version<'a>(state: &'a State, subject: &str, version: Version, with_de
     let find = |subject: String| {
         state.find(&subject, version, with_deleted).map(|(version, stored)| Found { subject, version, stored })
     };
+    // A soft-deleted schema is still read by its id, and its references must not lead into another context.
+    if let Version::Number(number) = version
+        && state.at(subject, number).is_some()
+        && state.referrers((subject.into(), number)).next().is_some()
+    {
+        return find(subject.to_owned());
+    }
     find(subject.to_owned()).or_else(|missing| {
         unambiguous(state, in_other_contexts(state, subject).filter_map(|other| find(other).ok()))?.ok_or(missing)
     })

@@ -243,3 +243,21 @@ fn planted_bugs_are_found() {
     ];
     find_bugs(expected, SEEDS, run);
 }
+
+#[test]
+fn a_soft_deleted_reference_is_not_taken_from_another_context() {
+    let references = json!([{ "name": "F", "subject": "common", "version": 1 }]);
+    let versions = [
+        ("common", json!({ "id": 1, "schema": r#""int""#, "deleted": true })),
+        ("pay", json!({ "id": 2, "schema": r#""int""#, "references": references, "deleted": true })),
+        (":.team:common", json!({ "id": 7, "schema": r#""long""# })),
+    ];
+    let records = versions.map(|(subject, value)| {
+        let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": 1, "magic": 1 });
+        (key.to_string().into(), Some(value.to_string().into()))
+    });
+    let shard = load(&(0..).zip(records).collect(), 3);
+    let get = |query| shard.state().decide(&request("GET", format!("/subjects/common/versions/1{query}"), None)).reply;
+    assert_eq!(get("").status, 404);
+    assert_eq!(get("?deleted=true").json()["id"], 1);
+}
