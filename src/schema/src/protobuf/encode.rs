@@ -38,7 +38,8 @@ pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, In
 /// Returns the message indexes of a message in the schema's own file, and the message.
 pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a Message), Invalid> {
     let Some(name) = name else {
-        let first = pool.file.messages.first().ok_or_else(|| Invalid("the schema has no message".into()))?;
+        let first = pool.file.messages.iter().find(|position| !pool.messages[**position].is_group);
+        let first = first.ok_or_else(|| Invalid("the schema has no message".into()))?;
         return Ok((vec![0], &pool.messages[*first]));
     };
     let lacking = || Invalid(format!("the schema has no message `{name:.200}`"));

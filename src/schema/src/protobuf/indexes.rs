@@ -97,18 +97,17 @@ pub fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Messa
     };
     let count = next()?;
     let index = if count == 0 { 0 } else { next()? };
-    let outermost = pool.file.messages.get(index).ok_or_else(|| lacking(index, &pool.file.messages))?;
-    let mut candidates = vec![&pool.messages[*outermost]];
+    let mut candidates = bounded(candidates_at(pool, &pool.file.messages, index))?;
+    if candidates.is_empty() {
+        return Err(lacking(index, &pool.file.messages));
+    }
     for _ in 1..count {
         let index = next()?;
-        let inner = Vec::from_iter(candidates.iter().flat_map(|outer| nested_at(pool, outer, index)));
+        let inner = Vec::from_iter(candidates.iter().flat_map(|outer| candidates_at(pool, &outer.nested, index)));
         if inner.is_empty() {
             return Err(lacking(index, &candidates[0].nested));
         }
-        if inner.len() > CANDIDATES_MAX {
-            return Err(Invalid(format!("the record's indexes may name more than {CANDIDATES_MAX} messages")));
-        }
-        candidates = inner;
+        candidates = bounded(inner)?;
     }
     if candidates.len() > 1 && candidates.iter().any(|message| !contradicts(message, payload)) {
         candidates.retain(|message| !contradicts(message, payload));
@@ -116,18 +115,23 @@ pub fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Messa
     Ok(candidates)
 }
 
-/// Returns the nested messages that a writer may mean by `index`. Another registry prints all fields before the
+fn bounded(candidates: Vec<&Message>) -> Result<Vec<&Message>, Invalid> {
+    if candidates.len() > CANDIDATES_MAX {
+        return Err(Invalid(format!("the record's indexes may name more than {CANDIDATES_MAX} messages")));
+    }
+    Ok(candidates)
+}
+
+/// Returns the messages of a scope that a writer may mean by `index`. Another registry prints all fields before the
 /// messages, so the writer's file may have had any number of the implied messages that precede one in this text.
-fn nested_at<'a>(pool: &'a Pool, outer: &Message, index: usize) -> Vec<&'a Message> {
-    let groups = outer.fields.values().filter(|field| field.kind == Type::Group);
-    let groups: HashSet<usize> = groups.map(|field| field.target).collect();
-    let is_block = |position: &usize| !pool.messages[*position].is_implied_entry && !groups.contains(position);
-    let blocks = outer.nested.iter().enumerate().filter(|(_, position)| is_block(position));
+fn candidates_at<'a>(pool: &'a Pool, scope: &[usize], index: usize) -> Vec<&'a Message> {
+    let is_block = |position: &usize| !pool.messages[*position].is_implied_entry && !pool.messages[*position].is_group;
+    let blocks = scope.iter().enumerate().filter(|(_, position)| is_block(position));
     // Java's count is the lowest that a block can have, and protoc's the highest.
     let within = blocks.take(index.saturating_add(1)).filter(|(by_protoc, _)| index <= *by_protoc);
     let mut found = Vec::from_iter(within.map(|(_, position)| &pool.messages[*position]));
     // An implied message is no record's own type, but a group may have one within it.
-    if let Some(position) = outer.nested.get(index).filter(|position| !is_block(position))
+    if let Some(position) = scope.get(index).filter(|position| !is_block(position))
         && (found.is_empty() || !pool.messages[*position].nested.is_empty())
     {
         found.push(&pool.messages[*position]);

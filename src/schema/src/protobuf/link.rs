@@ -143,6 +143,9 @@ impl Linker<'_> {
     }
 
     fn add_field(&mut self, message: usize, number: i32, field: Field) -> Result<(), Invalid> {
+        if field.kind == Type::Group {
+            self.pool.messages[field.target].is_group = true;
+        }
         let Message { name, fields, numbers, .. } = &mut self.pool.messages[message];
         if let Some(other) = fields.get(&number) {
             return Err(Invalid(format!(

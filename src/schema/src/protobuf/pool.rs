@@ -57,6 +57,8 @@ pub struct Message {
     pub is_map_entry: bool,
     /// The entry was declared as `map<…>`, so Java's client does not count it in message indexes.
     pub is_implied_entry: bool,
+    /// The message is the type of a proto2 `group`, which Java's client does not count either.
+    pub is_group: bool,
 }
 
 #[derive(Debug)]

@@ -94,6 +94,14 @@ fn a_record_of_an_ambiguous_text_is_decoded_only_if_it_has_one_meaning() {
         assert!(decode(schema, 1, b"\x08\x05").unwrap_err().0.contains("`Account.In` or a `Account.Out`"));
         assert_eq!(decode(schema, 0, b"\x08\x05").unwrap(), r#"{"paid":5}"#);
     }
+
+    // A group in an `extend` block takes a position too, also at the top level.
+    let extended = parsed(
+        "extend In { optional group G = 9 { optional int32 g = 1; } }
+         message In { optional int32 paid = 1; extensions 9; } message Out { optional int32 taken = 1; }",
+    );
+    assert_eq!(extended.decode(b"\x00\x08\x05").unwrap(), r#"{"paid":5}"#);
+    assert!(extended.decode(b"\x02\x02\x08\x05").unwrap_err().0.contains("`In` or a `Out`"));
 }
 
 #[test]
