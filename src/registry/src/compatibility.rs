@@ -63,13 +63,8 @@ fn incompatibilities(
     Ok(Vec::new())
 }
 
-pub fn require(
-    state: &State,
-    subject: &str,
-    submitted: &SubmittedSchema,
-    default_level: CompatibilityLevel,
-) -> Result<()> {
-    let level = state.level(subject, default_level);
+pub fn require(state: &State, subject: &str, submitted: &SubmittedSchema) -> Result<()> {
+    let level = state.level(subject);
     match incompatibilities(state, subject, submitted, level, None)?.join("; ") {
         none if none.is_empty() => Ok(()),
         details => Err(Code::Incompatible.says(format!(
@@ -80,13 +75,7 @@ pub fn require(
 }
 
 /// Handles `POST /compatibility/…`.
-pub fn check(
-    state: &State,
-    request: &Request,
-    subject: &str,
-    version: Option<Version>,
-    default_level: CompatibilityLevel,
-) -> Result<Value> {
+pub fn check(state: &State, request: &Request, subject: &str, version: Option<Version>) -> Result<Value> {
     let only = match version {
         None => None,
         Some(Version::Latest) => state.versions(subject, false).next_back(),
@@ -95,7 +84,7 @@ pub fn check(
     let mut submitted = SchemaRequest::of(state, request, subject, false)?.parse(state)?;
     submitted.check_text(state, subject)?;
     submitted.inherit(state, subject);
-    let messages = incompatibilities(state, subject, &submitted, state.level(subject, default_level), only)?;
+    let messages = incompatibilities(state, subject, &submitted, state.level(subject), only)?;
     let mut answer = json!({ "is_compatible": messages.is_empty() });
     if request.parameters.verbose {
         answer["messages"] = messages.into();

@@ -21,16 +21,11 @@ fn no_mode(subject: &str) -> Error {
     Code::NoMode.says(format!("Subject '{subject}' does not have subject-level mode configured"))
 }
 
-pub fn config(
-    state: &State,
-    subject: &Option<String>,
-    defaults_to_global: bool,
-    default_level: CompatibilityLevel,
-) -> Result<Value> {
+pub fn config(state: &State, subject: &Option<String>, defaults_to_global: bool) -> Result<Value> {
     if let Some(name) = subject.as_ref().filter(|name| !defaults_to_global && *name != GLOBAL) {
         return state.configs.get(subject).cloned().map(Value::Object).ok_or_else(|| no_level(name));
     }
-    let mut settings = Map::from_iter([(LEVEL.to_owned(), default_level.name().into())]);
+    let mut settings = Map::from_iter([(LEVEL.to_owned(), state.default_level.name().into())]);
     settings.extend(
         scopes(subject.as_deref()).iter().rev().filter_map(|scope| state.configs.get(scope).cloned()).flatten(),
     );
@@ -47,10 +42,8 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
         let invalid = |allowed: &str| Code::InvalidLevel.says(format!("{name} is {shown}: {allowed}"));
         match (name.as_str(), &*value) {
             ("compatibility" | LEVEL, level) => {
-                *value = CompatibilityLevel::parse(level.as_str().unwrap_or_default())
-                    .map_err(|allowed| invalid(&allowed))?
-                    .name()
-                    .into();
+                let level = CompatibilityLevel::parse(level.as_str().unwrap_or_default());
+                *value = level.map_err(|allowed| invalid(&allowed))?.name().into();
                 settings.insert(LEVEL.to_owned(), value.clone());
                 continue;
             }
@@ -83,8 +76,8 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
 }
 
 /// Replies with the previous configuration.
-pub fn delete_config(state: &State, subject: Option<String>, default_level: CompatibilityLevel) -> Result<Decision> {
-    let before = config(state, &subject, false, default_level).map_err(|it| Code::SubjectNotFound.says(it.message))?;
+pub fn delete_config(state: &State, subject: Option<String>) -> Result<Decision> {
+    let before = config(state, &subject, false).map_err(|it| Code::SubjectNotFound.says(it.message))?;
     state.check_writable(subject.as_deref())?;
     let records = state.configs.contains_key(&subject).then_some(Record::Config { subject, settings: None });
     Ok(Decision { records: records.into_iter().collect(), reply: before.into() })

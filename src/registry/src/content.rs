@@ -65,19 +65,14 @@ impl Content {
         let references = field("references").map_or(Some(&[][..]), |all| all.as_array().map(Vec::as_slice))?;
         let object =
             |name: &str| field(name).map_or(Some(None), |value| value.is_object().then(|| Some(value.to_string())));
+        let schema_type = field("schemaType").map_or(Some(AVRO), Value::as_str)?;
         Some(Content {
-            schema_type: field("schemaType")
-                .map_or(Some(AVRO), Value::as_str)
-                .map(|schema_type| if schema_type.is_empty() { AVRO } else { schema_type })?
-                .to_owned(),
+            schema_type: if schema_type.is_empty() { AVRO } else { schema_type }.to_owned(),
             text: field("schema").map_or(Some(""), Value::as_str)?.to_owned(),
             references: references.iter().map(Reference::of).collect::<Option<_>>()?,
             metadata: object("metadata")?,
             rules: object("ruleSet")?,
-            stored_guid: None,
-            context: String::new(),
-            identity: OnceLock::new(),
-            fingerprints: OnceLock::new(),
+            ..Content::default()
         })
     }
 

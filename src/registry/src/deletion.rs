@@ -10,18 +10,16 @@ use crate::state::{State, SubjectVersion};
 use serde_json::json;
 use std::collections::BTreeSet;
 
+const ALREADY_SOFT_DELETED: &str = "is soft-deleted already; permanent=true deletes it for good";
+const NOT_SOFT_DELETED: &str = "has to be deleted without permanent=true first";
+
 pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Result<Decision> {
     state.versions(subject, true).next().ok_or_else(|| no_subject(subject))?;
     state.check_writable(Some(subject))?;
+    let refused = |code: Code, why: &str| Err(code.says(format!("Subject '{subject}' {why}")));
     match (is_permanent, state.versions(subject, false).next().is_some()) {
-        (false, false) => {
-            return Err(Code::SubjectSoftDeleted
-                .says(format!("Subject '{subject}' is soft-deleted already; permanent=true deletes it for good")));
-        }
-        (true, true) => {
-            return Err(Code::SubjectNotSoftDeleted
-                .says(format!("Subject '{subject}' has to be deleted without permanent=true first")));
-        }
+        (false, false) => return refused(Code::SubjectSoftDeleted, ALREADY_SOFT_DELETED),
+        (true, true) => return refused(Code::SubjectNotSoftDeleted, NOT_SOFT_DELETED),
         _ => {}
     }
     let versions: Vec<i32> = state.versions(subject, is_permanent).map(|(version, _)| version).collect();
@@ -41,17 +39,10 @@ pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Resul
 pub fn delete_version(state: &State, subject: &str, version: Version, is_permanent: bool) -> Result<Decision> {
     let (version, stored) = state.find(subject, version, is_permanent || version != Version::Latest)?;
     state.check_writable(Some(subject))?;
-    let name = format!("Version {version} of the subject '{subject}'");
+    let refused = |code: Code, why: &str| Err(code.says(format!("Version {version} of the subject '{subject}' {why}")));
     match (is_permanent, stored.is_deleted) {
-        (false, true) => {
-            return Err(Code::VersionSoftDeleted
-                .says(format!("{name} is soft-deleted already; permanent=true deletes it for good")));
-        }
-        (true, false) => {
-            return Err(
-                Code::VersionNotSoftDeleted.says(format!("{name} has to be deleted without permanent=true first"))
-            );
-        }
+        (false, true) => return refused(Code::VersionSoftDeleted, ALREADY_SOFT_DELETED),
+        (true, false) => return refused(Code::VersionNotSoftDeleted, NOT_SOFT_DELETED),
         _ => {}
     }
     let place = (subject.into(), version);

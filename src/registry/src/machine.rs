@@ -3,6 +3,7 @@
 use crate::call::Reply;
 use crate::errors::{Code, Result};
 use crate::names;
+use crate::parameters::Parameters;
 use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
 use crate::settings::CompatibilityLevel;
@@ -52,13 +53,9 @@ impl Decision {
 
 impl Registry {
     pub fn new(config: RegistryConfig) -> Registry {
-        Registry {
-            config,
-            state: State::default(),
-            unreadable: None,
-            high_watermark: 0,
-            uncommitted_ids: BTreeMap::new(),
-        }
+        let mut state = State::default();
+        state.default_level = config.default_level;
+        Registry { config, state, unreadable: None, high_watermark: 0, uncommitted_ids: BTreeMap::new() }
     }
 
     /// Whether the request asks for a schema whose id is committed, so that later records do not change the answer.
@@ -109,7 +106,7 @@ impl Registry {
 
     fn route(&self, request: &Request) -> Result<Decision> {
         let state = &self.state;
-        let level = self.config.default_level;
+        let Parameters { permanent, default_to_global, .. } = request.parameters;
         let unaliased = |subject: &str| state.unaliased(subject);
         let answer = |value: Result<Value>| value.map(Decision::answer);
         match request.route.clone() {
@@ -132,22 +129,18 @@ impl Registry {
                 reads::version(state, request, &unaliased(&subject), version, aspect).map(Decision::answer)
             }
             Route::LookUp(subject) => answer(register::look_up(state, request, &unaliased(&subject))),
-            Route::Register(subject) => register::register(state, request, &unaliased(&subject), level),
+            Route::Register(subject) => register::register(state, request, &unaliased(&subject)),
             Route::Check(subject, version) => {
-                answer(compatibility::check(state, request, &unaliased(&subject), version, level))
+                answer(compatibility::check(state, request, &unaliased(&subject), version))
             }
-            Route::Delete(subject, None) => {
-                deletion::delete_subject(state, &unaliased(&subject), request.parameters.permanent)
-            }
+            Route::Delete(subject, None) => deletion::delete_subject(state, &unaliased(&subject), permanent),
             Route::Delete(subject, Some(version)) => {
-                deletion::delete_version(state, &unaliased(&subject), version, request.parameters.permanent)
+                deletion::delete_version(state, &unaliased(&subject), version, permanent)
             }
-            Route::Config(subject) => {
-                answer(configuration::config(state, &subject, request.parameters.default_to_global, level))
-            }
+            Route::Config(subject) => answer(configuration::config(state, &subject, default_to_global)),
             Route::SetConfig(subject) => configuration::set_config(state, request, subject),
-            Route::DeleteConfig(subject) => configuration::delete_config(state, subject, level),
-            Route::Mode(subject) => answer(configuration::mode(state, &subject, request.parameters.default_to_global)),
+            Route::DeleteConfig(subject) => configuration::delete_config(state, subject),
+            Route::Mode(subject) => answer(configuration::mode(state, &subject, default_to_global)),
             Route::SetMode(subject) => configuration::set_mode(state, request, subject),
             Route::DeleteMode(subject) => configuration::delete_mode(state, request, subject),
         }

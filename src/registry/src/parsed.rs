@@ -21,7 +21,7 @@ pub enum Parsed {
     Json(json::Schema),
 }
 
-/// What a look-up compares when the texts differ.
+/// The key that a look-up compares when the texts differ.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Identity {
     /// The hash of [`Language::identity`].
@@ -54,8 +54,7 @@ impl Parsed {
         let references = referenced(content, state)?;
         let bytes = content.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
         work.spend(bytes / BYTES_PER_STEP).map_err(over_budget)?;
-        let parsed = Parsed::new(&content.schema_type, &content.text, &references);
-        parsed.map_err(invalid)
+        Parsed::new(&content.schema_type, &content.text, &references).map_err(invalid)
     }
 
     /// Returns the schema that a client means if it has asked for normalization itself. See
@@ -125,7 +124,7 @@ impl Parsed {
     }
 }
 
-fn invalid(why: Invalid) -> Error {
+pub(crate) fn invalid(why: impl std::fmt::Display) -> Error {
     Code::InvalidSchema.says(format!("Invalid schema: {why}"))
 }
 
@@ -146,7 +145,8 @@ pub(crate) fn referenced<'a>(content: &'a Content, state: &'a State) -> Result<V
             continue;
         }
         let missing = || {
-            Code::InvalidSchema.says(format!("Invalid schema: the reference {name:?} is to version {version} of the subject {subject:?}, which does not exist"))
+            let target = format!("version {version} of the subject {subject:?}");
+            invalid(format!("the reference {name:?} is to {target}, which does not exist"))
         };
         let found = &*state.at(&names::within(context, subject), *version).ok_or_else(missing)?.content;
         by_name.insert(name.as_str(), found);

@@ -113,9 +113,8 @@ impl Record {
     fn key_and_value(&self) -> Option<(Value, Option<Value>)> {
         let key = |kind: &str, subject: Option<&str>| json!({ "keytype": kind, "subject": subject, "magic": 0 });
         let of_subject = |subject: &Option<String>, fields: Map<String, Value>| {
-            Value::Object(
-                subject.iter().map(|name| ("subject".to_owned(), name.as_str().into())).chain(fields).collect(),
-            )
+            let subject = subject.iter().map(|name| ("subject".to_owned(), name.as_str().into()));
+            Value::Object(subject.chain(fields).collect())
         };
         Some(match self {
             Record::Schema { subject, version, stored } => {

@@ -6,12 +6,12 @@ use crate::errors::{Code, Result, no_subject};
 use crate::lookup;
 use crate::machine::Decision;
 use crate::names::{self, DEFAULT};
-use crate::parsed::Parsed;
+use crate::parsed::{Parsed, invalid};
 use crate::reads::version_json;
 use crate::records::{Record, Stored};
 use crate::request::{Request, Version};
 use crate::search;
-use crate::settings::{CompatibilityLevel, IMPORT};
+use crate::settings::IMPORT;
 use crate::state::State;
 use crate::version_property;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
@@ -63,16 +63,13 @@ impl SchemaRequest {
     /// Reads the request's body. With `with_deleted`, references may name soft-deleted versions.
     pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<SchemaRequest> {
         let body = request.body_without(&UNSUPPORTED)?;
-        let invalid = |why: &str| Code::InvalidSchema.says(format!("Invalid schema: {why}"));
         let types = "schema and schemaType are strings, references a list of {name, subject, version}, metadata and ruleSet objects";
         let mut content = Content::of(&body).ok_or_else(|| invalid(types))?;
         content.context = names::context_of(subject).to_owned();
         if content.text.trim().is_empty() {
             // A request without a schema sets new metadata or rules for the latest one.
-            let latest = state
-                .versions(subject, false)
-                .next_back()
-                .filter(|_| content.metadata.is_some() || content.rules.is_some());
+            let has_contract = content.metadata.is_some() || content.rules.is_some();
+            let latest = state.versions(subject, false).next_back().filter(|_| has_contract);
             let latest = latest.ok_or_else(|| invalid("the field schema is empty or missing"))?.1.content.as_ref();
             content.schema_type = latest.schema_type.clone();
             content.text = latest.text.clone();
@@ -85,7 +82,7 @@ impl SchemaRequest {
             let target = names::within(&content.context, &reference.subject);
             let found = state.find(&target, version, with_deleted && version != Version::Latest);
             let missing = |why: crate::errors::Error| {
-                invalid(&format!("the reference {:?} to the subject {target:?}: {}", reference.name, why.message))
+                invalid(format!("the reference {:?} to the subject {target:?}: {}", reference.name, why.message))
             };
             reference.version = found.map_err(missing)?.0;
         }
@@ -186,12 +183,8 @@ pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value>
         if steps > Work::STEPS_MAX {
             return Err(Code::TooLarge.says("Too many contexts have a subject of this name: name the context"));
         }
-        let sent = SchemaRequest::of(state, request, &subject, true).map(|sent| SchemaRequest {
-            id: None,
-            version: None,
-            ..sent
-        });
-        let error = match sent.and_then(|sent| sent.find_in(state, &subject, with_deleted)) {
+        let find = |sent| SchemaRequest { id: None, version: None, ..sent }.find_in(state, &subject, with_deleted);
+        let error = match SchemaRequest::of(state, request, &subject, true).and_then(find) {
             Ok(Lookup::Found(version, stored)) => return version_json(state, request, &subject, version, stored),
             Ok(Lookup::Missing(submitted)) => {
                 steps += submitted.work.spent();
@@ -209,12 +202,7 @@ pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value>
     Err(first_error.unwrap_or_else(|| no_subject(subject)))
 }
 
-pub fn register(
-    state: &State,
-    request: &Request,
-    subject: &str,
-    default_level: CompatibilityLevel,
-) -> Result<Decision> {
+pub fn register(state: &State, request: &Request, subject: &str) -> Result<Decision> {
     let is_import = state.mode(Some(subject)) == IMPORT;
     // The look-up comes before the mode's check: serializers register at every start, also in a read-only registry.
     let mut submitted = match SchemaRequest::of(state, request, subject, is_import)?.find_in(state, subject, false)? {
@@ -240,7 +228,7 @@ pub fn register(
                 let advice = "The new version would inherit that from the latest version: send its own";
                 why.code.says(format!("{}. {advice}", why.message))
             })?;
-            compatibility::require(state, subject, &submitted, default_level)?;
+            compatibility::require(state, subject, &submitted)?;
         }
     }
     let version = assign_version(state, subject, &submitted, is_import)?;

@@ -237,12 +237,11 @@ fn route(method: &str, base: &str, segments: &[&str]) -> Result<Option<Route>> {
                 ["ids"] if *kind == "guids" => Aspect::Ids,
                 _ => return Ok(None),
             };
-            let id =
-                || key.parse().map_err(|_| Code::NoRoute.says(format!("The id is '{key}': allowed is a whole number")));
-            Route::Schema(
-                if *kind == "ids" { SchemaKey::Id(id()?) } else { SchemaKey::Guid((*key).to_owned()) },
-                aspect,
-            )
+            let no_id = |_| Code::NoRoute.says(format!("The id is '{key}': allowed is a whole number"));
+            match *kind {
+                "ids" => Route::Schema(SchemaKey::Id(key.parse().map_err(no_id)?), aspect),
+                _ => Route::Schema(SchemaKey::Guid((*key).to_owned()), aspect),
+            }
         }
         ("GET", ["subjects"]) => Route::Subjects,
         ("POST", ["subjects", name]) => Route::LookUp(named(name)?),

@@ -53,13 +53,13 @@ fn by_id<'a>(state: &'a State, id: i32, subject: &str) -> Result<Option<Found<'a
         (None, (DEFAULT, name), None) => (name, false),
         (None, _, found) => return Ok(found),
     };
-    let found =
-        match unambiguous(state, state.contexts().filter_map(|context| in_subject(&format!("{context}{name}"))))? {
-            None if is_any => unambiguous(state, state.contexts().filter_map(in_context))?,
-            // A consumer names its own topic's subject, also for a record that was copied from another topic.
-            None => in_context(DEFAULT),
-            found => found,
-        };
+    let same_name = state.contexts().filter_map(|context| in_subject(&format!("{context}{name}")));
+    let found = match unambiguous(state, same_name)? {
+        None if is_any => unambiguous(state, state.contexts().filter_map(in_context))?,
+        // A consumer names its own topic's subject, also for a record that was copied from another topic.
+        None => in_context(DEFAULT),
+        found => found,
+    };
     match found.as_ref().and_then(|found| Some((found, competing_context(state, found, name)?))) {
         None => Ok(found),
         Some((found, competitor)) => Err(Code::Ambiguous.says(format!(

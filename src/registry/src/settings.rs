@@ -66,10 +66,9 @@ impl State {
         scopes(Some(subject)).iter().find_map(|scope| self.configs.get(scope)?.get(name))
     }
 
-    pub fn level(&self, subject: &str, default: CompatibilityLevel) -> CompatibilityLevel {
-        self.setting(subject, LEVEL)
-            .and_then(|level| CompatibilityLevel::parse(level.as_str()?).ok())
-            .unwrap_or(default)
+    pub fn level(&self, subject: &str) -> CompatibilityLevel {
+        let stored = self.setting(subject, LEVEL).and_then(|level| CompatibilityLevel::parse(level.as_str()?).ok());
+        stored.unwrap_or(self.default_level)
     }
 
     /// Returns the subject that this name is an alias for, or else the name itself.

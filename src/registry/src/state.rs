@@ -7,6 +7,7 @@ use crate::errors::{Result, no_subject, no_version};
 use crate::names::{self, ANY, DEFAULT, GLOBAL};
 use crate::records::{Record, Stored};
 use crate::request::Version;
+use crate::settings::CompatibilityLevel;
 use ottla_base::ids::Uuid;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,7 @@ pub struct State {
     pub configs: BTreeMap<Option<String>, Map<String, Value>>,
     pub modes: BTreeMap<Option<String>, String>,
     pub bytes: usize,
+    pub default_level: CompatibilityLevel,
 }
 
 #[derive(Debug, Default)]

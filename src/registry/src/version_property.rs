@@ -12,7 +12,7 @@ const NAME: &str = "confluent:version";
 /// Sets the property of a new version if an older one has the same content, or if the metadata has the property.
 pub fn update(state: &State, subject: &str, version: i32, content: &mut Content) {
     if content.property(NAME).is_some() || state.versions(subject, false).any(|(_, it)| *it.content == *content) {
-        content.metadata = metadata_with(content, version.to_string().into());
+        content.metadata = Some(metadata_with(content, version.to_string().into()));
     }
 }
 
@@ -23,11 +23,11 @@ pub fn removed(json: &str) -> Option<String> {
     Some(metadata.to_string())
 }
 
-fn metadata_with(content: &Content, version: Value) -> Option<String> {
+fn metadata_with(content: &Content, version: Value) -> String {
     let stored = content.metadata.as_deref().and_then(|json| serde_json::from_str(json).ok());
     let mut metadata: Map<String, Value> = stored.unwrap_or_default();
     let mut properties = metadata.get("properties").and_then(Value::as_object).cloned().unwrap_or_default();
     properties.insert(NAME.to_owned(), version);
     metadata.insert("properties".to_owned(), properties.into());
-    Content::of(&Map::from_iter([("metadata".to_owned(), metadata.into())]))?.metadata
+    Value::Object(metadata).to_string()
 }

@@ -19,6 +19,7 @@ pub const TEXT_BYTES_MAX: usize = 1 << 20;
 pub const DEPTH_MAX: usize = 100;
 /// The largest JSON text of a decoded record.
 pub const DECODED_BYTES_MAX: usize = 16 << 20;
+const DIFFERENCES_MAX: usize = 100;
 
 /// A schema that another one refers to, directly or through others.
 #[derive(Clone, Copy, Debug)]
@@ -93,4 +94,9 @@ pub trait Language: Sized {
 
     /// Decodes the bytes after the schema id to JSON text. For Protobuf they begin with the message indexes.
     fn decode(&self, payload: &[u8]) -> Result<String, Invalid>;
+}
+
+#[cfg(test)]
+fn on_small_stack(test: impl FnOnce() + Send + 'static) {
+    std::thread::Builder::new().stack_size(512 << 10).spawn(test).unwrap().join().unwrap();
 }

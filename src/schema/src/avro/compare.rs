@@ -9,9 +9,8 @@ use indexmap::IndexMap;
 
 use super::types::{Field, Id, Kind, Named, Primitive, Type, Types};
 use super::{Schema, quoted};
-use crate::{DEPTH_MAX, Difference, Invalid, Work};
+use crate::{DEPTH_MAX, DIFFERENCES_MAX, Difference, Invalid, Work};
 
-const DIFFERENCES_MAX: usize = 100;
 /// Java tries every branch of a reader's union, also records of other names, and in rare cases its verdict depends on
 /// that. It takes quadratic time, so in a wider union only the named types with a fitting name are tried.
 const BRANCHES_TRIED_MAX: usize = 16;

@@ -9,23 +9,15 @@ const NANOS_PER_SECOND: i64 = 1_000_000_000;
 /// Java ignores the logical type of a schema that names a class for its values.
 const CLASS_PROPERTIES: [&str; 4] = ["avro.java.string", "java-class", "java-key-class", "java-element-class"];
 
+/// `Other` is a valid logical type that is shown as its underlying type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogicalType {
-    Decimal {
-        scale: usize,
-    },
+    Decimal { scale: usize },
     Uuid,
     Date,
-    Time {
-        per_second: i64,
-    },
-    Timestamp {
-        per_second: i64,
-    },
-    LocalTimestamp {
-        per_second: i64,
-    },
-    /// A valid logical type that is shown as its underlying type.
+    Time { per_second: i64 },
+    Timestamp { per_second: i64 },
+    LocalTimestamp { per_second: i64 },
     Other,
 }
 

@@ -1,7 +1,7 @@
 //! What a user of the registry sees. `scripts/compat avro-oracle` compares many more cases with Java's library.
 
 use super::*;
-use crate::{DECODED_BYTES_MAX, DEPTH_MAX};
+use crate::{DECODED_BYTES_MAX, DEPTH_MAX, on_small_stack};
 
 /// The texts of these tests have `'` for `"`.
 fn parse_with(text: &str, references: &[&str]) -> Result<Schema, Invalid> {
@@ -32,10 +32,6 @@ fn differences(reader: &str, writer: &str) -> Vec<String> {
 fn assert_refused<T>(result: Result<T, Invalid>, part: &str) {
     let why = result.err().unwrap_or_else(|| panic!("accepted, instead of: {part}")).0;
     assert!(why.contains(part), "{why}");
-}
-
-fn on_small_stack(test: impl FnOnce() + Send + 'static) {
-    std::thread::Builder::new().stack_size(512 << 10).spawn(test).unwrap().join().unwrap();
 }
 
 #[test]

@@ -19,22 +19,16 @@ pub struct Type {
     pub logical: Option<LogicalType>,
 }
 
+/// `Pending` is a full name that was used before its definition ended. No type of a parsed schema leads to one.
 #[derive(Debug)]
 pub enum Kind {
     Primitive(Primitive),
     Array(Id),
     Map(Id),
     Union(Vec<Id>),
-    Record {
-        fields: IndexMap<String, Field>,
-        is_error: bool,
-    },
-    Enum {
-        symbols: IndexSet<String>,
-        default: Option<String>,
-    },
+    Record { fields: IndexMap<String, Field>, is_error: bool },
+    Enum { symbols: IndexSet<String>, default: Option<String> },
     Fixed(usize),
-    /// A full name that was used before its definition ended. No type of a parsed schema leads to one.
     Pending(String),
 }
 

@@ -9,9 +9,7 @@ use std::rc::Rc;
 use super::node::{ANYTHING, Constant, Counts, Graph, Id, Kinds, NOTHING, Node, ROOT, steps};
 use super::pattern::Patterns;
 use super::proof;
-use crate::{Difference, Invalid, Work};
-
-const DIFFERENCES_MAX: usize = 100;
+use crate::{DIFFERENCES_MAX, Difference, Invalid, Work};
 
 /// The rule for a keyword that Confluent has no rule for, or whose change cannot be judged.
 pub(super) const KEYWORD_CHANGED: &str = "KEYWORD_CHANGED";

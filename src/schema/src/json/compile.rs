@@ -24,7 +24,7 @@ pub(super) enum Draft {
 impl Draft {
     fn of(json: &Json) -> Option<Draft> {
         let Json::Object(members) = json else { return None };
-        let Json::String(uri) = members.get("$schema")? else { return None };
+        let uri = members.get("$schema")?.as_str()?;
         match resolve::split(uri).0.split_once("://json-schema.org/")?.1 {
             "draft-04/schema" => Some(Draft::Four),
             "draft-06/schema" => Some(Draft::Six),
@@ -42,14 +42,8 @@ pub(super) fn compile<'a>(
     references: &'a [(&'a str, Json)],
 ) -> Result<(Graph, Option<&'static str>), Invalid> {
     let nodes = vec![Node::default(), Node::nothing()];
-    let mut compiler = Compiler {
-        graph: Graph { nodes, places: vec![(None, "#".to_owned()); ROOT] },
-        resources: Resources::default(),
-        ids: HashMap::new(),
-        unread: VecDeque::new(),
-        unresolved: VecDeque::new(),
-        dynamic_anchors: HashMap::new(),
-    };
+    let graph = Graph { nodes, places: vec![(None, "#".to_owned()); ROOT] };
+    let mut compiler = Compiler { graph, ..Compiler::default() };
     compiler.document("", root, Draft::Seven)?;
     for (name, json) in references {
         compiler.document(resolve::split(name).0, json, Draft::of(root).unwrap_or(Draft::Seven))?;
@@ -62,6 +56,7 @@ pub(super) fn compile<'a>(
     Ok((graph, dynamic))
 }
 
+#[derive(Default)]
 struct Compiler<'a> {
     graph: Graph,
     resources: Resources<'a>,
@@ -133,10 +128,8 @@ impl<'a> Compiler<'a> {
             Json::Bool(true) => return Ok(Node::default()),
             Json::Bool(false) => return Ok(Node::nothing()),
             _ => {
-                return Err(KeywordError(format!(
-                    "{} is no schema, which is an object, true or false",
-                    clipped(&json.print(Keys::AsWritten))
-                )));
+                let value = clipped(&json.print(Keys::AsWritten));
+                return Err(KeywordError(format!("{value} is no schema, which is an object, true or false")));
             }
         };
         let keywords = Keywords { members, draft: self.resources.all[at.resource].draft };
@@ -189,10 +182,8 @@ impl<'a> Compiler<'a> {
             self.resources.add_uri(at.resource, uri)?;
         }
         let dynamic = keywords.string("$dynamicAnchor")?;
-        for anchor in [Some(anchor).filter(|anchor| !anchor.is_empty()), keywords.string("$anchor")?, dynamic]
-            .into_iter()
-            .flatten()
-        {
+        let anchors = [Some(anchor).filter(|anchor| !anchor.is_empty()), keywords.string("$anchor")?, dynamic];
+        for anchor in anchors.into_iter().flatten() {
             self.resources.anchors.entry((at.resource, anchor)).or_insert(at.node);
         }
         if let Some(name) = dynamic.or(keywords.flag("$recursiveAnchor")?.then_some("")) {
@@ -271,10 +262,8 @@ impl<'a> Compiler<'a> {
         keywords: Keywords<'a>,
         keyword: &str,
     ) -> Result<BTreeMap<String, Id>, KeywordError> {
-        keywords
-            .entries(keyword)?
-            .map(|(name, json)| Ok((name.clone(), self.child(at, step(keyword, name), json)?)))
-            .collect()
+        let entries = keywords.entries(keyword)?;
+        entries.map(|(name, json)| Ok((name.clone(), self.child(at, step(keyword, name), json)?))).collect()
     }
 
     fn child(&mut self, parent: Location, way: String, json: &'a Json) -> Result<Id, KeywordError> {

@@ -18,7 +18,7 @@ pub(super) const ANYTHING: Id = 0;
 pub(super) const NOTHING: Id = 1;
 pub(super) const ROOT: Id = 2;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Graph {
     pub nodes: Vec<Node>,
     /// Each node's parent, and the JSON pointer from there. Whole paths would take quadratic memory.

@@ -35,11 +35,8 @@ impl<'a> Pair<'a, '_> {
             self.required(name)?;
         }
         let required = self.writer_counts(|node| Counts { min: node.limits.required.len() as u64, max: None });
-        self.counts(
-            PROPERTIES,
-            reader.limits.properties,
-            self.writer_counts(|node| node.limits.properties).and(required),
-        );
+        let written = self.writer_counts(|node| node.limits.properties).and(required);
+        self.counts(PROPERTIES, reader.limits.properties, written);
         self.dependencies()?;
         self.property_names()?;
         self.unevaluated("unevaluatedProperties", reader.unevaluated_properties)

@@ -84,11 +84,8 @@ impl<'a> Pair<'a, '_> {
         let written = written.first().map_or("none".to_owned(), |bound| {
             format!("the `{}` {}", names[usize::from(bound.is_exclusive)][0], bound.value)
         });
-        self.refuse(
-            rule,
-            format!("/{keyword}"),
-            format!("the reader's `{keyword}` is {}, and the writer has {written}", read.value),
-        );
+        let text = format!("the reader's `{keyword}` is {}, and the writer has {written}", read.value);
+        self.refuse(rule, format!("/{keyword}"), text);
     }
 
     fn multiple(&mut self) -> Result<(), Invalid> {
@@ -138,11 +135,8 @@ impl<'a> Pair<'a, '_> {
         if !all_match {
             let (rule, written) =
                 written.first().map_or(("PATTERN_ADDED", "none".to_owned()), |text| ("PATTERN_CHANGED", quoted(text)));
-            self.refuse(
-                rule,
-                "/pattern",
-                format!("the reader's `pattern` is {}, and the writer has {written}", quoted(read)),
-            );
+            let text = format!("the reader's `pattern` is {}, and the writer has {written}", quoted(read));
+            self.refuse(rule, "/pattern", text);
         }
         Ok(())
     }

@@ -6,9 +6,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use super::pool::{Field, Label, Message, Pool, Type, keyword};
-use crate::{Difference, Invalid, Work};
-
-const DIFFERENCES_MAX: usize = 100;
+use crate::{DIFFERENCES_MAX, Difference, Invalid, Work};
 
 pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
     let mut comparison = Comparison { reader, writer, waiting: Vec::new(), seen: HashSet::new(), found: Vec::new() };

@@ -81,7 +81,7 @@ pub fn well_known_type(message: &Message) -> Option<WellKnown> {
     })
 }
 
-impl Decoder<'_> {
+impl<'a> Decoder<'a> {
     fn check_size(&self, more_bytes: usize) -> Decoded {
         if self.out.len() + more_bytes > DECODED_BYTES_MAX {
             return Err(Invalid(format!("the record has more than {DECODED_BYTES_MAX} bytes as JSON")));
@@ -279,9 +279,7 @@ impl Decoder<'_> {
         self.out.push('}');
         Ok(())
     }
-}
 
-impl<'a> Decoder<'a> {
     fn packed_type<'r>(&self, url: &[Raw<'r>]) -> Option<(&'r str, &'a Message)> {
         let &Raw::Bytes(url) = url.last()? else { return None };
         let url = str::from_utf8(url).ok()?;

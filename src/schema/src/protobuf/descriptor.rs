@@ -14,7 +14,7 @@ use crate::{Invalid, Work};
 /// The number of `uninterpreted_option` in each message of options.
 pub const UNINTERPRETED: i32 = 999;
 
-/// What becomes of options that cannot be encoded.
+/// The treatment of options that cannot be encoded.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Unresolved {
     Keep,

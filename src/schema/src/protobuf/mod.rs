@@ -59,14 +59,6 @@ pub struct Schema {
     normalized_for_java: Option<String>,
 }
 
-impl Schema {
-    /// Returns the full names of the messages that this file declares, nested ones too.
-    pub fn message_names(&self) -> impl Iterator<Item = &str> {
-        let own = self.pool.messages.iter().filter(|message| message.file == self.pool.file.index);
-        own.filter(|message| !message.is_map_entry).map(|message| message.name.as_str())
-    }
-}
-
 impl Language for Schema {
     fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Schema, Invalid> {
         text::check_size(text.len())?;
@@ -133,6 +125,12 @@ impl Language for Schema {
 }
 
 impl Schema {
+    /// Returns the full names of the messages that this file declares, nested ones too.
+    pub fn message_names(&self) -> impl Iterator<Item = &str> {
+        let own = self.pool.messages.iter().filter(|message| message.file == self.pool.file.index);
+        own.filter(|message| !message.is_map_entry).map(|message| message.name.as_str())
+    }
+
     /// Whether Java's client and protoc give different message indexes to a message of the stored text.
     pub fn is_ambiguous(&self) -> bool {
         self.positions.is_ambiguous

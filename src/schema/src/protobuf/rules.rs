@@ -28,10 +28,8 @@ pub fn message(name: &str, message: &DescriptorProto) -> Result<Vec<(i64, i64)>,
         }
     }
     if options::is_map_entry(message) && !is_key_and_value(message) {
-        return violation(
-            name,
-            "the entry of a map has only `key` = 1, which is an integer, bool or string, and `value` = 2",
-        );
+        let rule = "the entry of a map has only `key` = 1, which is an integer, bool or string, and `value` = 2";
+        return violation(name, rule);
     }
     disjoint(name, extensions.collect())
 }

@@ -90,7 +90,7 @@ impl Service for OfNode {
 impl OfNode {
     async fn authorize(&self, user: &User, call: &Call) -> Result<(), Reply> {
         let request = Request::of(call)?;
-        if let Some((operation, resource)) = request.right() {
+        if let Some((operation, resource)) = request.permission() {
             user.authorize(operation, resource).map_err(refused)?;
         }
         // The number of contexts is limited, and only those who may delete one may use it up.

@@ -105,7 +105,7 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
         other => return no_leader(other.err().unwrap_or(KafkaError::NotLeaderOrFollower).name()),
     };
     let mut is_unsure = false;
-    if request.right().is_some() {
+    if request.permission().is_some() {
         let settings = replica.settings();
         request.write_refusal = if topic.partition_count() != 1 {
             Some(format!("{TOPIC} has {} partitions, and needs exactly one", topic.partition_count()))
@@ -154,7 +154,7 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
     if time::timeout(TIME_MAX / 3, applying).await != Ok(Some(())) || node.metadata.image().topic(TOPIC).is_some() {
         return no_leader("this node lacks the newest metadata");
     }
-    if request.right().is_some() {
+    if request.permission().is_some() {
         match write_refusal(node, &request).await {
             Ok(refusal) => request.write_refusal = refusal,
             Err(why) => return no_leader(why),

@@ -3,11 +3,7 @@
 use super::rules::cases;
 use super::{json, parse, rules, schema};
 use crate::json::Schema;
-use crate::{DEPTH_MAX, Language, TEXT_BYTES_MAX, Work};
-
-fn with_small_stack(test: fn()) {
-    std::thread::Builder::new().stack_size(512 << 10).spawn(test).unwrap().join().unwrap();
-}
+use crate::{DEPTH_MAX, Language, TEXT_BYTES_MAX, Work, on_small_stack};
 
 fn joined(count: usize, each: impl Fn(usize) -> String) -> String {
     (0..count).map(each).collect::<Vec<_>>().join(",")
@@ -23,7 +19,7 @@ fn chain(count: usize, link: &str, last: &str) -> Schema {
 
 #[test]
 fn long_chains_of_references_take_no_stack() {
-    with_small_stack(|| {
+    on_small_stack(|| {
         for link in [
             "NEXT",
             "{'items':NEXT}",
@@ -40,7 +36,7 @@ fn long_chains_of_references_take_no_stack() {
 
 #[test]
 fn the_deepest_schema_fits_the_stack_and_a_deeper_one_is_refused() {
-    with_small_stack(|| {
+    on_small_stack(|| {
         let nested = |depth: usize| format!("{}true{}", "{'items':".repeat(depth), "}".repeat(depth));
         let deepest = schema(&nested(DEPTH_MAX));
         assert_eq!(deepest.stored(true), json(&nested(DEPTH_MAX)));

@@ -6,11 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::super::tokens::tokens;
 use super::super::wire::{self, Raw};
 use super::*;
-use crate::{Referenced, Work};
-
-fn on_a_small_stack(test: fn()) {
-    std::thread::Builder::new().stack_size(512 << 10).spawn(test).unwrap().join().unwrap();
-}
+use crate::{Referenced, Work, on_small_stack};
 
 fn wrapped(number: i32, inside: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -20,7 +16,7 @@ fn wrapped(number: i32, inside: &[u8]) -> Vec<u8> {
 
 #[test]
 fn nesting_is_read_up_to_the_limit_and_refused_beyond() {
-    on_a_small_stack(|| {
+    on_small_stack(|| {
         let nest = |open: &str, inside: &str, depth| [&open.repeat(depth), inside, &"}".repeat(depth)].concat();
         let option = format!("option (r) = {{ {} }}; map<int32, M> m = 1;", nest("r {", "", 29));
         let declared = "import 'google/protobuf/descriptor.proto'; message R { optional R r = 1; }
@@ -45,7 +41,7 @@ fn nesting_is_read_up_to_the_limit_and_refused_beyond() {
 
 #[test]
 fn long_tokens_need_no_stack() {
-    on_a_small_stack(|| {
+    on_small_stack(|| {
         for filler in [" ", "\n", "a", "\\n", "* ", "é"].map(|piece| piece.repeat(50_000)) {
             let line = filler.replace('\n', "\t");
             assert!(Schema::parse(&format!("/*{filler}*/ //{line}\n option a = \"{line}\";"), &[]).is_ok());
