@@ -1,20 +1,20 @@
-//! Which log leads when no replica is known to be complete (KIP-966's unclean recovery).
+//! Chooses a leader by comparing logs when no replica is known to be complete (KIP-966's unclean recovery).
 //!
-//! The highest last leader epoch wins, then the highest end offset, then the fewest lost offsets. Damage comes last,
-//! because followers cut off what the winner lacks at its end, while it gets back from them what it lacks before.
-//! Every replica is waited for: any other may have come back from an older copy of its disk, and cannot know that.
+//! The highest last leader epoch wins, then the highest end offset, then the fewest lost offsets. Damage ranks last,
+//! because followers truncate what the winner lacks at its end, whereas it can refetch earlier offsets from them. The
+//! election waits for every replica: any of them may have been restored from an older disk image without knowing it.
 
 use ottla_metadata::log_report::{LogEnd, LogReport};
 use std::cmp::Reverse;
 
-/// What the controller knows of one replica's log.
+/// The controller's knowledge of one replica's log.
 #[derive(Clone, Copy, Debug)]
 pub enum Knowledge<'a> {
-    /// Its broker has been unregistered.
+    /// The broker has been unregistered.
     Gone,
-    /// Nothing yet.
+    /// No report has arrived yet.
     Awaited,
-    /// Its broker is Apache Kafka or an earlier release, and reports no logs.
+    /// The broker is Apache Kafka or an earlier release, and reports no logs.
     Silent,
     Reported(&'a LogReport, &'a LogEnd),
 }
@@ -22,7 +22,7 @@ pub enum Knowledge<'a> {
 /// The replicas of a partition that has no leader, in the order of its assignment.
 pub(super) struct Candidates<'a> {
     pub replicas: Vec<(i32, Knowledge<'a>)>,
-    /// Whom Kafka would elect: the last leader, or the others if that has lost its log.
+    /// The replicas that Kafka would elect: the last leader, or the others if it has lost its log.
     pub last_known: &'a [i32],
     pub leader_epoch: i32,
     pub is_acceptable: &'a dyn Fn(i32) -> bool,
@@ -38,7 +38,7 @@ struct Candidate {
 }
 
 impl Candidates<'_> {
-    /// The replica with the best log of all; `None` as long as that is not known, or cannot lead.
+    /// Returns the replica with the best log; `None` while that is unknown or cannot lead.
     pub fn best(&self) -> Option<i32> {
         if let [(only, _)] = self.replicas.as_slice() {
             return Some(*only).filter(|id| (self.is_acceptable)(*id));
@@ -61,7 +61,7 @@ impl Candidates<'_> {
         self.best_of(self.is_acceptable)
     }
 
-    /// The replicas that may hold more than those that have reported; if there is none, the one that does.
+    /// Returns the replicas that the election waits for: those without a report, or else the best one.
     pub fn awaited(&self) -> Vec<i32> {
         let unreported: Vec<i32> = self.unreported().collect();
         if unreported.is_empty() { Vec::from_iter(self.best_of(|_| true)) } else { unreported }
@@ -109,7 +109,7 @@ impl Candidates<'_> {
                 it.was_leader,
             ))
         };
-        // Of equals, `min_by_key` takes the first, which the assignment prefers.
+        // In a tie `min_by_key` takes the first, which the assignment prefers.
         all.iter().min_by_key(rank).map(|best| best.id)
     }
 }
@@ -132,14 +132,14 @@ impl Candidate {
     }
 }
 
-/// No CRC covers a batch's leader epoch, so a damaged one may be higher than any that the partition has had.
+/// Drops epochs above the partition's. No CRC covers a batch's leader epoch, so a damaged one may be that high.
 fn without_impossible_epochs(end: &LogEnd, leader_epoch: i32) -> LogEnd {
     let mut end = end.clone();
     end.epochs.retain(|(epoch, _)| *epoch <= leader_epoch);
     end
 }
 
-/// Up to where two logs are the same, as far as their reports show: two logs with the same epoch at an offset agree up to it.
+/// Returns the offset up to which two reported logs agree. Logs with the same epoch at an offset agree up to it.
 fn common_end(a: &LogEnd, b: &LogEnd) -> i64 {
     let mut end = a.offset.min(b.offset);
     loop {

@@ -187,7 +187,7 @@ fn validate_value(keys: QuotaKeys, key: &str, value: f64) -> Result<(), ApiError
     Ok(())
 }
 
-/// What a component of a filter demands of an entity.
+/// One component of a DescribeClientQuotas filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FilterComponent {
     /// `user`, `client-id` or `ip`.

@@ -96,8 +96,8 @@ pub(crate) fn register_broker(
     Ok(Decision::of(records, Response::BrokerRegistered { broker_epoch }))
 }
 
-/// Whether the registration is of the same node in the same place: its directories are locked by one process at a time, so the life
-/// before is over. Kafka waits for the end of its session.
+/// Whether the registration comes from the same node after a restart. Only one process at a time can lock its
+/// directories, so the previous incarnation has ended. Kafka waits for its session to expire.
 fn is_restarted(existing: &BrokerRegistration, request: &RegisterBroker) -> bool {
     let hosts =
         |name: &String, endpoint: &Endpoint| existing.listeners.get(name).is_some_and(|e| e.host == endpoint.host);
@@ -165,7 +165,7 @@ fn check_features(ctx: &Context<'_>, request: &RegisterBroker) -> Result<(), Api
     Ok(())
 }
 
-/// A new life of a broker: what the old one led or was in sync with (`handleBrokerShutdown`).
+/// Updates the leaders and ISRs that a broker's previous incarnation was part of (`handleBrokerShutdown`).
 fn handle_broker_shutdown(ctx: &Context<'_>, id: i32, clean: bool, records: &mut Vec<VersionedRecord>) {
     if ctx.image.is_elr_enabled() && !clean {
         leader_and_isr_updates(ctx, NO_LEADER, NO_LEADER, id, PartitionsOf::Isr(id), records);
@@ -348,9 +348,9 @@ fn directories_offline(ctx: &Context<'_>, request: &BrokerHeartbeat, records: &m
     records.push(registration_change(change, 2));
 }
 
-/// What lies in a full directory cannot keep up: others that are in sync go on without it. It comes back as any follower does, when
-/// it has caught up; where nobody else is in sync, it stays and serves reads. The same holds for users' topics in a
-/// short directory. A broker reports a directory that hangs as full.
+/// Removes replicas in full directories from their ISRs; they rejoin once they have caught up. The last ISR member
+/// stays and serves reads. The same holds for user topics in a directory that is short of space. A broker reports a
+/// hung directory as full.
 fn directories_full(ctx: &Context<'_>, request: &BrokerHeartbeat, records: &mut Vec<VersionedRecord>) {
     if request.full_log_dirs.is_empty() && request.short_log_dirs.is_empty() {
         return;
@@ -401,8 +401,8 @@ pub(crate) fn unregister_broker(ctx: &Context<'_>, id: i32) -> Result<Decision, 
     Ok(Decision::of(records, Response::Done))
 }
 
-/// A broker whose process has ended is fenced at once instead of at the end of its session. One that lives after all (it was
-/// just starting, say) comes back with its next heartbeat, and is not fenced for that again.
+/// Fences a broker that refuses connections, without waiting for its session to expire. If it is alive after all (still
+/// starting, say), its next heartbeat unfences it, and it is not fenced for this reason again.
 pub(crate) fn fence_refusing_broker(
     ctx: &Context<'_>,
     heartbeats: &mut HeartbeatManager,
@@ -426,7 +426,7 @@ pub(crate) fn fence_stale_broker(ctx: &Context<'_>, heartbeats: &mut HeartbeatMa
             heartbeats.remove(id);
             continue;
         };
-        // A former life, or one that is fenced already: nothing to do.
+        // Skip an older broker epoch, or a broker that is already fenced.
         if broker.epoch != epoch || broker.fenced {
             continue;
         }

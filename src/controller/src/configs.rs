@@ -33,10 +33,10 @@ const CORDONED_UNCHECKED: &str = "When updating cordoned.log.dirs via controller
 /// A configuration that the table refuses: the text goes with INVALID_CONFIG.
 pub type ConfigValidationError = ottla_base::config::ConfigError;
 
-/// What the controller knows of configurations: the tables, and the node's static values.
+/// The config definitions, and this node's static values.
 #[derive(Clone, Debug)]
 pub struct ConfigSchema {
-    /// What this node's file gives to topics.
+    /// Topic defaults from this node's properties file.
     pub topic_defaults: TopicDefaults,
     /// `remote.log.storage.system.enable`.
     pub remote_storage_enabled: bool,
@@ -410,8 +410,8 @@ pub(crate) fn clear_elr_records_as_needed(ctx: &Context<'_>, records: &[Versione
     clearing
 }
 
-/// Nothing can be committed where nobody leads, whatever the floor is: who had everything still has it. Without these records nobody could
-/// lead such a partition any more (in Kafka nobody can).
+/// Keeps the ELR of leaderless partitions. They commit nothing whatever the minimum ISR is, so a complete replica stays
+/// complete. Without these records such a partition could never get a leader again (as in Kafka).
 fn still_eligible(ctx: &Context<'_>, topic: &TopicImage) -> impl Iterator<Item = VersionedRecord> {
     let (topic_id, version) = (topic.id, ctx.version.partition_record_version());
     let waiting = topic

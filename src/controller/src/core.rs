@@ -6,8 +6,8 @@
 //! messages for other voters, and a sync that is to be run meanwhile. A sole voter has synced.
 //!
 //! Invariants
-//! - The active controller decides on a speculative image: what is committed and everything proposed. It is thrown away
-//!   when leadership is lost; nobody else ever sees it.
+//! - The active controller decides on a speculative image: what is committed and everything proposed. That image is
+//!   never published, and is dropped when leadership is lost.
 //! - An answer leaves only after every record that it depends on is committed and in the metadata log.
 //! - No image leaves while the metadata log is one of Apache Kafka's that the voters have not agreed on.
 //! - Committed and speculative image come out of the same replay, record by record.
@@ -72,7 +72,6 @@ pub enum ControllerError {
     Apply(#[from] ottla_metadata::ApplyError),
 }
 
-/// What a controller needs to start.
 #[derive(Debug)]
 pub struct CoreParams {
     /// Where files are.
@@ -113,13 +112,13 @@ impl Default for SnapshotConfig {
 /// An answer to a request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Completed {
-    /// What the request was given in with.
+    /// The token that was submitted with the request.
     pub token: u64,
     /// Answer, or the error for the whole request.
     pub result: Result<Response, ApiError>,
 }
 
-/// What `drive` led to.
+/// The results of one call of `drive`.
 #[derive(Debug, Default)]
 pub struct Outputs {
     /// Answers, in no particular order.
@@ -130,12 +129,12 @@ pub struct Outputs {
     /// For other voters, in order for each of them. Whoever sends them tells what came of it: [`ControllerCore::unreachable`],
     /// [`ControllerCore::snapshot_sent`].
     pub messages: Vec<PeerMessage>,
-    /// Batches that were appended to the metadata log, for whoever serves observers. The log jumps when a snapshot of the
-    /// leader's takes the place of what was in it.
+    /// Batches that were appended to the metadata log, for serving observers. Offsets jump when the leader's snapshot
+    /// replaces the log.
     pub committed: Vec<CommittedBatch>,
     /// That has happened.
     pub is_replaced: bool,
-    /// To be run, wherever that keeps nobody waiting, and told to [`ControllerCore::synced`]. There is no other until then.
+    /// A sync to run off the controller thread and report to [`ControllerCore::synced`]. No other is issued until then.
     pub sync: Option<NodeSync>,
     /// The same for the snapshot that a voter needs, and [`ControllerCore::snapshot_encoded`].
     pub snapshot: Option<SnapshotJob>,
@@ -194,7 +193,7 @@ impl ControllerCore {
         let dir = metadata_partition_dir(log_dir);
         storage.create_dir_all(&dir)?;
         let flushed_end = EntryLog::open(storage.clone(), &dir)?.map_or(0, |(_, found)| found.marker.end_offset);
-        // Whatever has become of what a snapshot covers, nobody needs it. Above, a batch that cannot be read ends the log.
+        // Damage below the last snapshot does not matter. Above it, an unreadable batch ends the log.
         let covered_end = checkpoint::list(&**storage, &dir)?.last().map_or(0, |id| id.end_offset);
         let kept_end = flushed_end.min(covered_end);
         let mut log = KafkaMetadataLog::open(storage.clone(), &dir, params.log.clone(), kept_end, now)?;
@@ -302,7 +301,7 @@ impl ControllerCore {
         self.node.unreachable(node_id);
     }
 
-    /// The process of another controller has ended: if it led, nobody has to wait for its silence.
+    /// Notes that another controller's process has ended. If it led, the election need not wait for a timeout.
     pub fn gone(&mut self, node_id: i32) {
         self.node.gone(node_id);
     }
@@ -628,7 +627,7 @@ impl ControllerCore {
         let previous_ms = self.snapshot_last_ms.replace(last_ms);
         self.bytes_since_snapshot = 0;
         self.next_snapshot_ms = now.mono_ms.saturating_add(self.snapshots.interval_ms);
-        // The one before stays until the next: who reads it now may go on.
+        // Keep the previous snapshot until the next one: a reader may still be fetching it.
         if let Some(previous) = previous {
             for old in checkpoint::list(&*self.storage, &self.dir)?.into_iter().filter(|old| *old < previous) {
                 self.storage.remove_file(&self.dir.join(old.file_name()))?;

@@ -28,10 +28,10 @@ pub const RECORDS_PER_USER_OP_MAX: usize = 10_000;
 /// `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`.
 pub const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;
 
-/// Until a look at all partitions that has led to as many elections as it may is repeated.
+/// The delay before another round of elections, if the last round reached its limit.
 const MORE_ELECTIONS_MS: u64 = 10;
 
-/// What the controller takes from the node's configuration.
+/// The controller's settings from the node's configuration.
 #[derive(Clone, Debug)]
 pub struct ControllerConfig {
     pub node_id: i32,
@@ -75,7 +75,7 @@ impl Decision {
     }
 }
 
-/// What every decision reads.
+/// The inputs of every decision.
 #[derive(Debug)]
 pub(crate) struct Context<'a> {
     pub image: &'a MetadataImage,
@@ -83,7 +83,7 @@ pub(crate) struct Context<'a> {
     pub version: MetadataVersion,
     /// `kraft.version`, which is not in the image.
     pub kraft_version: i16,
-    /// Who votes, with the directories as far as they are known.
+    /// The voters, with their directory ids where known.
     pub voters: &'a VoterSet,
     /// Offset that the first record of this decision will have.
     pub next_offset: i64,
@@ -101,7 +101,7 @@ impl Context<'_> {
             .collect()
     }
 
-    /// Those of `replicas` that are neither fenced nor shutting down.
+    /// Returns the `replicas` that are neither fenced nor shutting down.
     pub fn active_of(&self, replicas: &[i32]) -> Vec<i32> {
         replicas.iter().copied().filter(|r| self.is_active(*r)).collect()
     }
@@ -130,7 +130,7 @@ pub struct Basis<'a> {
     pub image: &'a MetadataImage,
     /// `kraft.version`.
     pub kraft_version: i16,
-    /// Who votes, with the directories as far as they are known.
+    /// The voters, with their directory ids where known.
     pub voters: &'a VoterSet,
     /// Offset of the next record.
     pub next_offset: i64,
@@ -147,10 +147,10 @@ pub struct Controller {
     tokens: Tokens,
 }
 
-/// Elections that nobody asks for.
+/// Elections that run on a timer.
 #[derive(Clone, Debug)]
 struct PeriodicElections {
-    /// Its second argument says which brokers may get their partitions back.
+    /// The second argument says which brokers may get their partitions back.
     elect: fn(&Context<'_>, &dyn Fn(i32) -> bool) -> Vec<VersionedRecord>,
     /// `None`: never.
     interval_ms: Option<u64>,
@@ -200,7 +200,6 @@ impl Controller {
         }
     }
 
-    /// What it was configured with.
     pub fn config(&self) -> &ControllerConfig {
         &self.config
     }
@@ -284,7 +283,8 @@ impl Controller {
         }
     }
 
-    /// What is due without being asked for: a broker whose session has ended is fenced, expired tokens go, leaders are elected. Call again until `None`.
+    /// Returns the next timed decision: fencing an expired broker, removing expired tokens, or electing leaders. Call
+    /// again until `None`.
     pub fn on_time(&mut self, basis: Basis<'_>, now: Now) -> Option<Decision> {
         let ctx = Context {
             image: basis.image,
@@ -311,7 +311,7 @@ impl Controller {
         Some(Decision::of(records, Response::Done))
     }
 
-    /// When something may be due next, on the monotonic clock. Without a second broker there is nobody to elect.
+    /// Returns the next deadline on the monotonic clock. Elections are not scheduled while there is only one broker.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         let elections =
             self.elections.iter().map(|elections| elections.next_ms).filter(|_| self.heartbeats.has_several());

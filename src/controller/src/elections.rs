@@ -1,4 +1,4 @@
-//! Who leads and who is in sync when something changes: fencing, shutdown, ElectLeaders, AlterPartition, directories.
+//! Leader and ISR changes: fencing, shutdown, ElectLeaders, AlterPartition, directories.
 
 use crate::configs::{MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION_ENABLE};
 use crate::decide::{Context, Decision};
@@ -121,7 +121,7 @@ pub(crate) fn unclean_election_enabled(ctx: &Context<'_>, topic: &str) -> bool {
             .is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }
 
-/// Elections that a look at all partitions may lead to at once (`MAX_ELECTIONS_PER_IMBALANCE`).
+/// The most elections in one round (`MAX_ELECTIONS_PER_IMBALANCE`).
 pub(crate) const ELECTIONS_MAX: usize = 1_000;
 
 /// Gives partitions back to their preferred leaders where those may lead (`maybeBalancePartitionLeaders`).
@@ -137,7 +137,7 @@ pub(crate) fn balance_leaders(ctx: &Context<'_>, may_lead_again: &dyn Fn(i32) ->
     })
 }
 
-/// Elects leaders outside the ISR where nobody leads and the topic allows it (`maybeElectUncleanLeaders`).
+/// Elects leaders outside the ISR for leaderless partitions whose topic allows it (`maybeElectUncleanLeaders`).
 pub(crate) fn elect_unclean_leaders(ctx: &Context<'_>) -> Vec<VersionedRecord> {
     elect_where(ctx, Election::Unclean, |topic, _, partition| {
         partition.leader == NO_LEADER && unclean_election_enabled(ctx, &topic.name)
@@ -418,13 +418,13 @@ fn has_lost_log(
 ) -> bool {
     let broker = request.broker_id;
     let Some(before) = partition.directory(broker) else { return false };
-    // A new life of a broker is in no ISR, except as the last one where there is no ELR. So this one has caught up since.
+    // A restarted broker is in no ISR, except as its last member without ELR. So this one has caught up since.
     if partition.isr.contains(&broker) && (partition.has_leader() || ctx.image.is_elr_enabled()) {
         return false;
     }
     match &request.made_anew {
         Some(made_anew) => made_anew.contains(&(topic, index)),
-        // Where nobody knew the directory, this says nothing.
+        // An unknown previous directory proves nothing.
         None => before != DIRECTORY_LOST && !registration.has_online_dir(before),
     }
 }

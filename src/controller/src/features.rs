@@ -125,7 +125,7 @@ fn invalid_update_version(feature: &str, level: i16, text: &str) -> ApiError {
     ApiError::new(KafkaError::InvalidUpdateVersion, text)
 }
 
-/// What this binary supports of a feature (`QuorumFeatures.localSupportedFeature`).
+/// Returns the levels of a feature that this binary supports (`QuorumFeatures.localSupportedFeature`).
 fn local_range(feature: &str) -> VersionRange {
     supported_features().into_iter().find(|(name, _)| name == feature).map_or(DISABLED, |(_, range)| range)
 }
@@ -247,7 +247,8 @@ fn elr_safety_records(ctx: &Context<'_>) -> Vec<VersionedRecord> {
     records
 }
 
-/// Without eligible leader replicas only members of the ISR lead, and it is not empty: where nobody leads, it has those that might have.
+/// Refills empty ISRs from the ELR, or the last known ELR. With the feature off, only ISR members can lead and an ISR
+/// is never empty.
 fn in_sync_without_elr(ctx: &Context<'_>) -> Vec<VersionedRecord> {
     let partitions = ctx.image.topics().flat_map(|t| t.partitions.iter().map(|(index, p)| (t.id, *index, p)));
     let waiting = partitions.filter(|(_, _, partition)| partition.isr.is_empty());

@@ -49,9 +49,9 @@ impl BrokerState {
 pub struct HeartbeatManager {
     session_timeout_ms: u64,
     brokers: BTreeMap<i32, BrokerState>,
-    /// What is known of each life of a broker.
+    /// The sessions, by broker id and broker epoch.
     contacts: BTreeMap<(i32, i64), Contact>,
-    /// The life of each broker that was last given up because it refused connections.
+    /// The epoch in which each broker was last fenced for refusing connections.
     refused: BTreeMap<i32, i64>,
 }
 
@@ -59,7 +59,7 @@ pub struct HeartbeatManager {
 struct Contact {
     /// The last moment of the session.
     ends_ms: u64,
-    /// Whether that was put off because nobody listened.
+    /// Whether the session was extended because the controller itself was not listening.
     excused: bool,
 }
 
@@ -74,7 +74,7 @@ impl HeartbeatManager {
         }
     }
 
-    /// A life of a broker was heard of.
+    /// Renews the session of a broker epoch.
     pub fn contact(&mut self, id: i32, epoch: i64, now: Now) {
         let ends_ms = now.mono_ms.saturating_add(self.session_timeout_ms);
         self.contacts.insert((id, epoch), Contact { ends_ms, excused: false });
@@ -89,7 +89,6 @@ impl HeartbeatManager {
         }
     }
 
-    /// Whether a life of a broker was heard of lately.
     pub fn has_valid_session(&self, id: i32, epoch: i64, now: Now) -> bool {
         self.contacts.get(&(id, epoch)).is_some_and(|contact| contact.ends_ms >= now.mono_ms)
     }
@@ -116,18 +115,18 @@ impl HeartbeatManager {
         self.brokers.remove(&id);
     }
 
-    /// Forgets the contacts of all lives of a broker but `epoch`.
+    /// Drops a broker's sessions of all epochs but `epoch`.
     pub fn forget_other_lives(&mut self, id: i32, epoch: i64) {
         self.contacts.retain(|key, _| key.0 != id || key.1 == epoch);
     }
 
-    /// Takes note that a life of a broker is said to refuse connections. False when that was said before: it has lived on, and it is the way
-    /// there that is barred.
+    /// Notes a report that a broker refuses connections. Returns false if this epoch was reported before: the broker is
+    /// then alive, and only the route to it is blocked.
     pub fn believe_refusal(&mut self, id: i32, epoch: i64) -> bool {
         self.refused.insert(id, epoch) != Some(epoch)
     }
 
-    /// A life of a broker is over: another may register.
+    /// Ends the session of a broker epoch, so that a new incarnation can register.
     pub fn end_session(&mut self, id: i32, epoch: i64) {
         self.contacts.remove(&(id, epoch));
         self.fence(id);

@@ -1,12 +1,13 @@
-//! The controller: decides what a request makes of the metadata.
+//! The KRaft controller: turns requests into metadata records, and replicates them in its quorum.
 //!
 //! In reading order: [`requests`] (what is asked and answered), [`decide`] (the [`Controller`] and its dispatch),
-//! [`topics`], [`configs`], [`features`], [`scram`], `acls`, [`tokens`], [`cluster`] (registration, heartbeats), [`heartbeats`] (sessions), [`elections`]
-//! (who leads when something changes), [`partition_change`] (one partition's change record), `log_reports` and [`best_log`] (damaged
-//! and lost logs), `handovers` (leaders that their followers do not reach), [`reassignment`], [`placement`],
-//! [`activation`] (what a new leader writes first), [`voters`] (who may join and leave the quorum),
-//! [`mod@core`] (all of it for one node, with its quorum), [`snapshot_job`] (what it leaves to another thread),
-//! [`wire`] (the bytes of questions and answers between nodes). [`mod@raft`] is the quorum, and [`storage_tool`] formats directories.
+//! [`topics`], [`configs`], [`features`], [`scram`], `acls`, [`tokens`], [`cluster`] (registration, heartbeats),
+//! [`heartbeats`] (sessions), [`elections`] (leader and ISR changes), [`partition_change`] (one partition's change
+//! record), `log_reports` and [`best_log`] (damaged and lost logs), `handovers` (leaders that their followers do not
+//! reach), [`reassignment`], [`placement`], [`activation`] (what a new leader writes first), [`voters`] (quorum
+//! changes), [`mod@core`] (all of it for one node, with its quorum), [`snapshot_job`] (what it leaves to another
+//! thread), [`wire`] (requests and responses between nodes). [`mod@raft`] is the quorum, and [`storage_tool`] formats
+//! directories.
 //!
 //! Run by: the controller thread.
 //!

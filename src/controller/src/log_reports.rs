@@ -1,5 +1,5 @@
-//! What brokers have reported of their logs ([`LogReport`]), and what the controller does about it: it elects the best log,
-//! takes a replica out of the ISR while it is repaired, and replaces a leader that is damaged or lacks committed records.
+//! Keeps the brokers' log reports ([`LogReport`]) and acts on them: elects the best log, removes a replica from the ISR
+//! while it is repaired, and replaces a leader that is damaged or lacks committed records.
 //!
 //! Soft state of the active controller. Each heartbeat has all reports of its broker, so a new controller needs no history.
 //!
@@ -16,22 +16,22 @@ use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::{MetadataImage, TopicImage, VersionedRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The time between two log lines that say for whom partitions wait.
+/// The interval between warnings about leaderless partitions that wait for reports.
 const WAITING_LINE_INTERVAL_MS: u64 = 30_000;
 /// How long partitions wait before the first such line. The reports of running brokers come sooner.
 const WAITING_LINE_DELAY_MS: u64 = 3_000;
 
-/// See the module.
+/// The latest log reports of each broker.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReportedLogs {
     /// Each broker's epoch, and its last reports in it; `None` from a broker that sends none.
     brokers: BTreeMap<i32, (i64, Option<LogReports>)>,
-    /// When to log next for whom the partitions of a broker wait, as long as some do.
+    /// When to warn next about each broker's waiting partitions.
     waiting_line_ms: BTreeMap<i32, u64>,
 }
 
 impl ReportedLogs {
-    /// Keeps the reports of a heartbeat, if it is of the broker's registered life.
+    /// Stores the reports of a heartbeat, if it has the registered broker epoch.
     pub fn take(&mut self, image: &MetadataImage, heartbeat: &BrokerHeartbeat) {
         let (id, epoch) = (heartbeat.broker_id, heartbeat.broker_epoch);
         if image.broker(id).is_none_or(|broker| broker.epoch != epoch) {
@@ -45,13 +45,13 @@ impl ReportedLogs {
         self.brokers.insert(id, (epoch, heartbeat.log_reports.as_ref().map(valid)));
     }
 
-    /// `None` before the first heartbeat of the broker's registered life.
+    /// Returns a broker's reports; `None` before the first heartbeat of its current epoch.
     fn of_broker(&self, image: &MetadataImage, id: i32) -> Option<Option<&LogReports>> {
         let (epoch, reports) = self.brokers.get(&id)?;
         (image.broker(id)?.epoch == *epoch).then_some(reports.as_ref())
     }
 
-    /// What is known of the log of `replica` while the partition has no leader in `leader_epoch`.
+    /// Returns what is known of the log of `replica` while the partition is leaderless in `leader_epoch`.
     pub fn knowledge(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> Knowledge<'_> {
         let report = match self.of_broker(image, replica) {
             None if image.broker(replica).is_none() => return Knowledge::Gone,
@@ -73,7 +73,7 @@ impl ReportedLogs {
         report.is_some_and(|report| report.is_repairing && report.leader_epoch == leader_epoch)
     }
 
-    /// Whether it is time to log for whom the partitions of broker `id` wait.
+    /// Whether it is time to warn about the waiting partitions of broker `id`.
     pub fn is_waiting_line_due(&mut self, image: &MetadataImage, id: i32, now: Now) -> bool {
         if !self.of_broker(image, id).flatten().is_some_and(|all| all.values().any(|report| report.end.is_some())) {
             self.waiting_line_ms.remove(&id);
@@ -88,7 +88,7 @@ impl ReportedLogs {
     }
 }
 
-/// Logs for whom the partitions wait that broker `id` has reported.
+/// Logs which brokers the leaderless partitions reported by broker `id` wait for.
 pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
     let (mut count, mut first, mut brokers) = (0, None, BTreeSet::new());
     for (topic, index, partition, _) in current_reports(ctx, id).filter(|(_, _, partition, _)| !partition.has_leader())

@@ -1,4 +1,5 @@
-//! One partition's change record: who leads, which replicas stay in the ISR and in the ELR (`PartitionChangeBuilder`).
+//! One partition's change record: the leader, and which replicas stay in the ISR and in the ELR
+//! (`PartitionChangeBuilder`).
 
 use crate::best_log::{Candidates, Knowledge};
 use ottla_base::ids::Uuid;
@@ -44,7 +45,7 @@ pub struct PartitionChange<'a> {
     pub directories: BTreeMap<i32, Uuid>,
     /// Replicas that lost what they had not flushed: neither ISR nor ELR.
     pub unclean_shutdown_replicas: Vec<i32>,
-    /// What each replica has reported of its log.
+    /// Returns a replica's log report.
     pub logs: &'a dyn Fn(i32) -> Knowledge<'a>,
     /// The ISR names a replica only because it cannot be empty without an ELR.
     is_isr_in_doubt: bool,
@@ -101,8 +102,8 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// The log of `replica` is gone, and with it all that the replica was known for. Where nobody is left who may lead, the logs are
-    /// compared. `others` are then put on record in its place, for brokers and controllers that compare none.
+    /// Removes `replica`, whose log is gone, from the ISR, the ELR and the last known ELR. If no candidate is left, the
+    /// logs are compared, and `others` are recorded in its place for brokers and controllers that compare none.
     pub fn lose_log(&mut self, replica: i32, others: &[i32]) {
         let known = [&self.target_isr, &self.target_elr, &self.target_last_known];
         if !known.iter().any(|list| list.contains(&replica)) {
@@ -228,7 +229,8 @@ impl<'a> PartitionChange<'a> {
         let is_nobody_left =
             self.target_isr.is_empty() && self.target_elr.is_empty() && self.target_last_known.is_empty();
         if is_nobody_left && self.partition.leader == NO_LEADER {
-            // There has been no leader since before there was an ELR, so nobody is known as the last one. (Kafka strands the partition.)
+            // The partition has been leaderless since before ELR was enabled, so no last leader is known. (Kafka
+            // strands the partition.)
             self.target_last_known.clone_from(&self.partition.isr);
         }
     }

@@ -1,7 +1,7 @@
 //! Moving partitions to other brokers: AlterPartitionReassignments (KIP-455, KIP-860).
 //!
-//! A reassignment first adds replicas (`adding`) and notes who goes (`removing`); when all that are added are in sync,
-//! [`super::partition_change`] completes it. One that only changes the order is complete at once.
+//! A reassignment first adds replicas (`adding`) and notes those to remove (`removing`); when all that are added are in
+//! sync, [`super::partition_change`] completes it. One that only changes the order is complete at once.
 //!
 //! Deliberately absent: throttles, which are topic configurations; the tool sets them.
 

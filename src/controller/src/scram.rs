@@ -14,7 +14,7 @@ use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Each user stands or falls alone. One who is named twice is altered not at all.
+/// Alters each user's credentials independently. A user who is named twice is not altered at all.
 pub(crate) fn alter_credentials(ctx: &Context<'_>, request: &AlterUserScramCredentials) -> Result<Decision, ApiError> {
     let mut deletions = Chosen::default();
     let mut upsertions = Chosen::default();
@@ -151,10 +151,10 @@ fn check_upsertion(ctx: &Context<'_>, upsertion: &ScramUpsertion) -> Result<Mech
     }
 }
 
-/// What is known of a user: (mechanism, iterations).
+/// One user's credentials, as (mechanism, iterations).
 pub type Described = Result<Vec<(i8, i32)>, ApiError>;
 
-/// DescribeUserScramCredentials; nobody named: of everybody.
+/// Handles DescribeUserScramCredentials. An empty `users` means all users.
 pub fn describe(image: &MetadataImage, users: &[&str]) -> Vec<(String, Described)> {
     let credentials = image.scram_credentials();
     let mut named: Vec<(&str, bool)> = Vec::new();

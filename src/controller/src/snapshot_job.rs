@@ -12,12 +12,12 @@ use ottla_metadata::MetadataImage;
 #[derive(Debug)]
 pub struct SnapshotJob {
     pub(super) image: MetadataImage,
-    /// Of a dynamic quorum.
+    /// `None` in a static quorum.
     pub(super) voters: Option<VoterSet>,
     pub(super) wall_ms: i64,
 }
 
-/// What a [`SnapshotJob`] gives.
+/// The result of a [`SnapshotJob`].
 #[derive(Debug)]
 pub struct EncodedSnapshot {
     pub(super) id: SnapshotId,

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 /// Tokens of a cluster. Whoever can log in can make them.
 const TOKENS_MAX: usize = 100_000;
-/// Of all the renewers of one token together.
+/// The limit on the total size of one token's renewers.
 const RENEWER_BYTES_MAX: usize = 4096;
 /// Tokens that one decision removes.
 const SWEPT_MAX: usize = 1000;

@@ -480,7 +480,7 @@ fn add_partitions(
     Ok(records)
 }
 
-/// What Kafka answers when a request would make more records than fit one batch.
+/// Returns Kafka's error for a request that would produce more records than fit in one batch.
 pub(crate) fn too_large() -> ApiError {
     ApiError::new(KafkaError::PolicyViolation, "Unable to perform excessively large batch operation.")
 }

@@ -1,7 +1,7 @@
 //! Changes of the quorum's voters as they are asked for from outside: AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter
 //! (`KafkaRaftClient.handleAddVoterRequest` and its like, `AddVoterHandler`, `RemoveVoterHandler`, `UpdateVoterHandler`).
 //!
-//! Owner: the controller thread. Pure: whoever asks a new voter for its versions is outside, and tells what came of it.
+//! Owner: the controller thread. Pure: the caller asks a new voter for its versions, and reports the result.
 //!
 //! Invariants
 //! - One change at a time; one whose time is over is forgotten when the next request comes.
@@ -22,7 +22,7 @@ const TIMED_OUT: &str = "The request timed out.";
 /// Where a voter listens: (listener, host, port).
 pub type VoterEndpoint = (String, String, u16);
 
-/// What these decisions look at.
+/// The state of the quorum that these decisions read.
 #[derive(Clone, Copy, Debug)]
 pub struct Quorum<'a> {
     /// `cluster.id`.
@@ -44,13 +44,12 @@ pub struct Quorum<'a> {
 /// Whether the voters can be changed now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// They can.
     Ready,
     /// The leader has not committed anything in its epoch.
     NothingCommitted,
     /// The last VotersRecord, at this offset, is not known to all yet.
     Unsettled {
-        /// Of the record.
+        /// The offset of the record.
         offset: i64,
         /// End of what is committed.
         high_watermark: i64,
@@ -88,13 +87,12 @@ fn write_key(f: &mut impl fmt::Write, id: i32, directory_id: Uuid) -> fmt::Resul
 /// AddRaftVoter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddVoter {
-    /// Of which cluster; `None`: of whichever.
+    /// `None` matches any cluster.
     pub cluster_id: Option<String>,
     /// Node id.
     pub voter_id: i32,
-    /// Its metadata directory.
     pub directory_id: Uuid,
-    /// Its controller listeners.
+    /// The voter's controller listeners.
     pub endpoints: Vec<VoterEndpoint>,
     /// Answer when the change is committed, not when it is proposed.
     pub ack_when_committed: bool,
@@ -103,26 +101,24 @@ pub struct AddVoter {
 /// RemoveRaftVoter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveVoter {
-    /// Of which cluster; `None`: of whichever.
+    /// `None` matches any cluster.
     pub cluster_id: Option<String>,
     /// Node id.
     pub voter_id: i32,
-    /// Its metadata directory.
     pub directory_id: Uuid,
 }
 
 /// UpdateRaftVoter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpdateVoter {
-    /// Of which cluster; `None`: of whichever.
+    /// `None` matches any cluster.
     pub cluster_id: Option<String>,
-    /// Of the leader, as the voter knows it.
+    /// The leader's epoch, as the voter knows it.
     pub leader_epoch: i32,
     /// Node id.
     pub voter_id: i32,
-    /// Its metadata directory.
     pub directory_id: Uuid,
-    /// Its controller listeners.
+    /// The voter's controller listeners.
     pub endpoints: Vec<VoterEndpoint>,
     /// Levels of `kraft.version` that it supports.
     pub kraft_versions: (i16, i16),
@@ -137,16 +133,15 @@ pub struct AskVoter {
     pub host: String,
     /// Where it listens.
     pub port: u16,
-    /// What it may take to answer.
     pub timeout_ms: u64,
 }
 
-/// What came of asking a voter for its versions.
+/// The result of asking a voter for its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoterVersions {
     /// Levels of `kraft.version` that it supports, if it says.
     Supported(Option<(i16, i16)>),
-    /// It could not be reached, or refused to say.
+    /// The voter was unreachable, or returned an error.
     Failed(KafkaError),
     /// Nothing in time.
     TimedOut,
@@ -168,7 +163,7 @@ impl Pending {
     }
 }
 
-/// What is to be proposed.
+/// A voter set to propose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewVoters {
     /// All voters from then on.
@@ -228,7 +223,8 @@ impl VoterChanges {
         Ok(AskVoter { ticket, host, port, timeout_ms })
     }
 
-    /// What comes of an addition once its voter has been asked. `has_caught_up` is what the leader knows of it.
+    /// Decides an addition once the new voter has been asked for its versions. `has_caught_up` is the leader's view of
+    /// it.
     pub fn answered(
         &mut self,
         quorum: Quorum<'_>,
@@ -317,8 +313,8 @@ impl VoterChanges {
         self.pending = Some(Pending::Committing { offset, epoch, deadline_ms });
     }
 
-    /// What has come of new voters that were proposed. `settled` is the offset of the last VotersRecord that a majority knows to be
-    /// committed.
+    /// Returns the result of a proposed change, once there is one. `settled` is the offset of the last VotersRecord
+    /// that a majority knows to be committed.
     pub fn finished(&mut self, quorum: Quorum<'_>, settled: i64, now: Now) -> Option<Result<(), ApiError>> {
         let Some(Pending::Committing { offset, epoch, deadline_ms }) = self.pending else { return None };
         let result = if settled >= offset {

@@ -10,16 +10,15 @@ use ottla_base::ids::Uuid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// What a node asks the active controller.
+/// A request from a node to the active controller.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Question {
     /// To decide.
     Decide(Request),
-    /// What DescribeQuorum reports.
     DescribeQuorum,
     /// To change the voters.
     ChangeVoters(VoterRequest),
-    /// A controller says who it is, and asks who leads.
+    /// A controller introduces itself, and asks for the leader.
     Greet(Greeting),
 }
 
@@ -62,7 +61,7 @@ impl Answer {
     }
 }
 
-/// What Ottla's brokers and controllers add to Kafka's requests and responses, in a tagged field.
+/// The data that Ottla's nodes add to Kafka's requests and responses, in a tagged field.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OwnFields {
@@ -108,7 +107,7 @@ fn encode(message: &impl Serialize, out: &mut BytesMut) -> Result<(), String> {
 /// A decided request: the answer, and the offset of the last record that it led to (−1 for none).
 pub type Decided = (Result<Response, ApiError>, i64);
 
-/// What a controller says of itself.
+/// A controller's introduction of itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Greeting {
     /// As the voter that it is, or would be.
@@ -117,7 +116,7 @@ pub struct Greeting {
     pub joins: bool,
 }
 
-/// What clients ask to change, from the first to the last step.
+/// A request to change the voters, at any of its steps.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum VoterRequest {
     /// AddRaftVoter.
@@ -126,13 +125,12 @@ pub enum VoterRequest {
     Remove(RemoveVoter),
 }
 
-/// Who leads the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumLeader {
     /// Node id, −1 when there is none.
     pub id: i32,
     pub epoch: i32,
-    /// Its controller listeners: (listener, host, port).
+    /// The leader's controller listeners: (listener, host, port).
     pub endpoints: Vec<(String, String, u16)>,
 }
 
@@ -141,7 +139,7 @@ pub struct QuorumLeader {
 pub struct QuorumReplica {
     /// Node id.
     pub id: i32,
-    /// Its metadata directory; zero when not known.
+    /// Zero if unknown.
     pub directory_id: Uuid,
     /// One past the last offset that it has.
     pub log_end_offset: i64,
@@ -159,9 +157,7 @@ pub struct QuorumDescription {
     pub leader_epoch: i32,
     /// One past the last committed offset.
     pub high_watermark: i64,
-    /// Who votes.
     pub voters: Vec<QuorumReplica>,
-    /// Who follows without a vote.
     pub observers: Vec<QuorumReplica>,
     /// Controller listeners of the voters: (node id, [(listener, host, port)]).
     pub nodes: Vec<(i32, Vec<(String, String, u16)>)>,

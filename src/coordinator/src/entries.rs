@@ -14,7 +14,7 @@ use std::io;
 
 /// A record of an internal topic.
 pub trait Record: Debug + Sized {
-    /// Of a batch outside transactions. It means nothing there, but Kafka's coordinators differ in it.
+    /// The base sequence of non-transactional batches. It has no meaning, but Kafka's coordinators differ in it.
     const BASE_SEQUENCE: i32 = NO_SEQUENCE;
 
     /// Key and value as they are in the log. An error when a name is longer than the schema can say.
@@ -22,7 +22,7 @@ pub trait Record: Debug + Sized {
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, CoordinatorRecordError>;
 
-    /// Whose record it is, for a log line: `group "orders"`.
+    /// Names the record's owner for a log line: `group "orders"`.
     fn owner(&self) -> String;
 }
 
@@ -36,7 +36,7 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// Its control batch, and what that is appended with.
+    /// Builds the marker's control batch, and the check to append it with.
     pub fn batch(&self, wall_ms: i64) -> Result<(AppendBatch, TxnCheck), KafkaError> {
         let Marker { producer, result, coordinator_epoch, transaction_version } = *self;
         if producer.id < 0 || producer.epoch < 0 {
@@ -49,7 +49,7 @@ impl Marker {
     }
 }
 
-/// See the module.
+/// The contents of one write to a coordinator's log.
 #[derive(Debug)]
 pub enum Entries<R> {
     Records(Vec<R>),

@@ -1,8 +1,8 @@
 //! A coordinator on its way: its partition is replayed in portions, then it waits until the followers have what it
 //! knows (`CoordinatorLoaderImpl`).
 //!
-//! Owner: whoever loads it, who reads the log and keeps the time: from [`Loading::next_offset`] on until there is none, then until
-//! [`Loading::is_ready`]. It may be given up at any moment.
+//! Owner: the loading task. It reads the log from [`Loading::next_offset`] until that is `None`, then waits for
+//! [`Loading::is_ready`]. A load may be abandoned at any moment.
 //!
 //! Invariants
 //! - Nothing is asked before the partition is replayed to its end.
@@ -20,13 +20,13 @@ use thiserror::Error;
 
 /// How long followers may take until a coordinator goes on without them. With too few in-sync replicas the high watermark stands.
 const PATIENCE_MS: u64 = 2_000;
-/// What one batch may take when decompressed.
+/// The limit on one decompressed batch.
 const DECOMPRESSED_MAX: usize = 512 << 20;
 
 /// Why a partition cannot be loaded.
 #[derive(Debug, Error)]
 pub enum LoadError {
-    /// It could not be read from this offset on.
+    /// The log could not be read from this offset on.
     #[error("{1}")]
     Read(i64, ReadError),
     /// The batch that begins at this offset is not as it was written.
@@ -50,7 +50,7 @@ impl LoadError {
     }
 }
 
-/// See the module.
+/// A shard whose log is being replayed.
 #[derive(Debug)]
 pub struct Loading<S: StateMachine> {
     shard: Shard<S>,
@@ -61,9 +61,9 @@ pub struct Loading<S: StateMachine> {
 }
 
 impl<S: StateMachine> Loading<S> {
-    /// Of a `shard` that knows nothing yet, from the log as it is when this replica begins to lead.
+    /// Starts to load an empty `shard` from the log as it is when this replica becomes leader.
     pub fn new(mut shard: Shard<S>, log: &LogSnapshot, now: Now) -> Self {
-        // What is committed is not kept twice. Nobody waits for anything yet.
+        // Set the high watermark first, so that no old versions of committed state are kept. No request waits yet.
         let _ = shard.on_high_watermark(log.high_watermark, now);
         Loading { shard, offset: log.log_start_offset, end: log.log_end_offset, replayed_ms: now.mono_ms }
     }
@@ -132,8 +132,8 @@ impl<S: StateMachine> Loading<S> {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Whether the followers have everything that was replayed. What was acknowledged earlier may lie above the high watermark still, and whoever
-    /// reads offsets should not miss it.
+    /// Whether the followers have everything that was replayed. Acknowledged commits may still lie above the high
+    /// watermark, and an offset fetch must not miss them.
     pub fn is_replicated(&self, high_watermark: i64) -> bool {
         self.shard.end_offset() <= high_watermark
     }

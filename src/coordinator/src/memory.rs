@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// See the module.
+/// A memory budget that the shards of a node share.
 #[derive(Debug)]
 pub struct Memory {
     limit: usize,

@@ -1,7 +1,7 @@
 //! The runner of one replicated state machine: one coordinator, for one partition of an internal topic.
 //!
-//! Owned by whoever drains the inbox of that partition's shard; it does not wait, send or append. The contract with
-//! its shell:
+//! Owned by the task that drains the inbox of that partition's shard; it does not wait, send or append. The contract
+//! with its shell:
 //! - Every call returns an [`Outcome`]: writes to append now, in order, and replies that may be sent now. It goes
 //!   to [`Shard::settle`] before any other call.
 //! - After each call the shell looks at [`Shard::next_deadline`]; one that is due already wants [`Shard::on_timer`] at once.
@@ -34,7 +34,7 @@ pub const NO_PRODUCER_ID: i64 = -1;
 /// is done for one member, topic, partition or record.
 pub const STEPS_LARGE: usize = 2_000;
 
-/// What any timer counts for: most of them append.
+/// The step estimate for any timer: most of them append.
 const TIMER_STEPS: usize = 20;
 
 /// Names a request that waits in a shard. Chosen by the shell, unique among those that wait.
@@ -59,21 +59,19 @@ pub enum Replay {
     No,
 }
 
-/// What a coordinator is to its runner.
+/// The interface between a coordinator and the runtime.
 pub trait StateMachine: Debug + Send + Sized + 'static {
     /// One record of the internal topic.
     type Record: Record + Send;
     /// An operation.
     type Request: Debug + Send + Sync;
-    /// Its answer.
     type Response: Debug + Send;
     /// Names a timer.
     type TimerKey: Ord + Clone + Debug + Send;
-    /// What a timer does.
     type TimerTask: Debug + Send;
-    /// What is left to do when a write is decided.
+    /// The work that remains once a write is committed or has failed.
     type Followup: Debug + Send;
-    /// What it asks of other brokers or the controller. The answer comes as a request.
+    /// A call to another broker or the controller. The response comes back as a request.
     type Call: Debug + Send;
 
     /// The cluster, at least as new as the image that made this node the partition's leader.
@@ -136,9 +134,9 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
 pub enum WriteFailure {
     /// The log did not take it: nothing of it exists, but for earlier parts of [`Entries::Divisible`].
     Refused(KafkaError),
-    /// It is in the log, and may be committed later; but the time for waiting is over.
+    /// The write is in the log and may still be committed, but the wait has timed out.
     TimedOut,
-    /// It may be in the log; somebody else coordinates from here on.
+    /// The write may be in the log, but this broker is no longer the coordinator.
     Unloaded,
 }
 
@@ -169,7 +167,7 @@ pub fn operation_error(error: KafkaError) -> KafkaError {
     }
 }
 
-/// What a call wants from the shell.
+/// The writes and replies that a call asks the shell to carry out.
 #[derive(Debug)]
 #[must_use]
 pub struct Outcome<S: StateMachine> {
@@ -195,7 +193,7 @@ pub struct Appended {
     pub high_watermark: i64,
 }
 
-/// What is to be appended as one unit, and who waits for it.
+/// One atomic append, and the requests that wait for it.
 #[derive(Debug)]
 pub struct PlannedWrite<S: StateMachine> {
     pub entries: Entries<S::Record>,
@@ -217,7 +215,7 @@ struct PendingWrite<S: StateMachine> {
     waits: Waits<S>,
 }
 
-/// What a state machine may do while it carries out an operation.
+/// The context of an operation: all that a state machine may do during it.
 #[derive(Debug)]
 pub struct Cx<'a, S: StateMachine> {
     /// The time of the operation.
@@ -256,7 +254,7 @@ impl<S: StateMachine> Cx<'_, S> {
         }
     }
 
-    /// Has the shell ask somebody, whatever is still uncommitted.
+    /// Has the shell make a call, without waiting for uncommitted writes.
     pub fn call(&mut self, call: S::Call) {
         self.calls.push(call);
     }
@@ -277,7 +275,7 @@ impl<S: StateMachine> Cx<'_, S> {
     }
 }
 
-/// What a replay may touch besides the state.
+/// The context of a replay: all that it may touch besides the state.
 #[derive(Debug)]
 pub struct ReplayEnv<'a, S: StateMachine> {
     /// The time of the replay, not of the record.
@@ -361,10 +359,10 @@ impl<S: StateMachine> Shard<S> {
         self.end_offset = self.end_offset.max(offset + 1);
     }
 
-    /// The log is replayed to its end: from here on the shard may be asked. What followers have had since the replay began was told to nobody,
-    /// and is not told again, so `high_watermark` is as it is now.
+    /// Ends the load: the shard serves requests from here on. Pass the current `high_watermark`, since its advances
+    /// during the replay were not reported and will not be.
     pub fn on_loaded(&mut self, high_watermark: i64, now: Now) -> Outcome<S> {
-        // Nobody waits for anything yet.
+        // No request waits yet.
         let _ = self.on_high_watermark(high_watermark, now);
         self.run(now, |state, cx| state.on_loaded(cx))
     }
@@ -387,7 +385,7 @@ impl<S: StateMachine> Shard<S> {
         self.run(now, |state, cx| state.handle(token, request, cx))
     }
 
-    /// What the machine has asked of others since the last look.
+    /// Takes the calls that the state machine has queued.
     pub fn take_calls(&mut self) -> Vec<S::Call> {
         std::mem::take(&mut self.calls)
     }

@@ -1,11 +1,11 @@
 //! The deadlines of one coordinator shard: a keyed, ordered map instead of a timer wheel.
 //!
-//! Owned by the shard, so by whoever drains its inbox. Invariants: a key has at most one deadline; two timers of the
-//! same millisecond fire in the order in which they were set. Nothing here reads a clock.
+//! Owned by the shard. Invariants: a key has at most one deadline; two timers of the same millisecond fire in the order
+//! in which they were set. Nothing here reads a clock.
 
 use std::collections::BTreeMap;
 
-/// Deadlines by key, each with what is to be done when it passes.
+/// Deadlines by key, each with its task.
 #[derive(Debug)]
 pub struct Timers<K, T> {
     by_key: BTreeMap<K, (u64, u64, T)>,

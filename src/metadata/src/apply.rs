@@ -62,7 +62,7 @@ pub enum ApplyError {
     UnknownBroker(i32),
     #[error("controller {0} is not registered")]
     UnknownController(i32),
-    /// A change to another life of a broker.
+    /// The record is for another broker epoch.
     #[error("broker {id} has epoch {current}, the record says {given}")]
     BrokerEpochMismatch {
         /// Node id.
@@ -90,7 +90,8 @@ pub enum ApplyError {
     Transaction(&'static str),
 }
 
-/// Not a key of another release: whoever has one could never be altered again (`SupportedConfigChecker`).
+/// Whether this release knows the key. A resource with an unknown key could never be altered again
+/// (`SupportedConfigChecker`).
 fn is_supported(record: &ConfigRecord) -> bool {
     let scope = match record.resource_type {
         ConfigResource::TOPIC => Scope::Topic,

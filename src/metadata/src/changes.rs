@@ -47,11 +47,10 @@ pub struct LocalPartition {
     pub topic: Arc<str>,
     pub topic_id: Uuid,
     pub index: i32,
-    /// Its new state.
     pub partition: Arc<PartitionRegistration>,
 }
 
-/// What one broker has to do about its replicas (`LocalReplicaChanges`).
+/// The changes that one broker must make to its replicas (`LocalReplicaChanges`).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LocalReplicaChanges {
     /// Replicas that belong here no more: (topic id, topic name, partition).
@@ -73,7 +72,7 @@ impl LocalReplicaChanges {
         self.deletes.is_empty() && self.leaders.is_empty() && self.followers.is_empty()
     }
 
-    /// What becomes of the logs of `deletes`: they are removed when a record says so, and otherwise kept.
+    /// Says whether the logs of `deletes` are removed (if a record says so) or kept as strays.
     pub fn fate_of_deletes(&self) -> DirKind {
         if self.keeps_data { DirKind::Stray } else { DirKind::Delete }
     }
@@ -85,7 +84,7 @@ impl Changes {
         *self == Changes::default()
     }
 
-    /// What differs between two images, found by comparing them. Costs what exists; for the first image and for snapshots.
+    /// Compares two whole images. The cost grows with their size, so this is for the first image and for snapshots.
     pub fn between(old: &MetadataImage, new: &MetadataImage) -> Changes {
         let mut changes = Changes {
             features: old.features != new.features || old.metadata_version != new.metadata_version,
@@ -163,8 +162,7 @@ impl Changes {
         }
     }
 
-    /// What a broker has to do about its own replicas, given the image after the changes
-    /// (`TopicsDelta.localChanges`).
+    /// Returns the changes to a broker's own replicas, given the image after them (`TopicsDelta.localChanges`).
     pub fn local_changes(&self, broker: i32, image: &MetadataImage) -> LocalReplicaChanges {
         let mut local = LocalReplicaChanges { keeps_data: self.is_compared, ..LocalReplicaChanges::default() };
         for topic in self.topics_deleted.values() {
@@ -193,7 +191,7 @@ impl Changes {
                 partition: partition.clone(),
             };
             if partition.leader == broker {
-                // Each change of the leader begins an epoch, so that nobody else has led within less than two.
+                // Each leader change bumps the epoch, so another broker can have led only if it grew by two or more.
                 if before
                     .as_ref()
                     .is_none_or(|b| b.leader != broker || partition.leader_epoch > b.leader_epoch.saturating_add(1))

@@ -27,7 +27,7 @@ pub const STREAMS_VERSION: &str = "streams.version";
 #[derive(Debug)]
 pub struct Feature {
     pub name: &'static str,
-    /// Those that are fit for production, from 0 on.
+    /// The production levels, from 0 on.
     levels: &'static [Level],
 }
 
@@ -45,7 +45,7 @@ pub struct Level {
 struct MetadataLevel {
     level: i16,
     name: &'static str,
-    /// It brought a record, or a field of one.
+    /// The level added a record type or a field.
     changes_metadata: bool,
 }
 
@@ -58,7 +58,7 @@ impl Feature {
         self.levels.iter().find(|known| known.level == level)
     }
 
-    /// What a cluster that is formatted with `release` begins with.
+    /// Returns the initial level of a cluster that is formatted with `release`.
     pub fn default_level(&self, release: MetadataVersion) -> i16 {
         self.levels.iter().rfind(|level| level.default_from <= release).map_or(0, |level| level.level)
     }
@@ -76,7 +76,7 @@ impl Feature {
     }
 }
 
-/// What a node of this release supports of each feature, `metadata.version` included, by name.
+/// Returns the levels that this release supports of each feature, `metadata.version` included, sorted by name.
 pub fn supported_features() -> Vec<(String, VersionRange)> {
     let mut all: BTreeMap<&str, VersionRange> = FEATURES
         .iter()
@@ -96,7 +96,7 @@ pub struct MetadataVersion(pub i16);
 impl MetadataVersion {
     /// 3.3-IV3, below which 4.x refuses to start.
     pub const MINIMUM: MetadataVersion = MetadataVersion(generated::MINIMUM);
-    /// What a new cluster begins with, and the highest level that a node runs.
+    /// The level of a new cluster, and the highest that a node supports.
     pub const LATEST_PRODUCTION: MetadataVersion = MetadataVersion(generated::LATEST_PRODUCTION);
     /// The highest level that has a name. It is not stable.
     pub const LATEST_TESTING: MetadataVersion = MetadataVersion(generated::LATEST_TESTING);

@@ -1,6 +1,6 @@
 //! The state itself, and how handlers look things up in it (`MetadataImage` and its parts).
 //!
-//! Shared as `Arc<MetadataImage>`: whoever holds one sees one consistent moment. Changed only by `apply`.
+//! Shared as `Arc<MetadataImage>`: each is an immutable, consistent snapshot. Changed only by `apply`.
 //!
 //! Deliberately not here: answers to requests (handlers build those), and indexes that only a controller needs, except
 //! the one of names that collide in metrics, which every create looks at.
@@ -24,7 +24,7 @@ pub struct Provenance {
 }
 
 impl Provenance {
-    /// Of an empty image.
+    /// The provenance of an empty image.
     pub const EMPTY: Provenance =
         Provenance { last_contained_offset: -1, last_contained_epoch: -1, last_contained_log_time_ms: -1 };
 }
@@ -35,7 +35,7 @@ impl Default for Provenance {
     }
 }
 
-/// What a configuration belongs to.
+/// The resource that a configuration belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct ConfigResource {
     /// `ConfigResource.Type.id`: see the constants.
@@ -80,7 +80,7 @@ impl ConfigResource {
 /// Keys and values of one resource.
 pub type Configs = OrdMap<String, String>;
 
-/// What a client quota applies to: (entity type, entity name or `None` for the default), ordered by type.
+/// The subject of a client quota: (entity type, entity name or `None` for the default), ordered by type.
 pub type QuotaEntity = Vec<(String, Option<String>)>;
 
 /// A topic with its partitions.
@@ -306,17 +306,17 @@ impl MetadataImage {
         self.configs.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// What was set on a topic.
+    /// Returns a topic's config overrides.
     pub fn topic_configs(&self, topic: &str) -> Option<&Configs> {
         self.configs.get(&ConfigResource::topic(topic))
     }
 
-    /// What was set for all brokers.
+    /// Returns the dynamic defaults for all brokers.
     pub fn cluster_configs(&self) -> Option<&Configs> {
         self.configs.get(&ConfigResource::cluster())
     }
 
-    /// What was set on one broker.
+    /// Returns one broker's dynamic configs.
     pub fn broker_configs(&self, id: i32) -> Option<&Configs> {
         self.configs.get(&ConfigResource::broker(id))
     }

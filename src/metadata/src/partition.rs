@@ -133,7 +133,6 @@ impl PartitionRegistration {
         self.leader_epoch == i32::MAX || self.partition_epoch == i32::MAX
     }
 
-    /// Whether somebody leads.
     pub fn has_leader(&self) -> bool {
         self.leader != NO_LEADER
     }

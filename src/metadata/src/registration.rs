@@ -41,7 +41,7 @@ pub struct BrokerRegistration {
     pub id: i32,
     /// Offset of the registration record.
     pub epoch: i64,
-    /// One life of the process.
+    /// Differs with each start of the process.
     pub incarnation_id: Uuid,
     /// By listener name.
     pub listeners: BTreeMap<String, Endpoint>,
@@ -168,7 +168,7 @@ pub(crate) fn sorted(ids: &[Uuid]) -> Vec<Uuid> {
 pub struct ControllerRegistration {
     /// Node id.
     pub id: i32,
-    /// One life of the process.
+    /// Differs with each start of the process.
     pub incarnation_id: Uuid,
     /// Kept so that a snapshot loses nothing.
     pub zk_migration_ready: bool,

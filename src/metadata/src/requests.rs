@@ -20,7 +20,7 @@ pub enum Request {
     /// Another node was refused where a broker listened: its process has ended.
     FenceRefusingBroker {
         broker_id: i32,
-        /// The life that was looked for.
+        /// The broker epoch that the report is about.
         broker_epoch: i64,
     },
     /// Forget a broker (64).
@@ -132,20 +132,20 @@ pub struct CreateToken {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChangeToken {
     pub change: TokenChange,
-    /// Who asks.
+    /// The requester.
     pub principal: String,
     pub hmac: Hmac,
     pub period_ms: i64,
 }
 
-/// They differ in what a negative period means: as long as is allowed, or at once.
+/// A negative period means the maximum for a renewal, and "now" for an expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenChange {
     Renew,
     Expire,
 }
 
-/// Of a delegation token. `Debug` does not show it.
+/// A delegation token's HMAC. `Debug` hides it.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Hmac(pub Bytes);
 
@@ -174,7 +174,6 @@ pub struct ScramUpsertion {
     pub iterations: i32,
     /// With what.
     pub salt: Bytes,
-    /// What came out.
     pub salted_password: Bytes,
     /// The stored key and the server key, in place of the salted password: a credential that is put back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -201,10 +200,8 @@ pub struct UpdateFeatures {
     pub validate_only: bool,
 }
 
-/// What is to become of one feature.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FeatureUpdate {
-    /// Its name.
     pub feature: String,
     /// The level that it is to have.
     pub level: i16,
@@ -246,7 +243,7 @@ pub struct AlterClientQuotas {
     pub validate_only: bool,
 }
 
-/// What is to become of one entity's quotas.
+/// The changes to one entity's quotas.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClientQuotaAlteration {
     /// Entity type → name, `None` for the default.
@@ -262,7 +259,7 @@ pub struct RegisterBroker {
     pub broker_id: i32,
     /// The cluster it believes to be in.
     pub cluster_id: String,
-    /// This life of the process.
+    /// Differs with each start of the process.
     pub incarnation_id: Uuid,
     /// (listener name, endpoint), in the order of the configuration.
     pub listeners: Vec<(String, Endpoint)>,
@@ -271,9 +268,9 @@ pub struct RegisterBroker {
     pub rack: Option<String>,
     /// Ids of the log directories that are online.
     pub log_dirs: Vec<Uuid>,
-    /// The epoch of the previous life if it ended cleanly, else -1. `None` from brokers that cannot tell.
+    /// The previous broker epoch after a clean shutdown, else -1. `None` from brokers that do not send it.
     pub previous_broker_epoch: Option<i64>,
-    /// The broker lives in this very process: an earlier life under its id is over, and no session is waited for.
+    /// The broker runs in the controller's process, so its previous incarnation has ended and no session is waited for.
     pub same_process: bool,
 }
 
@@ -282,7 +279,7 @@ pub struct RegisterBroker {
 pub struct RegisterController {
     /// Node id.
     pub controller_id: i32,
-    /// This life of the process.
+    /// Differs with each start of the process.
     pub incarnation_id: Uuid,
     /// (listener name, endpoint).
     pub listeners: Vec<(String, Endpoint)>,
@@ -299,9 +296,7 @@ pub struct BrokerHeartbeat {
     pub broker_epoch: i64,
     /// Offset of the last metadata record that it has applied.
     pub current_metadata_offset: i64,
-    /// It wants to be (or to stay) fenced.
     pub want_fence: bool,
-    /// It wants to stop.
     pub want_shut_down: bool,
     /// Directories that failed.
     pub offline_log_dirs: Vec<Uuid>,
@@ -325,7 +320,6 @@ pub struct BrokerHeartbeatReply {
     pub is_caught_up: bool,
     pub is_fenced: bool,
     pub in_controlled_shutdown: bool,
-    /// It may stop now.
     pub should_shut_down: bool,
     /// The controller acts on the broker's log reports.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -372,9 +366,8 @@ impl CreatableTopic {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreatableTopicResult {
     pub name: String,
-    /// Its id; zero on an error.
+    /// Zero on an error.
     pub topic_id: Uuid,
-    /// What happened.
     pub error: ApiError,
     /// How many partitions it has; -1 on an error.
     pub num_partitions: i32,
@@ -392,11 +385,10 @@ pub struct DeleteTopics {
 /// Result for one topic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DeletableTopicResult {
-    /// Its name, where it is known.
+    /// `None` if unknown.
     pub name: Option<String>,
-    /// Its id, or zero.
+    /// Zero if unknown.
     pub topic_id: Uuid,
-    /// What happened.
     pub error: ApiError,
 }
 
@@ -462,7 +454,6 @@ pub struct IncrementalAlterConfigs {
     pub resources: Vec<(ConfigResource, Vec<AlterConfigOp>)>,
     /// Check only.
     pub validate_only: bool,
-    /// Who has looked at it before.
     pub via: Via,
 }
 
@@ -479,11 +470,10 @@ pub enum Via {
 /// `AlterConfigsRequest`.
 #[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
 pub struct AlterConfigs {
-    /// What each resource is to have, in the order of the request; duplicates included.
+    /// The new configs of each resource, in request order, duplicates included.
     pub resources: Vec<(ConfigResource, BTreeMap<String, String>)>,
     /// Check only.
     pub validate_only: bool,
-    /// Who has looked at it before.
     pub via: Via,
 }
 
@@ -492,7 +482,6 @@ pub struct AlterConfigs {
 pub struct AlterConfigOp {
     /// The key.
     pub name: String,
-    /// What to do.
     pub op: OpType,
     /// The value; `None` for Delete.
     pub value: Option<String>,
@@ -522,7 +511,6 @@ pub struct AlterPartition {
     /// The leader that asks.
     pub broker_id: i32,
     pub broker_epoch: i64,
-    /// What it wants.
     pub partitions: Vec<AlterPartitionData>,
 }
 
@@ -570,8 +558,8 @@ pub struct AssignReplicasToDirs {
     pub broker_epoch: i64,
     /// Directory → topic → partitions.
     pub directories: ByDirectory<i32>,
-    /// Those of them, by topic and partition, whose logs were not there any more and were made anew. `None` from a broker that does
-    /// not say: then a directory that it has no more took the log along.
+    /// The (topic, partition) pairs whose logs were missing and were recreated. `None` from a broker that does not say:
+    /// a log then counts as lost if its directory is gone.
     #[serde(default)]
     pub made_anew: Option<BTreeSet<(Uuid, i32)>>,
 }

@@ -1,14 +1,14 @@
-//! A broker's life at its controller (`BrokerLifecycleManager`): it registers, catches up with its own registration, tells which logs it
-//! has lost, is unfenced, says that it lives, and hands over when it stops.
+//! A broker's lifecycle (`BrokerLifecycleManager`): it registers, catches up with its own registration, reports lost
+//! logs, is unfenced, sends heartbeats, and does a controlled shutdown.
 //!
-//! Owner: one task of the broker. Pure: [`BrokerLifecycle::next`] says what the controller is to be asked, and when; a shell does that, and
-//! tells what has come of it, and what else has happened.
+//! Owner: one task of the broker. Pure: [`BrokerLifecycle::next`] says what to send to the controller, and when; the
+//! caller sends it, and reports the result and other events.
 //!
 //! Invariants
-//! - One question at a time. Otherwise a heartbeat of a broker that serves might be heard after the one by which it has left, and it would be
-//!   elected when it is gone.
+//! - One request is in flight at a time. Otherwise an ordinary heartbeat could overtake the final one, and a stopped
+//!   broker would be elected.
 //! - A broker does not ask to be unfenced before the controller knows which logs it has made anew: an empty one might lead.
-//! - Whoever is to stop does so in bounded time, and soon if no controller answers.
+//! - A shutdown ends in bounded time, and soon if no controller answers.
 
 #[cfg(test)]
 mod tests;
@@ -20,9 +20,9 @@ use ottla_base::ids::Uuid;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::requests::{BrokerHeartbeat, BrokerHeartbeatReply, Response};
 
-/// Until a refused registration is tried again. The session of an earlier life of this broker may be in its way.
+/// The delay before a rejected registration is retried. The previous incarnation's session may still be valid.
 const REGISTER_AGAIN_MS: u64 = 100;
-/// For how long after a start something that its last life has sent may still arrive.
+/// How long after a start a request of the previous incarnation may still arrive.
 const FORMER_LIFE_MS_MAX: u64 = 60_000;
 /// Until the controller is asked again after the first answer that was of no use; each pause is twice the one before.
 const RETRY_MS: u64 = 10;
@@ -36,13 +36,11 @@ const HANDOVER_INTERVAL_MS: u64 = 5;
 /// How far a broker has come (`BrokerState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// It has not begun.
     NotRunning,
-    /// It registers, and catches up with the metadata up to there.
+    /// The broker registers, and catches up with the metadata up to its registration.
     Starting,
-    /// It waits to be unfenced, and to have applied that.
+    /// The broker waits to be unfenced, and to have applied that record.
     Recovery,
-    /// It is in service.
     Running,
     /// Still so, until others have taken over.
     PendingControlledShutdown,
@@ -50,7 +48,7 @@ pub enum Phase {
     ShuttingDown,
 }
 
-/// Why a life is over.
+/// Why the lifecycle ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
     /// Nothing depends on this broker any more.
@@ -63,7 +61,7 @@ pub enum End {
     Refused(ApiError),
 }
 
-/// What the configuration says.
+/// The configured timeouts and intervals.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `initial.broker.registration.timeout.ms`.
@@ -77,31 +75,29 @@ pub struct Limits {
 /// Log directories that are not as they should be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directories {
-    /// They have failed.
     pub offline: Vec<Uuid>,
-    /// They take no appends until there is room.
+    /// Directories that take no appends until space is freed.
     pub full: Vec<Uuid>,
     /// Log directories that take no records of users' topics until there is room.
     pub short: Vec<Uuid>,
-    /// They take no new partitions.
+    /// Directories that take no new partitions.
     pub cordoned: Vec<Uuid>,
 }
 
-/// What the controller is asked.
+/// A request to the controller.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Question {
-    /// To register this life.
     Register,
     /// To take note of it, or to let it go.
     Heartbeat(BrokerHeartbeat),
 }
 
-/// What is to be done now.
+/// The next action for the caller.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     /// To ask the active controller, and to tell [`BrokerLifecycle::answered`] what it says. A question before this one is given up.
     Ask {
-        /// Of the question.
+        /// Identifies the request in [`BrokerLifecycle::answered`].
         number: u64,
         question: Question,
         /// How long to wait for the answer.
@@ -116,7 +112,7 @@ pub enum Step {
     Nothing,
 }
 
-/// What a question that is under way is for.
+/// The purpose of a request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wish {
     Register,
@@ -132,14 +128,14 @@ struct Asked {
     until_ms: u64,
 }
 
-/// See the module.
+/// The state machine of a broker's registration, heartbeats and controlled shutdown.
 #[derive(Debug)]
 pub struct BrokerLifecycle {
     id: i32,
     limits: Limits,
     phase: Phase,
     end: Option<End>,
-    /// Of the registration; −1 before.
+    /// The broker epoch; −1 before registration.
     epoch: i64,
     must_register: bool,
     /// When the controller has to have done so, at a start.
@@ -157,7 +153,7 @@ pub struct BrokerLifecycle {
     heard_ms: u64,
     /// As the controller has said last.
     is_fenced: bool,
-    /// What it was unfenced by.
+    /// The metadata offset at which the broker was unfenced.
     unfenced_at: Option<i64>,
     /// Offset of the last record that this node has applied.
     applied: i64,
@@ -167,7 +163,7 @@ pub struct BrokerLifecycle {
     log_reports: LogReports,
     /// When a broker that is to stop does so at the latest.
     leave_until_ms: u64,
-    /// The same if nobody answers.
+    /// The same deadline if no controller answers.
     silent_until_ms: u64,
     /// How long a broker that is to stop waits for an answer.
     silence_ms_max: u64,
@@ -213,7 +209,7 @@ impl BrokerLifecycle {
         self.end.as_ref()
     }
 
-    /// Of the broker's registration; −1 before.
+    /// Returns the broker epoch; −1 before registration.
     pub fn epoch(&self) -> i64 {
         self.epoch
     }
@@ -225,7 +221,6 @@ impl BrokerLifecycle {
 
     // ---- what happens ----
 
-    /// It begins.
     pub fn start(&mut self, now: Now) {
         self.phase = Phase::Starting;
         self.register(now.mono_ms);
@@ -255,12 +250,12 @@ impl BrokerLifecycle {
         self.directories = directories;
     }
 
-    /// What a replica has last reported.
+    /// Returns a replica's last report.
     pub fn log_report(&self, partition: (Uuid, i32)) -> Option<&LogReport> {
         self.log_reports.get(&partition)
     }
 
-    /// What a replica has to report has changed.
+    /// Sets or clears a replica's report.
     pub fn log_is(&mut self, partition: (Uuid, i32), report: Option<LogReport>) {
         match report {
             // A broker that starts sends all of them when it asks to be unfenced.
@@ -278,7 +273,7 @@ impl BrokerLifecycle {
         self.silence_ms_max = self.limits.session_ms.clamp(SILENCE_MS_MAX, HANDOVER_MS_MAX);
     }
 
-    /// It is to stop.
+    /// Starts a controlled shutdown.
     pub fn stop(&mut self, now: Now) {
         match self.phase {
             Phase::PendingControlledShutdown | Phase::ShuttingDown => return,
@@ -296,7 +291,6 @@ impl BrokerLifecycle {
 
     // ---- asking ----
 
-    /// What is to be done.
     pub fn next(&mut self, now: Now) -> Step {
         let now_ms = now.mono_ms;
         if let Some(asked) = self.asked {
@@ -346,7 +340,8 @@ impl BrokerLifecycle {
         with_end(false).chain(with_end(true)).take(REPORTS_MAX).map(|(key, report)| (*key, report.clone())).collect()
     }
 
-    /// What has come of a question, REQUEST_TIMED_OUT if nothing has. The answer depends on the metadata up to `offset`.
+    /// Applies the result of a request, REQUEST_TIMED_OUT if there was none. The response depends on the metadata up to
+    /// `offset`.
     pub fn answered(&mut self, number: u64, result: Result<Response, ApiError>, offset: i64, now: Now) {
         // One that was given up counts no more.
         let Some(asked) = self.asked.take_if(|asked| asked.number == number) else { return };
@@ -449,17 +444,17 @@ impl BrokerLifecycle {
         self.pause_ms *= 2;
     }
 
-    /// A heartbeat was refused, or nobody has taken it.
+    /// Handles a heartbeat that was rejected or reached no controller.
     fn is_unheard(&mut self, error: &ApiError, now_ms: u64) {
         let is_young = |since_ms| now_ms.saturating_sub(since_ms) < FORMER_LIFE_MS_MAX;
         let is_starting = matches!(self.phase, Phase::Starting | Phase::Recovery);
         match error.error {
-            // The registration of a former life has come late, and taken the place of this one's. Later it is an operator, or another process of
-            // this id, who has.
+            // A delayed registration of the previous incarnation has replaced this one's. Later on, the cause would be
+            // an operator or another process with this id.
             KafkaError::StaleBrokerEpoch if is_starting || self.registered_ms.is_some_and(is_young) => {
                 self.register(now_ms);
             }
-            // It has been looked for all the time.
+            // The whole timeout was already spent looking for a controller.
             KafkaError::RequestTimedOut => self.due_ms = now_ms + RETRY_MS,
             _ => self.due_ms = now_ms + self.limits.heartbeat_ms,
         }

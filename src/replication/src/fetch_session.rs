@@ -15,7 +15,8 @@
 //!   [`Reader::settled_ms`]. Neither wakes a fetch that waits.
 //! - A partition that returned records goes to the end of its session, so that a small `max_bytes` starves none.
 //! - A partition whose answer was an error is sent again when the error has gone.
-//! - Sessions and remembered partitions are bounded; who gets no session is answered with session id 0 and asks in full.
+//! - Sessions and remembered partitions are bounded; a client that gets no session is answered with session id 0 and
+//!   sends full fetches.
 //!
 //! Where it differs from Kafka: the number of remembered partitions over all sessions is bounded
 //! ([`FetchSessions::new`]); an id that cannot be of any shard is FETCH_SESSION_ID_NOT_FOUND, not an unexpected error; a
@@ -77,7 +78,7 @@ pub struct FetchPartition {
     pub partition: i32,
 }
 
-/// What makes two [`FetchPartition`]s the same.
+/// The identity of a [`FetchPartition`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Key {
     Id(Uuid, i32),
@@ -101,7 +102,7 @@ impl PartialEq for FetchPartition {
 
 impl Eq for FetchPartition {}
 
-/// What a fetch asks of one partition.
+/// One partition's parameters in a fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionRequest {
     /// First offset wanted.
@@ -116,7 +117,8 @@ pub struct PartitionRequest {
     pub last_fetched_epoch: Option<i32>,
 }
 
-/// Who fetches. What is settled for one reader need not be for another who goes on with its session.
+/// The identity of a fetcher. A partition that is settled for one reader need not be for another that continues its
+/// session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reader {
     /// Tells connections apart, and with them principals.
@@ -139,7 +141,6 @@ pub struct Moment {
 /// The part of a Fetch request that concerns sessions.
 #[derive(Clone, Debug)]
 pub struct SessionRequest {
-    /// Of the request.
     pub api_version: i16,
     /// From the request; 0 below version 7.
     pub session_id: i32,
@@ -178,7 +179,7 @@ pub struct Wanted<H> {
     pub request: PartitionRequest,
     /// The way to its replica, once the caller has found it. A session keeps it until the metadata changes.
     pub handle: Option<H>,
-    /// What its replica marks in the fetch's [`Watch`].
+    /// The slot that the replica marks in the fetch's [`Watch`].
     pub slot: Slot,
     /// Partitions are read and answered by ascending place.
     place: u64,
@@ -196,7 +197,7 @@ pub struct FetchContext<H> {
     kind: Kind,
     reader: Reader,
     opened: Moment,
-    /// What to read. Positions stay: [`FetchSessions::look_again`] only appends.
+    /// The partitions to read. Positions stay: [`FetchSessions::look_again`] only appends.
     pub partitions: Vec<Wanted<H>>,
     /// How many more the session has, all of them settled.
     pub settled: usize,
@@ -254,7 +255,7 @@ pub enum Include {
     All,
     /// None of them.
     Nothing,
-    /// Those that are true, by position.
+    /// The partitions whose flag is set, by position.
     Changed(Vec<bool>),
 }
 
@@ -269,7 +270,7 @@ impl Include {
     }
 }
 
-/// What to answer.
+/// The session's part of a fetch response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionReply {
     /// The response's own error code.
@@ -459,7 +460,8 @@ impl<H: Clone> FetchSessions<H> {
         }
     }
 
-    /// What [`FetchSessions::finish`] would name, without remembering anything: for the size that a quota is asked about.
+    /// Returns the partitions that [`FetchSessions::finish`] would include, without updating the session. Quotas need
+    /// the size in advance.
     pub fn preview(&mut self, context: &FetchContext<H>, outcomes: &[(usize, PartitionOutcome)]) -> Include {
         match context.kind {
             Kind::Error(_) => Include::Nothing,

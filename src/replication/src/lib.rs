@@ -1,4 +1,4 @@
-//! A broker's replicas, and who reads them.
+//! A broker's replicas, and the state of the clients that read them.
 //!
 //! [`partition`] is one replica as leader or follower. [`fetch_session`] remembers what a consumer or follower fetches,
 //! and [`share_partition`] what a share group holds. [`broker_lifecycle`] registers the broker and sends its heartbeats.

@@ -1,4 +1,4 @@
-//! A leader leads only while it makes progress. This module says when it does not, and what follows.
+//! Detects a leader that makes no progress, and decides how it hands over.
 //!
 //! - A log directory is full or hangs: the controller elects others there
 //!   ([`ottla_storage::log_dirs::LogDirs::stalled_ids`]), and clients get KAFKA_STORAGE_ERROR.
@@ -7,12 +7,13 @@
 //!   closes connections.
 //! - No in-sync follower reaches a leader: it proposes an ISR without itself ([`Followers::take_over`]).
 //!
-//! Owner: one task of the broker has the [`Watchdog`], and lets it look every [`LOOK_MS`] while anything is under way.
+//! Owner: one broker task holds the [`Watchdog`], and samples the node every [`SAMPLE_INTERVAL_MS`] while it is busy.
 //!
 //! Invariants
-//! - The watchdog counts looks, not time. A process that was paused or starved did not look, so it blames no disk.
+//! - The watchdog counts samples, not time. A paused or starved process takes none, so it blames no disk.
 //! - A node without other brokers refuses nothing and closes no connection, however slow it is.
-//! - Whoever hands over leaves the ISR, and the last member stays. So leadership cannot circle among sick replicas.
+//! - A leader that hands over leaves the ISR, and the last member stays. So leadership cannot circle among unhealthy
+//!   replicas.
 
 #[cfg(test)]
 mod tests;
@@ -22,37 +23,36 @@ use ottla_base::errors::KafkaError;
 
 pub use ottla_metadata::partition::WITNESSES_MIN;
 
-/// The time between two looks.
 pub const LOOK_MS: u64 = 500;
 /// A busy disk holds a write for a second or two.
 const PATIENCE_MS_MIN: u64 = 5_000;
-/// For so many looks, a thread of the node may stand still while a disk hangs, before it counts as caught by that disk.
+/// A thread that stands still for this many samples while a disk hangs counts as blocked on that disk.
 const CAUGHT_LOOKS: u64 = 4;
-/// Looks until open connections are closed. The controller has elected by then, so clients find the new leaders.
+/// Samples until open connections are closed. The controller has elected by then, so clients find the new leaders.
 const HANDOVER_LOOKS: u64 = 4;
 
-/// How long a disk or a follower may be silent. A sync gets twice as long.
+/// Returns how long a disk or a follower may be silent. A sync gets twice as long.
 pub fn patience_ms(session_ms: u64) -> u64 {
     (session_ms / 2).max(PATIENCE_MS_MIN)
 }
 
-/// What a disk has not finished since the look before.
+/// The operations that a disk has had pending since the previous sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lasting {
     /// A read, a write, or another call that takes no time on a healthy disk.
     pub call: bool,
-    /// A sync that somebody waits for. Those in the background may take any time.
+    /// A sync that a request waits for. Background syncs may take any time.
     pub sync: bool,
 }
 
-/// What one look finds.
+/// One observation of the node.
 #[derive(Clone, Debug, Default)]
 pub struct Look {
     /// The log directories, then the metadata log.
     pub disks: Vec<Lasting>,
     /// The offset of the applied metadata, if newer metadata waits to be applied.
     pub applying_after: Option<i64>,
-    /// The workers that serve connections have not run the task that the look before gave them.
+    /// The network workers have not run the probe task of the previous sample.
     pub workers_are_silent: bool,
     pub is_metadata_disk_full: bool,
     /// The node leads a partition that is [`Standing::is_abandoned`].
@@ -61,17 +61,17 @@ pub struct Look {
     pub is_alone: bool,
 }
 
-/// How a disk answers.
+/// How quickly a disk responds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pace {
     #[default]
     Prompt,
-    /// A call has lasted from one look to the next. No more workers are to wait for this disk.
+    /// A call has lasted from one sample to the next. No more workers may block on this disk.
     Slow,
     Hung,
 }
 
-/// Why other brokers may lead in this one's place without its knowing.
+/// Why this broker may have lost leaderships without knowing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stale {
     MetadataDiskFull,
@@ -92,18 +92,18 @@ impl std::fmt::Display for Stale {
     }
 }
 
-/// What follows from a look.
+/// The watchdog's conclusion from a sample.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// In the order of [`Look::disks`].
+    /// In the order of [`Sample::disks`].
     pub disks: Vec<Pace>,
-    /// The log directories whose replicas leave their partitions to others, and serve nobody.
+    /// The log directories whose replicas give up leadership and serve no requests.
     pub out_of_service: Vec<usize>,
-    /// While there is a cause, the node sends its clients on.
+    /// While this is set, the node sends its clients to other brokers.
     pub stale: Option<Stale>,
     /// The workers wait for a disk, and the spare one is needed.
     pub needs_spare_worker: bool,
-    /// Connections that are older than so many milliseconds are closed now. Their requests may never be answered.
+    /// Close connections older than this now: their requests may never be answered.
     pub closes_older_than_ms: Option<u64>,
 }
 
@@ -113,13 +113,13 @@ impl Verdict {
         matches!(self.stale, Some(Stale::MetadataDiskHangs | Stale::Caught))
     }
 
-    /// Whether nothing is wrong or suspected, so that no look is needed until something happens.
+    /// Whether nothing is wrong or suspected, so that sampling can pause.
     pub fn is_calm(&self) -> bool {
         self.stale.is_none() && self.disks.iter().all(|pace| *pace == Pace::Prompt)
     }
 }
 
-/// For how many looks in a row something has held.
+/// The number of consecutive samples in which a condition held.
 #[derive(Clone, Copy, Debug, Default)]
 struct Streak(u64);
 
@@ -130,16 +130,16 @@ impl Streak {
     }
 }
 
-/// Judges a node by what its looks find.
+/// Judges a node's health from periodic samples.
 #[derive(Debug)]
 pub struct Watchdog {
     patience_looks: u64,
-    /// Of calls and of syncs.
+    /// The streaks of pending calls and of pending syncs, per disk.
     disks: Vec<(Streak, Streak)>,
     applying_after: Option<i64>,
     applying: Streak,
     workers: Streak,
-    /// Since the trouble last grew.
+    /// Restarts whenever a new fault appears.
     trouble: Streak,
     last: Verdict,
 }
@@ -158,7 +158,7 @@ impl Watchdog {
         }
     }
 
-    /// To be called no sooner than [`LOOK_MS`] after the call before.
+    /// Judges a sample. Calls must be at least [`SAMPLE_INTERVAL_MS`] apart.
     pub fn look(&mut self, look: &Look) -> Verdict {
         let disks = self.paces(&look.disks);
         let is_same_image = std::mem::replace(&mut self.applying_after, look.applying_after) == look.applying_after;
@@ -184,7 +184,7 @@ impl Watchdog {
         }
         let trouble = self.trouble.count(verdict.stale.is_some() || !verdict.out_of_service.is_empty());
         verdict.closes_older_than_ms = match trouble {
-            // Nobody would even read the requests of a client that comes back.
+            // No worker would even read the requests of a client that reconnects.
             1.. if workers >= CAUGHT_LOOKS => Some(0),
             _ => (trouble == HANDOVER_LOOKS + 1).then_some(HANDOVER_LOOKS * LOOK_MS),
         };
@@ -206,7 +206,7 @@ impl Watchdog {
     }
 }
 
-/// Where one replica stands when a client asks for it.
+/// The health of one replica at the time of a client's request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Standing {
     /// Its directory is in [`Verdict::out_of_service`].
@@ -215,15 +215,15 @@ pub struct Standing {
     pub metadata_waits: bool,
     /// No heartbeat was answered for a session.
     pub is_cut_off: bool,
-    /// If it leads others: for how long none of them has fetched.
+    /// The time since any follower fetched; `None` unless the replica leads followers.
     pub unfollowed_ms: Option<u64>,
-    /// How long that may take.
+    /// The limit for `unfollowed_ms`.
     pub patience_ms: u64,
 }
 
 impl Standing {
     /// Whether another replica leads by now, as far as this one can tell. Followers that still fetch know of no other
-    /// leader, so then the controllers are away for all.
+    /// leader, which means that no broker reaches the controllers.
     pub fn is_abandoned(&self) -> bool {
         (self.is_cut_off || self.metadata_waits) && self.unfollowed_ms.is_some_and(|ms| ms > self.patience_ms)
     }
@@ -243,7 +243,7 @@ impl Standing {
 #[derive(Clone, Copy, Debug)]
 pub struct Followers {
     pub count: usize,
-    /// How many of them have stopped fetching, although the controller hears them.
+    /// The number that have stopped fetching although the controller still gets their heartbeats.
     pub silent_and_alive: usize,
     /// Whether each has all that the leader has acknowledged, also with acks=1.
     pub have_all_acknowledged: bool,
@@ -252,7 +252,7 @@ pub struct Followers {
 }
 
 impl Followers {
-    /// Whether they do better without their leader than it would without them.
+    /// Whether the leader should leave the ISR instead of its followers.
     pub fn take_over(&self) -> bool {
         self.silent_and_alive == self.count
             && self.count >= self.min_isr.max(WITNESSES_MIN)

@@ -43,7 +43,6 @@ pub struct MetadataBatch {
     pub epoch: i32,
     /// When it was appended.
     pub timestamp: i64,
-    /// What is in it.
     pub payload: Payload,
 }
 

@@ -36,7 +36,7 @@ pub struct SnapshotId {
 }
 
 impl SnapshotId {
-    /// Of the file that `format` leaves: the first voters and the bootstrap records, no state.
+    /// The snapshot that `format` writes: the initial voters and the bootstrap records, no state.
     pub const BOOTSTRAP: SnapshotId = SnapshotId { end_offset: 0, epoch: 0 };
 
     /// `00000000000000000000-0000000000.checkpoint`.
@@ -61,13 +61,10 @@ pub enum CheckpointError {
     /// The disk.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Its batches.
     #[error(transparent)]
     Batch(#[from] BatchCodecError),
-    /// It does not end with a footer.
     #[error("the snapshot has no footer")]
     NoFooter,
-    /// It does not begin with a header.
     #[error("the snapshot has no header")]
     NoHeader,
 }
@@ -85,12 +82,11 @@ pub struct Checkpoint {
     pub records: Vec<MetadataRecord>,
 }
 
-/// What goes into a new snapshot.
+/// The contents of a new snapshot.
 #[derive(Debug)]
 pub struct NewCheckpoint<'a> {
     /// Epoch of its batches.
     pub epoch: i32,
-    /// Of the last contained batch.
     pub last_contained_log_timestamp: i64,
     /// `None` at kraft.version 0; empty for a controller that is to join a dynamic quorum.
     pub voters: Option<&'a VoterSet>,
@@ -160,7 +156,7 @@ pub fn decode(mut bytes: &[u8]) -> Result<Checkpoint, CheckpointError> {
 /// How much a write has to survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sync {
-    /// The file and its name are on the medium before this returns.
+    /// The file and its directory entry are synced before the call returns.
     FileAndName,
     /// The caller syncs the directory afterwards.
     FileOnly,

@@ -1,12 +1,13 @@
 //! Raft's entries and votes on disk: one file of checksummed records inside `__cluster_metadata-0`, under a suffix that
 //! Kafka ignores.
 //!
-//! A file begins with a [`Marker`] record: the point of the metadata log that it goes on from, the vote at that time, who
-//! the peers are. Then come entries and votes as they happened; an entry replaces those from its index on. A file that has
-//! grown is replaced by a new one (`.part`, synced, renamed) that starts behind what the metadata log has on the medium.
+//! A file begins with a [`Marker`] record: the position in the metadata log that it continues from, the vote at that
+//! time, and the peers. Entries and votes follow in the order in which they happened; an entry replaces those from its
+//! index on. A large file is replaced by a new one (`.part`, synced, renamed) that starts after the synced part of the
+//! metadata log.
 //!
-//! One sync covers everything written before it. A record that does not check ends the file there: it was torn, and
-//! nobody was told of it.
+//! One sync covers everything written before it. A record with a bad checksum ends the file: it was torn, and never
+//! acknowledged.
 
 use crate::raft::wire::{entry_type_from, entry_type_number};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -75,10 +76,9 @@ pub struct Marker {
     pub recovered_index: u64,
 }
 
-/// What a file holds.
+/// The contents of a file.
 #[derive(Clone, Debug, Default)]
 pub struct Recovered {
-    /// Its beginning.
     pub marker: Marker,
     /// The last vote.
     pub vote: Vote,
@@ -86,7 +86,7 @@ pub struct Recovered {
     pub joining: bool,
     /// Entries that follow the marker, without gaps.
     pub entries: Vec<Entry>,
-    /// The file says that its name is on the medium.
+    /// The file records that its directory entry is synced.
     is_named: bool,
 }
 
@@ -108,9 +108,9 @@ pub struct EntryLog {
     /// Length when it was begun.
     begun_len: u64,
     buffer: BytesMut,
-    /// What was found in the file may not be on the medium: the process before may have ended before a sync.
+    /// The recovered contents may be unsynced: the previous process may have ended before a sync.
     found_unsynced: bool,
-    /// The file's name may not be on the medium, and with it all that is in it.
+    /// The file's directory entry may be unsynced, so that a crash could lose the whole file.
     name_unsynced: bool,
     syncs: u64,
     has_failed: Arc<Mutex<bool>>,
@@ -121,14 +121,14 @@ pub struct EntryLog {
 pub struct EntrySync {
     storage: Arc<dyn Storage>,
     file: Arc<dyn File>,
-    /// Whose names have to be on the medium too.
+    /// Directories that must be synced too.
     dirs: Vec<PathBuf>,
     /// Whether a sync of the file has. The system tells of that once, and the next one succeeds without what is lost. Locked while one runs.
     has_failed: Arc<Mutex<bool>>,
 }
 
 impl EntrySync {
-    /// Returns when everything that was written before it was made is on the medium. An error is final.
+    /// Syncs everything that was written before this value was created. An error is final.
     pub fn run(&self) -> io::Result<()> {
         let mut has_failed = self.has_failed.lock().unwrap_or_else(PoisonError::into_inner);
         if *has_failed {
@@ -184,7 +184,7 @@ impl EntryLog {
         Ok(found)
     }
 
-    /// What [`EntryLog::open`] would find. Nothing is changed.
+    /// Reads what [`EntryLog::open`] would find, without changing anything.
     pub fn read(storage: &dyn Storage, dir: &Path) -> io::Result<Option<Recovered>> {
         for entry in storage.read_dir(dir)?.iter().rev().filter(|entry| entry.name.ends_with(SUFFIX)) {
             if let Some((recovered, _)) = decode(&storage.read(&dir.join(&entry.name))?) {
@@ -263,14 +263,14 @@ impl EntryLog {
         Ok(())
     }
 
-    /// Puts everything written on the medium.
+    /// Syncs everything written so far.
     pub fn sync(&mut self) -> io::Result<()> {
         let sync = self.begin_sync();
         sync.run()?;
         self.synced(&sync)
     }
 
-    /// What puts everything written so far on the medium, for whoever may wait for it.
+    /// Returns a sync of everything written so far, which can run on another thread.
     pub fn begin_sync(&self) -> EntrySync {
         // The directory may be as new as the file.
         let dirs = self.dir.ancestors().take(if self.name_unsynced { 2 } else { 0 });
@@ -294,8 +294,8 @@ impl EntryLog {
         Ok(())
     }
 
-    /// Has the next group say that the name is on the medium: else whoever opens the file could not tell, after a process that
-    /// ended before it was.
+    /// Records in the next group that the directory entry is synced. After a kill, the next process could not tell
+    /// otherwise.
     fn note_named(&mut self) -> io::Result<()> {
         self.put(|body| {
             body.put_u8(NAMED);
@@ -319,8 +319,7 @@ impl EntryLog {
         self.len > bytes_max.max(2 * self.begun_len)
     }
 
-    /// Starts a new file behind `marker`, with the entries that follow it. The metadata log has everything up to the
-    /// marker on the medium.
+    /// Starts a new file at `marker`, with the entries after it. The metadata log must be synced up to the marker.
     pub fn replace(&mut self, marker: &Marker, entries: &[Entry]) -> io::Result<()> {
         let name = file_name(marker.index);
         let part = self.dir.join(format!("{}{PARTIAL_SUFFIX}", name.strip_suffix(SUFFIX).unwrap_or(&name)));

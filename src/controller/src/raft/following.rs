@@ -1,13 +1,15 @@
-//! A broker without a controller follows the quorum: whom it asks for metadata, how long it waits for an answer, and when it looks for
-//! somebody else (`KafkaRaftClient.pollObserver`).
+//! How a broker without a controller follows the quorum: which controller it fetches from, how long it waits, and when
+//! it tries another (`KafkaRaftClient.pollObserver`).
 //!
-//! Owner: one thread of the broker. Pure: [`Following::next`] says what is to be done; a shell does that, and tells what has come of it.
+//! Owner: one thread of the broker. Pure: [`Following::next`] returns the next step; the caller performs it and reports
+//! the result.
 //!
 //! Invariants
-//! - Whoever does not answer in time, or says that it does not lead, is left alone until others have been asked.
-//! - Those of the configuration are asked, and the voters in the log: a dynamic quorum may have replaced all that the configuration names.
-//! - Epochs do not go back for what one controller says: it may have led, been held up, and not have heard yet that others have elected a new
-//!   leader. Only when nobody has known a later epoch for long enough, the quorum must have begun anew.
+//! - A controller that times out, or does not lead, is not asked again until the others have been.
+//! - Both the configured controllers and the voters in the log are asked: a dynamic quorum may have replaced all
+//!   configured ones.
+//! - One controller's answer never lowers the epoch: it may be a stale leader. Only if no controller has known a later
+//!   epoch for long enough is the quorum taken to have started over.
 
 use crate::raft::checkpoint::SnapshotId;
 use crate::raft::observer::{Observer, ObserverError, whole_batches};
@@ -21,7 +23,7 @@ use ottla_record::batch::verify_stored_crc;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long a controller may let a question wait for something new.
+/// How long a controller may hold a fetch while it has nothing new.
 pub const WAIT_MS_MAX: u64 = 500;
 /// Until the next question, after an answer that was of no use.
 const RETRY_MS: u64 = 20;
@@ -38,7 +40,7 @@ pub struct Limits {
     pub deposed_ms: u64,
 }
 
-/// What the configuration says of the controllers.
+/// The configured controllers.
 #[derive(Clone, Debug)]
 pub struct Controllers {
     /// `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
@@ -49,10 +51,10 @@ pub struct Controllers {
     pub listener: String,
 }
 
-/// Who leads the quorum, as far as this broker knows.
+/// The quorum's leader, as far as this broker knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// Its node id; −1 when nobody is known to lead.
+    /// −1 if no leader is known.
     pub id: i32,
     /// The latest epoch.
     pub epoch: i32,
@@ -63,15 +65,14 @@ pub struct Leader {
 /// An answer to a [`ObserverFetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedMetadata {
-    /// Who leads, as the controller knows: node id or −1, and epoch.
+    /// The leader's node id (or −1) and epoch, as the responding controller knows them.
     pub leader: (i32, i32),
     /// Where that one listens.
     pub address: Option<Address>,
-    /// What it has.
     pub content: Result<ObserverFetchResult, KafkaError>,
 }
 
-/// What is to be done now.
+/// The next action for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// To ask a controller. What comes of it goes to [`Following::answered`], or to [`Following::failed`] after `within_ms` at the latest.
@@ -98,25 +99,25 @@ pub enum Step {
     },
 }
 
-/// See the module.
+/// A broker's metadata fetch loop, as a state machine.
 #[derive(Debug)]
 pub struct Following {
     observer: Observer,
     upkeep: Upkeep,
     limits: Limits,
     controllers: Controllers,
-    /// Counts those who were of no use.
+    /// The number of controllers given up on so far.
     given_up: usize,
     leader: Leader,
     /// The address at which a leader has failed last, until it serves the log.
     failed_at: Option<Address>,
     /// The offset at which damaged batches last came, and since when they do.
     damaged_at: Option<(i64, u64)>,
-    /// What the leader wants to be read first.
+    /// The snapshot that the leader wants fetched first.
     snapshot: Option<SnapshotId>,
     /// Nobody is asked before.
     pause_until_ms: u64,
-    /// Since when all who know a leader know only of an older epoch.
+    /// Since when every controller that knows a leader has reported an older epoch.
     outdated_since_ms: Option<u64>,
     /// Since when the leader refuses, and still names itself.
     refused_since_ms: Option<u64>,
@@ -142,7 +143,6 @@ impl Following {
         }
     }
 
-    /// Who leads.
     pub fn leader(&self) -> &Leader {
         &self.leader
     }
@@ -174,7 +174,6 @@ impl Following {
         address.filter(|address| self.failed_at.as_ref() != Some(address)).cloned()
     }
 
-    /// What is to be done.
     pub fn next(&self, now: Now) -> Step {
         let pause_ms = self.pause_until_ms.saturating_sub(now.mono_ms);
         let Some(address) = self.address().filter(|_| pause_ms == 0) else {

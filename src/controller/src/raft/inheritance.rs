@@ -1,12 +1,14 @@
-//! How a voter's log of Apache Kafka becomes the beginning of raft's, where there are other voters.
+//! How a quorum of several voters takes over the metadata logs that Apache Kafka wrote.
 //!
-//! No file says what Kafka's voters had committed, and their logs end differently. So each voter begins raft behind its own log, at an index
-//! that stands for the log's last epoch and end offset. Raft's election then applies Kafka's rule to Kafka's logs, with synced votes and
-//! among the voters that each log names last: the winner has all that was committed. `node/inheriting.rs` has what follows.
+//! No file says what Kafka's voters had committed, and their logs end differently. So each voter starts raft after its
+//! own log, at an index that encodes the log's last epoch and end offset. Raft's election then applies Kafka's rule to
+//! Kafka's logs, with synced votes and among the voters that each log names last: the winner has all that was
+//! committed. `node/inheriting.rs` handles the rest.
 //!
 //! Invariants
 //! - Two such indexes are equal only if the logs are, and each is above every index of an earlier time with raft.
-//! - A log that is replaced by the leader's counts until the whole of that is on the medium ([`begin`]). A start completes the rest.
+//! - A log that is replaced by the leader's snapshot stays valid until all of that is synced ([`begin`]). A restart
+//!   completes the replacement.
 
 use crate::raft::checkpoint::{self, SnapshotId, Sync};
 use crate::raft::entry_log::{EntryLog, Marker, Recovered, Vote};
@@ -27,13 +29,13 @@ const OFFSET_BITS: u32 = 36;
 pub const END_OFFSET_MAX: i64 = (1 << (OFFSET_BITS - 1)) - 1;
 /// The highest last epoch.
 pub const EPOCH_MAX: i32 = (1 << (63 - OFFSET_BITS)) - 2;
-/// How far raft's terms begin above the last epoch that a voter knows of. A voter that is away, or a broker, may know of later ones, and
-/// `quorum-state`, which would tell of some, may have been removed. One number must never be both an epoch of Kafka's and a term.
+/// How far raft's terms start above the last epoch that a voter knows. An absent voter or a broker may know later
+/// epochs, and `quorum-state` may have been removed. No number may be both a Kafka epoch and a raft term.
 pub const EPOCH_MARGIN: u64 = 100;
-/// The leader's snapshot while it takes the place of the log: its index, its term, and its data. Kafka ignores the file.
+/// Holds the leader's snapshot (index, term, data) while it replaces the log. Kafka ignores the file.
 const FILE_NAME: &str = "ottla-inheritance";
 
-/// The index that stands for a log with this end.
+/// Encodes the end of an inherited log as a raft index.
 pub fn index_of(end: SnapshotId) -> Result<u64, RecoveryError> {
     if !(0..=END_OFFSET_MAX).contains(&end.end_offset) || !(0..=EPOCH_MAX).contains(&end.epoch) {
         return Err(RecoveryError::TooLongToInherit(end));
@@ -41,25 +43,26 @@ pub fn index_of(end: SnapshotId) -> Result<u64, RecoveryError> {
     Ok(((end.epoch as u64 + 1) << OFFSET_BITS) + end.end_offset as u64)
 }
 
-/// The end offset that an index with this term stands for; `None` if it is that of an entry.
+/// Decodes the end offset from an index and its term; `None` for the index of an ordinary entry.
 pub fn end_offset_of(index: u64, term: u64) -> Option<i64> {
     ((index >> OFFSET_BITS).checked_sub(1) == Some(term)).then_some((index % (1 << OFFSET_BITS)) as i64)
 }
 
-/// Decides, on the medium, that the leader's snapshot replaces everything. To be followed by [`finish`].
+/// Durably records that the leader's snapshot replaces everything. Call [`finish`] next.
 pub fn begin(storage: &dyn Storage, dir: &Path, snapshot: &PeerSnapshot) -> io::Result<()> {
     let content = [&snapshot.index.to_be_bytes()[..], &snapshot.term.to_be_bytes(), &snapshot.data].concat();
     storage.write_atomically(&dir.join(FILE_NAME), &content)
 }
 
-/// Where raft's file begins behind the leader's snapshot. `own` says who this voter is, and what its vote is.
+/// Returns the marker that starts raft's file after the leader's snapshot. `own` supplies this voter's identity and
+/// vote.
 pub fn marker_behind(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker) -> Marker {
     let (index, term) = (snapshot.index, snapshot.term);
     let vote = Vote { commit: index, ..own.vote };
     Marker { index, term, end_offset: id.end_offset, end_epoch: id.epoch, vote, ..own }
 }
 
-/// Has the metadata log and raft's file begin behind the leader's snapshot. It can be repeated from any point.
+/// Restarts the metadata log and raft's file after the leader's snapshot. It can be repeated from any point.
 pub fn finish(
     storage: &dyn Storage,
     dir: &Path,
@@ -68,7 +71,7 @@ pub fn finish(
     marker: &Marker,
     now: Now,
 ) -> Result<(), RecoveryError> {
-    // One of an earlier leader may end behind this one. The first has the bootstrap records.
+    // An earlier leader's snapshot may end later than this one. Keep only the bootstrap checkpoint.
     for old in checkpoint::list(storage, dir)?.into_iter().filter(|old| *old != SnapshotId::BOOTSTRAP) {
         storage.remove_file(&dir.join(old.file_name()))?;
     }
@@ -82,7 +85,7 @@ pub fn finish(
     Ok(storage.sync_dir(dir)?)
 }
 
-/// Completes what a stop has interrupted behind [`begin`].
+/// Completes a replacement that was interrupted after [`begin`].
 pub fn resume(
     storage: &Arc<dyn Storage>,
     dir: &Path,

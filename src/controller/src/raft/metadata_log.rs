@@ -25,26 +25,25 @@ pub trait MetadataLog: Send + Debug {
     fn end_offset(&self) -> i64;
     /// Leader epoch of its last batch; 0 when it is empty.
     fn last_epoch(&self) -> i32;
-    /// Everything below is on the medium.
+    /// Everything below this offset is synced.
     fn flushed_offset(&self) -> i64;
     /// Appends one whole batch whose base offset is the end offset.
     fn append(&mut self, batch: &Bytes, now: Now) -> Result<(), MetadataLogError>;
     /// Whole batches from `offset` on, about `max_bytes` of them; empty at the end. `offset` is the start of a batch.
     fn read(&mut self, offset: i64, max_bytes: u32) -> Result<Bytes, MetadataLogError>;
-    /// The log as it is now, for whoever reads it on other threads.
+    /// Returns an immutable view of the log for readers on other threads.
     fn snapshot(&mut self) -> Arc<LogSnapshot>;
-    /// Puts everything on the medium.
+    /// Syncs the whole log.
     fn flush(&mut self, now: Now) -> Result<(), MetadataLogError>;
     /// Forgets what a snapshot up to `offset` makes superfluous, as far as retention allows. `last_ms` is when the last
     /// record below `offset` was written, where that is known.
     fn retain_from(&mut self, offset: i64, last_ms: Option<i64>, now: Now) -> Result<(), MetadataLogError>;
     /// Throws everything away and begins anew at `offset`: a snapshot has what came before.
     fn start_at(&mut self, offset: i64, now: Now) -> Result<(), MetadataLogError>;
-    /// Puts everything on the medium as a clean stop leaves it.
+    /// Syncs the log and leaves it as a clean shutdown does.
     fn close(&mut self, now: Now) -> Result<(), MetadataLogError>;
 }
 
-/// What of the node's configuration concerns the metadata log.
 #[derive(Clone, Debug)]
 pub struct MetadataLogConfig {
     /// `metadata.log.segment.bytes`.

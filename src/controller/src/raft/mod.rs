@@ -15,8 +15,8 @@
 //! Invariants
 //! - A proposal is a finished batch: base offset, leader epoch (the raft term) and timestamp are in it, and appending a
 //!   committed batch asserts that its base offset is the metadata log's end.
-//! - One sync per group of proposals: the entry log's. The entry log is cut only below what the metadata log has on the
-//!   medium.
+//! - One sync per group of proposals: the entry log's. The entry log is cut only below the synced end of the metadata
+//!   log.
 //! - The metadata log holds committed batches only, so it is never truncated. It begins anew behind a snapshot of the leader's.
 //!   Only a log of Apache Kafka's may end otherwise, and nothing of it is shown until the quorum has agreed on one.
 //! - What a peer says is checked against what the log holds before raft-rs sees it: raft-rs panics otherwise.

@@ -122,12 +122,12 @@ pub struct RaftParams {
     pub(crate) bug: Option<Bug>,
 }
 
-/// What could have been forgotten. Only tests can plant one.
+/// A safeguard that a test can switch off, to show that the simulation notices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// Messages that promise something leave before it is on the medium.
+    /// Votes and acknowledgements are sent before they are synced.
     EntriesNotSynced,
-    /// After a process that was killed, what it had written counts as if it were on the medium.
+    /// Data that a killed process wrote counts as synced.
     FoundNotSynced,
     /// A voter with an empty disk votes at once.
     VotesWithEmptyDisk,
@@ -135,9 +135,9 @@ pub(crate) enum Bug {
     VotesWithRestoredDisk,
     /// A new leader decides on what it has applied, before an entry of its term is.
     DecidesEarly,
-    /// The entry log is cut above what the metadata log has on the medium.
+    /// The entry log is cut above the synced end of the metadata log.
     LogNotFlushed,
-    /// That new voters are committed is not on the medium when others are told.
+    /// The commit of a voter change is not synced before it is acknowledged.
     ForgetsVoters,
     /// A voter takes the log that Apache Kafka has left it for committed.
     TrustsInheritance,
@@ -183,7 +183,7 @@ pub struct CommittedBatch {
     pub base_offset: i64,
 }
 
-/// What `process` led to.
+/// The results of one call of `process`.
 #[derive(Debug, Default)]
 pub struct Progress {
     /// The leader's state, which has taken the place of everything before.
@@ -213,7 +213,7 @@ pub struct QuorumDescription {
 pub struct VoterDescription {
     /// Node id.
     pub id: i32,
-    /// Its directory; zero in a static quorum.
+    /// Zero in a static quorum.
     pub directory_id: Uuid,
     /// End of what it has, as far as the leader knows; -1 when it does not.
     pub log_end_offset: i64,
@@ -226,9 +226,8 @@ pub struct VoterDescription {
 /// A change of this voter's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeadershipChange {
-    /// It leads the term, and has everything that was committed before it.
+    /// The node leads the term, and has everything that was committed before it.
     Gained { term: u64 },
-    /// It leads no more.
     Lost,
 }
 
@@ -251,13 +250,13 @@ pub struct RaftNode {
     identity: Identity,
     /// The quorum, as the metadata log has it.
     control: ControlState,
-    /// Those of the configuration.
+    /// The voters in the configuration.
     static_voters: VoterSet,
     /// The voters, with the directories that they speak for where the log does not name any.
     known_voters: VoterSet,
     /// Others that were heard of, by raft's id.
     replicas: BTreeMap<u64, ReplicaState>,
-    /// Who has voted for this node, and in which term.
+    /// A term, and the nodes that voted for this one in it.
     votes: (u64, Vec<i32>),
     /// Where this node's own controller listeners are; replaces what the log says of it.
     own_endpoints: Vec<(String, String, u16)>,
@@ -358,7 +357,7 @@ impl RaftNode {
         self.control.voters.is_only(self.identity.node_id) && self.is_voter()
     }
 
-    /// Whether time passes without anything to do for it: nobody else is there.
+    /// Whether this node leads without voters or observers beside it, and so needs no ticks.
     fn is_alone(&self) -> bool {
         self.is_sole_voter() && self.is_leader() && self.raw.raft.prs().iter().len() <= 1
     }
@@ -460,7 +459,7 @@ impl RaftNode {
         self.entry_log.syncs()
     }
 
-    /// When time has to be told again: the next tick. `None` while a sole voter leads and nobody follows.
+    /// Returns the time of the next tick; `None` while a sole voter leads without observers.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         if self.is_alone() {
             return None;
@@ -479,7 +478,7 @@ impl RaftNode {
         }
         self.last_tick_ms = Some(last + due * self.params.heartbeat_ms);
         if self.joining {
-            // It does not campaign, but somebody else may, once the leader that it has heard of is silent.
+            // This node does not campaign, but must let others do so once its leader is silent.
             let elapsed = &mut self.raw.raft.election_elapsed;
             *elapsed =
                 elapsed.saturating_add(usize::try_from(due).unwrap_or(usize::MAX)).min(self.params.election_ticks);
@@ -543,8 +542,8 @@ impl RaftNode {
         Ok((has_all && !is_reported).then_some(LeadershipChange::Gained { term }))
     }
 
-    /// What a new leader has to start from besides the committed state: batches that raft holds and the metadata log does not,
-    /// oldest first. They come before anything that it proposes.
+    /// Returns the batches that raft holds and the metadata log does not, oldest first. A new leader replays them on
+    /// top of the committed state, before it proposes anything.
     pub fn held(&self) -> Result<Vec<Bytes>, RaftError> {
         if self.has(Bug::DecidesEarly) { Ok(Vec::new()) } else { self.unapplied() }
     }
@@ -605,7 +604,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Who elected this leader, itself included.
+    /// Returns the voters that elected this leader, itself included.
     fn granting_voters(&self) -> Vec<i32> {
         let (term, others) = &self.votes;
         let mut ids = if *term == self.raw.raft.term { others.clone() } else { Vec::new() };
@@ -742,7 +741,8 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Who answers that it knows of new voters has to know it after a power cut too: those before may be gone by then.
+    /// Syncs the commit of a voter change. A node that acknowledges it must remember it after a power cut: the old
+    /// voters may be gone by then.
     fn sync_commit(&mut self, index: u64) -> Result<(), RaftError> {
         let vote = self.raw.store().vote();
         self.entry_log.vote(Vote { commit: vote.commit.max(index), ..vote })?;
@@ -788,8 +788,8 @@ impl RaftNode {
         Ok(())
     }
 
-    /// KRaft's file, for whoever takes the directory over. Raft's own state is on the medium already, and KRaft starts
-    /// from its log when the file is missing or old, so this costs no sync; a clean stop syncs it.
+    /// Writes KRaft's `quorum-state`, in case Kafka takes the directory over. Raft's own state is already durable, and
+    /// KRaft starts from its log if the file is missing or old, so only a clean stop syncs it.
     fn write_quorum_state(&mut self) {
         let state = self.quorum_state();
         if state.leader_epoch == 0 || self.written_state.as_ref() == Some(&state) {
@@ -843,7 +843,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Puts everything on the medium, as a clean stop leaves it.
+    /// Syncs everything for a clean shutdown.
     pub fn close(&mut self, now: Now) -> Result<(), RaftError> {
         self.check()?;
         self.entry_log.write()?;
@@ -881,9 +881,9 @@ impl RaftNode {
         self.raw.raft.set_randomized_election_timeout(ticks.saturating_mul(times));
     }
 
-    /// By how much election timeouts are longer than usual. Where the disks need longer for two votes, the candidate's and
-    /// another's, than it takes until the next candidate comes, nobody would ever be elected. So once two terms have gone by without a leader,
-    /// each further one has twice the time. All voters see the same terms.
+    /// Returns the factor that stretches election timeouts. If syncing two votes takes longer than a timeout, no
+    /// election would ever finish. So after two terms without a leader, each further term gets twice the time. All
+    /// voters see the same terms.
     fn election_backoff(&self) -> usize {
         let failed = self.raw.raft.term.saturating_sub(self.led_term + 1);
         let times = 1_usize << failed.saturating_sub(1).min(16);

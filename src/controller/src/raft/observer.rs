@@ -4,15 +4,16 @@
 //! leader answers.
 //!
 //! Invariants
-//! - The state is that of the newest snapshot, and of the log up to a high watermark that a leader has told in this life. Apache Kafka's
-//!   controllers also send what is not committed, so the log may go on behind that, also in a directory that is found at the start.
+//! - The state is that of the newest snapshot, and of the log up to a high watermark that a leader has sent to this
+//!   process. Apache Kafka's controllers also send what is not committed, so the log may go on behind that, also in a
+//!   directory that is found at the start.
 //! - Nothing is published before the state has reached the leader's high watermark once.
 //! - The log lies in the broker's own directory, as on a controller, so that a restart goes on from there.
-//! - What a leader has called committed in this life is never taken back: records of topics would go with it. A quorum that no longer
-//!   has it ends the observer.
-//! - Offsets and epochs do not tell one history from another that a quorum has begun since with empty disks. So a leader is first asked for
-//!   the last batch once more. An end that was never committed is cut. If more differs, a new life begins anew, and what there was is kept
-//!   as a stray: it may be the last copy.
+//! - What a leader has called committed to this process is never taken back: records of topics would go with it. A
+//!   quorum that no longer has it ends the observer.
+//! - Offsets and epochs do not tell one history from another that a quorum has begun since with empty disks. So a
+//!   leader is first asked for the last batch once more. An end that was never committed is cut. If more differs, a
+//!   restarted broker starts over, and what there was is kept as a stray: it may be the last copy.
 //!
 //! Snapshots of its own and the other files beside the log are written by [`upkeep`](crate::raft::upkeep).
 
@@ -75,31 +76,31 @@ pub enum ObserverError {
     },
 }
 
-/// See the module.
+/// A broker's replica of the metadata log, and the state replayed from it.
 #[derive(Debug)]
 pub struct Observer {
     storage: Arc<dyn Storage>,
     dir: PathBuf,
     config: MetadataLogConfig,
     pub(super) log: KafkaMetadataLog,
-    /// What is committed.
+    /// The committed state.
     pub(super) replayed: Replayed,
     /// The quorum at the end of the log. As in KRaft, voters count before they are committed.
     control: ControlState,
     /// The newest snapshot.
     pub(super) snapshot: Option<SnapshotId>,
-    /// Of the batches that were replayed behind it.
     pub(super) bytes_since_snapshot: u64,
     last_batch: Option<LastBatch>,
     /// The leader has to show that batch first.
     is_doubted: bool,
-    /// Everything below was told to be committed in this life.
+    /// A leader has told this process that everything below is committed.
     high_watermark: i64,
-    /// Everything below is known to have been committed, from a former life too. Only tells a lost history from an end that may be cut.
+    /// Everything below is known to have been committed, also from before a restart. This only tells a lost history
+    /// from a tail that may be truncated.
     pub(super) committed_end: i64,
     /// The state has reached a leader's high watermark.
     has_caught_up: bool,
-    /// All of the state is new to whoever gets it next.
+    /// The next publication is a whole image, not a delta.
     is_new: bool,
     /// The state that was given out last.
     published: Arc<MetadataImage>,
@@ -110,7 +111,7 @@ pub struct Observer {
 struct LastBatch {
     header: BatchHeader,
     bytes: Bytes,
-    /// Of the record in front of it. Without that it cannot be asked for.
+    /// The epoch of the preceding record, without which the batch cannot be refetched.
     epoch_before: Option<i32>,
 }
 
@@ -191,7 +192,7 @@ impl Observer {
         self.last_batch.as_ref().filter(|own| self.is_doubted && own.epoch_before.is_some())
     }
 
-    /// What to ask the leader of an epoch.
+    /// Returns the next fetch for the leader of `leader_epoch`.
     pub fn question(&self, leader_epoch: i32) -> ObserverFetch {
         let (offset, last_epoch) =
             self.doubted().map_or(self.position(), |own| (own.header.base_offset, own.epoch_before));
@@ -290,7 +291,7 @@ impl Observer {
 
     fn part_at(&mut self, end: i64, may_be_uncommitted: bool, now: Now) -> Result<(), ObserverError> {
         self.may_go_back_to(end)?;
-        // What a leader of this life has confirmed is of one history.
+        // Records that a leader has confirmed to this process belong to one history.
         if end < self.committed_end || !may_be_uncommitted && self.high_watermark == 0 {
             return self.set_aside(end, now);
         }
@@ -300,7 +301,7 @@ impl Observer {
         self.look_at_end()
     }
 
-    /// The directory is of a former life, in which the quorum had another history from `end` on.
+    /// Renames the log to a stray and starts over: before this restart, the quorum had another history from `end` on.
     fn set_aside(&mut self, end: i64, now: Now) -> Result<(), ObserverError> {
         let name =
             suffixed_dir_name(CLUSTER_METADATA_TOPIC, 0, DirKind::Stray, &mut Rng::from_seed(now.wall_ms as u64));

@@ -16,16 +16,16 @@ pub fn is_ottlas(text: &str) -> bool {
     text.lines().nth(1) == Some(SIGNATURE)
 }
 
-/// Its content.
+/// The contents of the `quorum-state` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumState {
     /// Leader of the epoch, or -1.
     pub leader_id: i32,
     /// The highest epoch seen.
     pub leader_epoch: i32,
-    /// Who was voted for in the epoch, or -1.
+    /// The candidate voted for in this epoch, or -1.
     pub voted_id: i32,
-    /// Its directory; zero when not known.
+    /// Zero if unknown.
     pub voted_directory_id: Uuid,
     /// Voters; only in data_version 0.
     pub current_voters: Vec<i32>,

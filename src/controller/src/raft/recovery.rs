@@ -30,7 +30,7 @@ use thiserror::Error;
 /// How many bytes of the log are decoded at a time.
 const READ_BYTES: u32 = 1 << 20;
 
-/// Advice with its condition: one cause may have hit all controllers, and then nobody else has the metadata.
+/// Advice with its condition: one cause may have hit all controllers, and then no other has the metadata.
 const FROM_THE_OTHERS: &str = "Only if the other controllers run Ottla and have a leader (kafka-metadata-quorum describe --status), move \
                                __cluster_metadata-0 out of this node's directory: it then gets everything from them";
 
@@ -49,7 +49,6 @@ pub enum RecoveryError {
     /// A snapshot.
     #[error("snapshot {name}: {error}")]
     Checkpoint {
-        /// Its file.
         name: String,
         error: CheckpointError,
     },
@@ -64,10 +63,10 @@ pub enum RecoveryError {
     LostTail {
         /// Where the log ends.
         end: i64,
-        /// What it had.
+        /// The end offset that the log had reached.
         needed: i64,
     },
-    /// The log does not go on as raft had committed it, and nobody else has written to it.
+    /// The log differs from what raft committed, although no other program has written to it.
     #[error(
         "the metadata log is damaged: up to offset {0} it does not hold what had been committed to it. Put a copy of its directory back; \
          what a start has cut from the log is kept beside it"
@@ -254,7 +253,7 @@ pub fn replay(
     Ok((replayed, snapshot))
 }
 
-/// Who this voter is.
+/// This voter's node id and directory id.
 #[derive(Clone, Copy, Debug)]
 pub struct Identity {
     pub node_id: i32,
@@ -414,7 +413,8 @@ fn applied_among(
     told_epoch: Option<u64>,
 ) -> Result<Option<u64>, RecoveryError> {
     let marker = &found.marker;
-    // Kafka writes under a leader of its own, and notes its epoch first. That may be a term in which raft had elected nobody.
+    // Kafka writes under a leader of its own, and notes its epoch first. That may be a term in which raft elected no
+    // leader.
     let last_term = found.entries.last().map_or(marker.term, |entry| entry.term);
     let may_be_kafkas = told_epoch.is_none_or(|told| told > last_term);
     let is_inherited = inheritance::end_offset_of(marker.index, marker.term).is_some();

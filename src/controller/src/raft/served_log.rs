@@ -6,7 +6,7 @@
 //!
 //! Invariants
 //! - Only what is committed is served, and only by the active controller, once something of its own term is.
-//! - A controller whose thread stands still knows nothing of who leads: others may have elected another one.
+//! - A controller whose thread is stalled reports no leader: the others may have elected a new one.
 
 use crate::raft::checkpoint::SnapshotId;
 use bytes::Bytes;
@@ -38,7 +38,7 @@ pub struct ServedLog {
     pub log: Arc<LogSnapshot>,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotId>,
-    /// Who leads the quorum; −1 when nobody is known to.
+    /// −1 if no leader is known.
     pub leader_id: i32,
     pub epoch: i32,
     /// This controller leads and has committed an entry of its term, so nothing that it serves can be taken back.
@@ -79,7 +79,7 @@ pub enum ObserverFetchResult {
 }
 
 impl ServedLog {
-    /// Who leads, as far as can be told at `mono_ms`; −1 when that is nobody.
+    /// Returns the leader's id, or −1 if none is known or the controller thread is stalled at `mono_ms`.
     pub fn leader_id(&self, mono_ms: u64) -> i32 {
         let silence_ms = mono_ms.saturating_sub(self.last_poll.last_ms());
         if self.silence_ms_max.is_some_and(|max| silence_ms > max) { -1 } else { self.leader_id }

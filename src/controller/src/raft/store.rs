@@ -15,7 +15,7 @@ struct Held {
     end_offset: i64,
     /// Epoch of the metadata log's last batch then.
     end_epoch: i32,
-    /// Its checksum; 0 where it is cut away.
+    /// The checksum of the batch; 0 if it was compacted away.
     end_crc: u32,
 }
 
@@ -42,7 +42,7 @@ pub fn batch_of(entry: &Entry) -> Option<&bytes::Bytes> {
 }
 
 impl Store {
-    /// From what the disk holds. `conf` is who takes part in votes after the entries that are applied.
+    /// Builds the store from recovered state. `conf` is the voter configuration after the applied entries.
     pub fn new(marker: Marker, vote: Vote, entries: Vec<Entry>, conf: ConfState) -> Store {
         let wants_snapshot = Cell::new(false);
         let mut store = Store { marker, entries: VecDeque::new(), vote, conf, snapshot: None, wants_snapshot };

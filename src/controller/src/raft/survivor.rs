@@ -2,7 +2,7 @@
 //! recover-quorum`).
 //!
 //! The lost voters may have committed more than the survivor has, and brokers may have acted on it. So the survivor's
-//! state becomes a snapshot that lies far behind anything that they can have reached, in offset, epoch and raft's
+//! state becomes a snapshot that lies far beyond anything that they can have reached, in offset, epoch and raft's
 //! index. Brokers and former voters take it as they take any snapshot: nothing is deleted for it, and no epoch or
 //! producer id is given out twice. In a dynamic quorum the survivor is the only voter. With a fixed list, empty voters
 //! elect it (`node/joining.rs`).
@@ -37,26 +37,26 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// How many offsets a recovery skips. A broker's epoch is an offset too.
+/// The number of offsets that a recovery skips. Broker epochs are offsets too.
 pub const OFFSET_MARGIN: i64 = 100_000_000;
-/// How many of raft's indexes it skips.
+/// The number of raft indexes that a recovery skips.
 pub(crate) const INDEX_MARGIN: u64 = 1 << 30;
-/// How many epochs of the quorum it skips.
+/// The number of quorum epochs that a recovery skips.
 const TERM_MARGIN: i32 = 10_000;
-/// How many leader epochs and partition epochs it skips, in each partition.
+/// The number of leader epochs and partition epochs that a recovery skips in each partition.
 pub const PARTITION_EPOCH_MARGIN: i32 = 100_000;
-/// How many producer ids it skips.
+/// The number of producer ids that a recovery skips.
 pub const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
-/// The copy until it is whole. Ottla and Kafka pass over all directories that are named after the metadata topic.
+/// The name of the backup until it is complete. Ottla and Kafka skip directories named after the metadata topic.
 const PARTIAL_COPY: &str = "__cluster_metadata-0.partial-delete";
 const COPY_BYTES: u64 = 1 << 20;
 
-/// What the metadata directory of a stopped node holds.
+/// The contents of a stopped node's metadata directory.
 #[derive(Debug)]
 pub struct Survivor {
     log_dir: PathBuf,
     replayed: Replayed,
-    /// How many of the records are in raft's file only. They may have been committed, so they count.
+    /// The number of records that are only in raft's file. They may have been committed, so they count.
     pub records_in_doubt: i64,
     /// The highest epoch of the quorum that the node has heard of.
     seen_epoch: i32,
@@ -114,7 +114,7 @@ impl Survivor {
         recovery::quorum_of(&self.replayed.control, static_voters)
     }
 
-    /// Copies the metadata partition's directory beside it, under the name of a stray, and returns where.
+    /// Backs up the metadata partition's directory beside it, as a stray. Returns the copy's path.
     pub fn keep_copy(&self, storage: &dyn Storage, rng: &mut Rng) -> io::Result<PathBuf> {
         let (dir, partial) = (metadata_partition_dir(&self.log_dir), self.log_dir.join(PARTIAL_COPY));
         if storage.exists(&partial) {
@@ -131,9 +131,8 @@ impl Survivor {
         Ok(copy)
     }
 
-    /// Makes the directory that of the first of `voters`, in a quorum that goes on from the returned snapshot. `voters`
-    /// are this node alone if the quorum is dynamic, and otherwise those of the configuration. To be called after
-    /// [`Survivor::keep_copy`].
+    /// Rewrites the directory so that the quorum of `voters` continues from the returned snapshot. `voters` is this
+    /// node alone if the quorum is dynamic, and otherwise the configured set. Call [`Survivor::keep_copy`] first.
     pub fn recover(
         &self,
         storage: &Arc<dyn Storage>,
@@ -187,7 +186,7 @@ fn end_of(replayed: &Replayed) -> SnapshotId {
     SnapshotId { end_offset: last.last_contained_offset + 1, epoch: last.last_contained_epoch }
 }
 
-/// Takes back a metadata transaction whose end the survivor lacks, as a new leader does.
+/// Aborts a metadata transaction whose end the survivor lacks, as a new leader does.
 fn abort_open_transaction(replayed: &mut Replayed) -> Result<(), RecoveryError> {
     if replayed.loader.transaction_start_offset().is_none() {
         return Ok(());
@@ -199,8 +198,7 @@ fn abort_open_transaction(replayed: &mut Replayed) -> Result<(), RecoveryError> 
     aborted.map_err(|error| RecoveryError::Apply { offset, error })
 }
 
-/// The state without what the lost records may have outdated: who runs, who leads, who is in sync, and which numbers
-/// are free.
+/// Resets what the lost records may have changed: fences all brokers, clears leaders and ISRs, and skips producer ids.
 fn distrusted(image: &MetadataImage) -> MetadataImage {
     let mut next = image.clone();
     next.set_next_producer_id(image.next_producer_id().saturating_add(PRODUCER_ID_MARGIN));
@@ -219,8 +217,8 @@ fn distrusted(image: &MetadataImage) -> MetadataImage {
     next
 }
 
-/// A replica that the survivor knows as in sync may have fallen behind since. If it led, the others would cut
-/// acknowledged records. So no replica is known to be complete, and the election compares their logs.
+/// Clears a partition's leader and ISR, so that the election compares logs. A replica that the survivor knows as in
+/// sync may have fallen behind since, and as leader would make the others truncate acknowledged records.
 fn leaderless(partition: &PartitionRegistration, image: &MetadataImage) -> PartitionRegistration {
     let mut next = PartitionRegistration {
         leader: NO_LEADER,

@@ -5,8 +5,8 @@
 //!
 //! Invariants
 //! - Nothing here is needed to follow the quorum. What the disk refuses is left out, and tried again later.
-//! - A snapshot holds committed state only, and is on the medium before the log in front of it goes. The log is not synced for it: one
-//!   that ends before the snapshot after a power failure begins anew there.
+//! - A snapshot holds committed state only, and is synced before the log in front of it is deleted. The log is not
+//!   synced for it: one that ends before the snapshot after a power failure begins anew there.
 
 use crate::core::SnapshotConfig;
 use crate::raft::batches::{self, Payload};
@@ -33,7 +33,6 @@ const RETRY_MS: u64 = 60_000;
 /// The first batch of a snapshot, with all voters, is shorter.
 const HEADER_BYTES_MAX: usize = 64 << 10;
 
-/// What of the node's configuration concerns these files.
 #[derive(Clone, Debug, Default)]
 pub struct UpkeepConfig {
     /// When snapshots are written.
@@ -44,7 +43,7 @@ pub struct UpkeepConfig {
     pub static_voters: Vec<i32>,
 }
 
-/// See the module.
+/// Maintains the snapshots and the other files beside an observer's log.
 #[derive(Debug)]
 pub struct Upkeep {
     disk: Arc<dyn Storage>,
@@ -198,7 +197,7 @@ impl Upkeep {
     }
 }
 
-/// Up to where a former life in `dir` knew the log to be committed; 0 if it has not said.
+/// Reads the committed end offset that an earlier process noted in `dir`; 0 if there is none.
 pub(super) fn read_committed_end(storage: &dyn Storage, dir: &Path) -> i64 {
     let text = storage.read(&dir.join(COMMITTED_FILE)).unwrap_or_default();
     String::from_utf8_lossy(&text).strip_suffix('\n').and_then(|digits| digits.parse().ok()).unwrap_or(0)

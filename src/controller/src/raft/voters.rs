@@ -38,7 +38,7 @@ impl VoterSet {
         set
     }
 
-    /// Of a static quorum: ids only.
+    /// Builds the voters of a static quorum, which have only ids.
     pub fn of_ids(ids: impl IntoIterator<Item = i32>) -> VoterSet {
         VoterSet::new(ids.into_iter().map(|id| Voter {
             id,
@@ -137,7 +137,7 @@ impl VoterSet {
     }
 }
 
-/// What control records of the metadata log say of the quorum (`KRaftControlRecordStateMachine`).
+/// The quorum's state according to the control records of the metadata log (`KRaftControlRecordStateMachine`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlState {
     /// `kraft.version`: from 1 on the voters are in the log.

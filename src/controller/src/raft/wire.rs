@@ -17,13 +17,11 @@ const FORMAT_VERSION: u8 = 1;
 /// its inherited log, or 0.
 pub(crate) const WANTS_SNAPSHOT: u64 = 1;
 
-/// What a message is about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MessageKind {
     /// The leader has entries, or a new commit index.
     #[default]
     Append,
-    /// What became of them.
     AppendResponse,
     /// A candidate asks for a vote.
     RequestVote,
@@ -81,12 +79,12 @@ impl MessageKind {
 /// Whether a voter takes part in the quorum; see `node/joining.rs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Standing {
-    /// It knows of nothing that was ever committed.
+    /// The voter knows of nothing that was ever committed.
     #[default]
     New,
     /// The quorum is older than its disk: it follows, and has no voice.
     Joining,
-    /// It takes part.
+    /// The voter takes full part.
     Member,
 }
 
@@ -111,14 +109,14 @@ pub struct PeerSnapshot {
     pub data: Bytes,
 }
 
-/// What one voter tells another: raft-rs's message with node ids. Which fields mean something depends on the kind.
+/// A message between voters: raft-rs's message with node ids. The kind decides which fields are used.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PeerMessage {
     /// Node id of the sender.
     pub from: i32,
     /// Node id of the receiver.
     pub to: i32,
-    /// Its metadata directory; zero when it is not known.
+    /// The receiver's metadata directory id; zero if unknown.
     pub to_directory: Uuid,
     /// The sender's metadata directory.
     pub directory_id: Uuid,
@@ -126,7 +124,6 @@ pub struct PeerMessage {
     pub incarnation: u64,
     /// Whether the sender takes part.
     pub standing: Standing,
-    /// What it is about.
     pub kind: MessageKind,
     /// The sender's term.
     pub term: u64,

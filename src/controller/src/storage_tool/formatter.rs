@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-/// What is to be formatted, and as what.
+/// The directories to format, and the settings to format them with.
 #[derive(Debug)]
 pub struct Formatter {
     pub node_id: i32,

@@ -37,7 +37,7 @@ impl DynamicVoters {
         Ok(DynamicVoters(voters))
     }
 
-    /// Of a controller that is alone.
+    /// Returns the voters of a standalone controller.
     pub fn standalone(node_id: i32, host: Option<&str>, port: u16, directory_id: Uuid) -> DynamicVoters {
         let host = host.unwrap_or("localhost").to_owned();
         DynamicVoters([(node_id, DynamicVoter { node_id, host, port, directory_id })].into())

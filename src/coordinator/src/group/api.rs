@@ -1,7 +1,7 @@
 //! Requests and responses of the group coordinator, free of wire versions. The broker converts.
 //!
-//! Plain data, owned by nobody. Where a version changes what the coordinator does (not how it is written), the
-//! version is in [`Requester`].
+//! Plain data. Where a version changes what the coordinator does (not how it is written), the version is in
+//! [`Requester`].
 
 use super::config::GroupConfig;
 use super::consumer::api as consumer;
@@ -20,7 +20,7 @@ pub const INVALID_OFFSET: i64 = -1;
 /// `OffsetCommitRequest.DEFAULT_RETENTION_TIME`: the broker's own retention.
 pub const DEFAULT_RETENTION_TIME_MS: i64 = -1;
 
-/// What a request says about its sender.
+/// The sender of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requester {
     /// Version of the request.
@@ -219,7 +219,6 @@ pub struct SyncGroupResponse {
     pub error: KafkaError,
     pub protocol_type: Option<String>,
     pub protocol_name: Option<String>,
-    /// What this member owns.
     pub assignment: Bytes,
 }
 

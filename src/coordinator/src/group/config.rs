@@ -29,7 +29,7 @@ pub struct GroupConfig {
     pub new_member_join_timeout_ms: u64,
     /// Ids handed out with MEMBER_ID_REQUIRED that have not come back yet, per group. Kafka has no bound but time.
     pub max_pending_members: usize,
-    /// What members may keep in memory, all groups of the node together. Kafka has no bound.
+    /// The memory budget for the members of all groups on this node. Kafka has no bound.
     pub memory: Arc<Memory>,
     pub meters: Arc<GroupMeters>,
     /// `offset.metadata.max.bytes`, counted in UTF-16 units as Kafka does.

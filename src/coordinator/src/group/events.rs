@@ -23,7 +23,7 @@ pub enum TimerKey {
     Member { group_id: Arc<str>, member_id: Arc<str>, deadline: Deadline },
 }
 
-/// What a member of a consumer, share or streams group has to do in time, or it is fenced.
+/// A deadline that a member of a consumer, share or streams group must meet, or be fenced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Deadline {
     /// Send a heartbeat.
@@ -36,7 +36,6 @@ pub enum Deadline {
     Sync,
 }
 
-/// What a timer does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimerTask {
     /// Deletes offsets.
@@ -51,7 +50,7 @@ pub enum TimerTask {
     Heartbeat,
 }
 
-/// What is left to do when an append is committed or has failed (`CoordinatorResult.appendFuture`).
+/// The work that remains once an append is committed or has failed (`CoordinatorResult.appendFuture`).
 #[derive(Debug)]
 pub enum AppendCompletion {
     /// A JoinGroup has created this classic group, which is forgotten if the log refuses its record.

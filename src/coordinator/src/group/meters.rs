@@ -34,6 +34,6 @@ pub struct Progress {
     pub group_id: Arc<str>,
     /// Topic, partition and committed offset.
     pub offsets: Vec<(Arc<str>, i32, i64)>,
-    /// Of a share group, whose offsets are with the share coordinators.
+    /// A share group's partitions, whose offsets the share coordinators keep.
     pub shared: Partitions,
 }

@@ -112,8 +112,8 @@ struct Slot {
     latest: Option<Group>,
     /// Offset of the record that made or removed `latest`.
     changed_at: i64,
-    /// What reads see until the high watermark has passed `changed_at`: earlier groups with the offsets of their
-    /// records, oldest first. Only the first may be below the high watermark.
+    /// The versions that reads see until the high watermark passes `changed_at`, with the offsets of their records,
+    /// oldest first. Only the first may be below the high watermark.
     before: Vec<(i64, Option<Group>)>,
 }
 

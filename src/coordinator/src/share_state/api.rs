@@ -5,7 +5,7 @@ use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
 use std::fmt;
 use std::sync::Arc;
 
-/// The start offset of a share partition that nobody has read yet. `share.auto.offset.reset` decides it.
+/// The start offset of a share partition that has never been read. `share.auto.offset.reset` decides it.
 pub const UNINITIALIZED_START_OFFSET: i64 = -1;
 /// Where it is not known how many records above the start offset are done.
 pub const UNINITIALIZED_DELIVERY_COMPLETE_COUNT: i32 = -1;
@@ -88,7 +88,7 @@ impl ShareState {
     }
 }
 
-/// What has changed in a share partition.
+/// A change to the state of a share partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateUpdate {
     pub state_epoch: i32,
@@ -109,7 +109,7 @@ pub struct StateSummary {
     pub delivery_complete_count: i32,
 }
 
-/// What is done to one share partition.
+/// An operation on one share partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Begins it anew, whatever it has had. Fences writers with a lower state epoch.

@@ -38,7 +38,7 @@ const BYTES_MAX: usize = 256 << 20;
 /// Until it is looked again whether what allows a pruning is committed.
 const COMMIT_CHECK_MS: u64 = 1_000;
 
-/// What the share coordinator reads from the broker's configuration (`share.coordinator.…`). Kafka's defaults.
+/// The `share.coordinator.…` settings, with Kafka's defaults.
 #[derive(Clone, Debug)]
 pub struct ShareCoordinatorConfig {
     /// `….snapshot.update.records.per.snapshot`.
@@ -65,7 +65,7 @@ impl Default for ShareCoordinatorConfig {
     }
 }
 
-/// See the module.
+/// One shard of the share coordinator.
 #[derive(Debug)]
 pub struct ShareCoordinator {
     config: ShareCoordinatorConfig,

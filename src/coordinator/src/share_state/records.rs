@@ -26,7 +26,7 @@ macro_rules! state_batches {
     };
 }
 
-/// What an update says, and a snapshot too.
+/// The fields that update and snapshot records have in common.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     pub snapshot_epoch: i32,

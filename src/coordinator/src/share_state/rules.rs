@@ -6,7 +6,7 @@ use super::records::{Change, Progress, Snapshot};
 use super::{Kept, ShareCoordinator};
 use ottla_base::errors::{ApiError, KafkaError};
 
-/// Of one share partition. Their snapshot takes 1 MB, which is all that the topic takes by default.
+/// The most state batches of one share partition. Their snapshot takes 1 MB, the topic's default limit.
 const BATCHES_MAX: usize = 50_000;
 
 /// The summary of a share partition that has no state.
@@ -80,7 +80,7 @@ impl ShareCoordinator {
         self.config.memory.used() >= self.config.memory.limit()
     }
 
-    /// What takes no more than before is never turned away.
+    /// Checks the memory limits. An update that does not grow the state always passes.
     fn check_room(&self, so_far: &[StateBatch], update: &Progress) -> Result<(), ApiError> {
         let allowed = if self.is_full() { 0 } else { BATCHES_MAX }.max(so_far.len());
         // Each new batch may cut another one in two, and each old one a new one.

@@ -12,7 +12,7 @@ pub type TopicPartition = (Arc<str>, i32);
 /// The `transaction.version` from which on each transaction has an epoch of its own, and leaders add partitions (KIP-890).
 pub const EPOCH_BUMP_VERSION: i16 = 2;
 
-/// What is asked about one transactional id. `version` is the transaction protocol of the client: 0 or 2.
+/// An operation on one transactional id. `version` is the client's transaction protocol: 0 or 2.
 #[derive(Clone, Debug)]
 pub enum Operation {
     /// `expected` is named by a producer that wants to go on with a new epoch (KIP-360).
@@ -43,17 +43,17 @@ pub enum TransactionRequest {
     Operation(Arc<str>, Operation),
     /// The same without waiting for markers.
     Impatient(Arc<str>, Operation),
-    /// What came of [`Call::WriteMarkers`], for each of its partitions.
+    /// The result of [`Call::WriteMarkers`], for each of its partitions.
     MarkersWritten(MarkerCall, Vec<KafkaError>),
-    /// What came of [`Call::NewProducerId`].
+    /// The result of [`Call::NewProducerId`].
     NewProducerId(Option<RequestToken>, Result<i64, KafkaError>),
 }
 
-/// What an operation came to.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     Done,
-    /// What the producer goes on with.
+    /// The producer id and epoch to continue with.
     Producer(Producer),
     /// For each partition that was named, whether it is in the transaction.
     Verified(Vec<bool>),
@@ -86,6 +86,6 @@ pub struct MarkerCall {
     /// Sorted.
     pub partitions: Vec<TopicPartition>,
     pub transactional_id: Arc<str>,
-    /// Of the record that decided the transaction. Before version 2 the markers of two transactions can be equal.
+    /// The offset of the record that decided the transaction. Before version 2, two transactions' markers can be equal.
     pub decided_offset: i64,
 }

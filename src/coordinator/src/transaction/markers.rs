@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const BACKOFF_MS_MIN: u64 = 4;
 const BACKOFF_MS_MAX: u64 = 250;
 
-/// See the module.
+/// The markers that a prepared transaction still has to write.
 #[derive(Debug)]
 pub(super) struct Markers {
     unsent: BTreeSet<TopicPartition>,
@@ -36,7 +36,7 @@ impl Markers {
         self.unsent.contains(partition) || self.sent.contains(partition)
     }
 
-    /// What is to be sent now, by leader. A partition without one waits; one that was deleted needs no marker.
+    /// Takes the markers to send now, by leader. A leaderless partition waits; a deleted one needs no marker.
     pub fn send(&mut self, image: &MetadataImage) -> BTreeMap<i32, Vec<TopicPartition>> {
         let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
         self.unsent.retain(|partition| {

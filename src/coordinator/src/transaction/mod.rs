@@ -38,7 +38,7 @@ use std::sync::Arc;
 const ABORT_RETRY_MS: u64 = 1_000;
 /// Tombstones in one batch, at first: with the longest ids it stays below the default of `max.message.bytes`.
 const TOMBSTONES_AT_ONCE: usize = 30;
-/// What a transactional id takes in memory beside its name and its partitions.
+/// The memory of a transactional id, not counting its name and its partitions.
 const ID_BYTES: usize = 320;
 
 type Id = Arc<str>;
@@ -56,7 +56,7 @@ pub struct TransactionCoordinator {
     /// Decisions that the high watermark has not passed, by offset.
     uncommitted: BTreeMap<i64, Id>,
     parked: BTreeMap<RequestToken, Parked>,
-    /// Those of them that wait for markers.
+    /// The requests among them that wait for markers.
     awaiting_markers: BTreeSet<(Id, RequestToken)>,
     unused_producer_ids: Vec<i64>,
     /// Halved whenever the log refuses a batch of them as too large.
@@ -66,7 +66,7 @@ pub struct TransactionCoordinator {
 #[derive(Debug)]
 struct Known {
     transaction: Transaction,
-    /// Of its last record.
+    /// The offset of the last record.
     offset: i64,
     /// From when its decision is committed until it is complete.
     markers: Option<Box<Markers>>,
@@ -81,12 +81,12 @@ struct Parked {
     deadline_ms: u64,
 }
 
-/// What a write is for, if its failure has a consequence.
+/// The purpose of a write whose failure has a consequence.
 #[derive(Clone, Copy, Debug)]
 pub enum Followup {
-    /// It aborts a transaction for this InitProducerId.
+    /// The write aborts a transaction for this InitProducerId.
     Fence(RequestToken),
-    /// It has so many tombstones.
+    /// The write has this many tombstones.
     Expiry(usize),
 }
 

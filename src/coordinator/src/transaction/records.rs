@@ -54,7 +54,7 @@ impl TransactionState {
     }
 }
 
-/// See the module.
+/// The stored state of one transactional id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
     pub producer: Producer,

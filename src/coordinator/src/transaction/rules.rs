@@ -11,7 +11,7 @@ use ottla_storage::log::Producer;
 /// The last epoch that a producer gets. The one above it is kept for the markers that fence it.
 pub const LAST_EPOCH: i16 = i16::MAX - 1;
 
-/// What is to be done about an operation.
+/// The decision about an operation.
 #[derive(Debug)]
 pub(super) enum Step {
     /// Nothing changes.
@@ -24,7 +24,7 @@ pub(super) enum Step {
     AwaitProducerId,
 }
 
-/// What decisions depend on beside the transactional id.
+/// The inputs of a decision other than the transactional id's state.
 #[derive(Debug)]
 pub(super) struct Rules<'a> {
     pub wall_ms: i64,
@@ -222,7 +222,7 @@ fn check_producer(known: &Transaction, producer: Producer) -> Result<(), KafkaEr
     }
 }
 
-/// Who goes on when a prepared transaction is complete.
+/// Returns the producer id and epoch that follow a prepared transaction.
 fn producer_after(prepared: &Transaction) -> Producer {
     match prepared.next_producer_id {
         NO_PRODUCER_ID => prepared.producer,

@@ -57,12 +57,12 @@ impl fmt::Display for Rule<'_> {
     }
 }
 
-/// See the module.
+/// Authorizes operations against the ACLs of a metadata image.
 #[derive(Debug, Default)]
 pub struct Authorizer {
     super_users: BTreeSet<String>,
     allows_if_no_acl: bool,
-    /// What `patterns` were made of.
+    /// The records from which `patterns` was built.
     records: OrdMap<Uuid, Record>,
     /// By the code of the resource type.
     patterns: [Patterns; ResourceType::VALUES.len()],
@@ -77,7 +77,7 @@ struct Patterns {
     wildcard: Entries,
 }
 
-/// Those of one pattern, sorted by principal.
+/// The entries of one pattern, sorted by principal.
 #[derive(Debug, Default)]
 struct Entries(Vec<Entry>);
 
@@ -88,7 +88,7 @@ struct Entry {
 }
 
 impl Authorizer {
-    /// What it goes by beside the ACLs, as a text to compare.
+    /// Returns the settings other than ACLs, as a string for comparison.
     pub fn settings(&self) -> String {
         let super_users: Vec<&str> = self.super_users.iter().map(String::as_str).collect();
         format!("{};{}", self.allows_if_no_acl, super_users.join(";"))
@@ -263,7 +263,7 @@ impl Patterns {
 }
 
 impl Entries {
-    /// Those that apply to a caller.
+    /// Returns the entries that apply to a caller.
     fn of(&self, principal: &Principal, address: IpAddr) -> impl Iterator<Item = &AccessControlEntryRecord> {
         let named = |name| {
             let from = self.0.partition_point(|entry| entry.record.principal.as_str() < name);

@@ -15,7 +15,7 @@ pub fn java_text(address: IpAddr) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hosts {
     All,
-    /// Those that have so many leading bits in common with the address.
+    /// A CIDR range: an address and a prefix length.
     Range(IpAddr, u8),
     /// A name, or an address in another form than Java's: Kafka compares texts.
     None,

@@ -1,4 +1,4 @@
-//! Access control: what an entry says, which entries a filter means, and who may do what ([`authorizer`]).
+//! Access control: ACL entries, the filters that match them, and the [`authorizer`].
 //!
 //! Pure. Names and codes are those of Kafka's `org.apache.kafka.common.acl` and `resource`.
 
@@ -65,7 +65,7 @@ coded! {
 }
 
 coded! {
-    /// What kind of thing a right is about.
+    /// The kind of resource that an ACL covers.
     ResourceType: Any "ANY", Topic "TOPIC", Group "GROUP", Cluster "CLUSTER", TransactionalId "TRANSACTIONAL_ID",
     DelegationToken "DELEGATION_TOKEN", User "USER",
 }
@@ -81,7 +81,7 @@ coded! {
 }
 
 impl ResourceType {
-    /// What can be done to one (`AclEntry.supportedOperations`).
+    /// Returns the operations that apply to this type (`AclEntry.supportedOperations`).
     pub fn operations(self) -> &'static [Operation] {
         use Operation::*;
         match self {
@@ -97,13 +97,13 @@ impl ResourceType {
         }
     }
 
-    /// Those of them that count, as the protocol has them: a bit for each, by its code.
+    /// Returns the operations for which `counts` holds, as the protocol's bit field.
     pub fn operation_bits(self, counts: impl Fn(Operation) -> bool) -> i32 {
         self.operations().iter().filter(|operation| counts(**operation)).map(|operation| 1 << operation.code()).sum()
     }
 }
 
-/// What a right is asked for.
+/// The resource that an operation is authorized for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource<'a> {
     Topic(&'a str),

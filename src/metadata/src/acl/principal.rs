@@ -1,4 +1,4 @@
-//! Who somebody is (`KafkaPrincipal`).
+//! A client's identity (`KafkaPrincipal`).
 
 use std::fmt;
 
@@ -22,7 +22,7 @@ impl Principal {
         Principal::new(USER, name)
     }
 
-    /// Whoever has not said who it is.
+    /// The principal of an unauthenticated client.
     pub fn anonymous() -> Principal {
         Principal::user(ANONYMOUS)
     }

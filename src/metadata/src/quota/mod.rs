@@ -1,12 +1,12 @@
-//! Client quotas: who is limited to what, and for how long who was faster than that is to wait (`ClientQuotaManager`,
+//! Client quotas: which limit applies to a client, and how long it is throttled for exceeding it (`ClientQuotaManager`,
 //! `ClientRequestQuotaManager`, `ControllerMutationQuotaManager`).
 //!
 //! Pure: times are milliseconds of one clock that does not go back. Owned by the broker's shell, one value for each kind of quota,
 //! behind its lock.
 //!
 //! Invariants
-//! - Which quota holds is decided as in Kafka: the most specific of user and client id, and who shares a quota shares what was
-//!   counted. A quota of a user alone is shared by all its clients; any other is each client's own.
+//! - Which quota holds is decided as in Kafka: the most specific of user and client id, and clients that share a quota
+//!   share its sensor. A quota of a user alone is shared by all its clients; any other is each client's own.
 //! - What is remembered is bounded: a client that was quiet for all windows is as one that never came, and is forgotten; above
 //!   [`SENSORS_MAX`] or [`NAME_BYTES_MAX`] those that were quiet longest are forgotten too.
 
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 /// Clients whose rates are remembered at once, per kind of quota. Kafka forgets after an hour, and has no bound.
 const SENSORS_MAX: usize = 20_000;
-/// What the names of those may take.
+/// The limit on the total size of the sensors' names.
 const NAME_BYTES_MAX: usize = 16 << 20;
 /// With fewer, nothing is looked for that could be forgotten.
 const SWEEP_FROM: usize = 1_000;
@@ -28,9 +28,9 @@ const SWEEP_FROM: usize = 1_000;
 /// One half of what a quota applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Entity {
-    /// It says nothing of this half.
+    /// The quota does not name this part of the entity.
     Any,
-    /// Those without a quota of their own.
+    /// The default, for users or clients without a quota of their own.
     Default,
     /// This one.
     Name(String),
@@ -47,7 +47,7 @@ impl Entity {
 pub enum Kind {
     /// Bytes per second.
     Bandwidth,
-    /// Percent of a thread's time; nobody waits longer than a window.
+    /// Percent of a thread's time. A throttle lasts at most one window.
     Request,
     /// Mutations per second, with a bucket of tokens.
     ControllerMutation,
@@ -66,7 +66,7 @@ struct Sensor {
     used_ms: u64,
 }
 
-/// Those who share a quota: (user, client id), empty where that does not matter. A client id may be absent, which no quota covers.
+/// The key of a sensor: (user, client id), each empty if the quota ignores it. No quota covers an absent client id.
 type Tags = (String, Option<String>);
 
 /// Quotas of one kind.
@@ -198,7 +198,7 @@ impl ClientQuotas {
         }
     }
 
-    /// Who are counted together with this client (`DefaultQuotaCallback.quotaMetricTags`).
+    /// Returns the key of the sensor that counts this client (`DefaultQuotaCallback.quotaMetricTags`).
     fn tags(&self, user: &str, client_id: Option<&str>) -> Tags {
         let of_client = || (String::new(), client_id.map(str::to_owned));
         let of_user = || (user.to_owned(), Some(String::new()));
@@ -244,7 +244,7 @@ impl ClientQuotas {
         sensor
     }
 
-    /// Forgets who was quiet for so long that it makes no difference, and if need be more.
+    /// Drops expired sensors, and then the least recently used ones if a limit is still exceeded.
     fn make_room(&mut self, now_ms: u64) {
         if self.sensors.len() < self.sweep_at && self.name_bytes < NAME_BYTES_MAX {
             return;

@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 pub enum ThrottledReplicas {
     /// All that it has.
     All,
-    /// Those of these partitions.
+    /// The replicas of these partitions.
     Of(BTreeSet<i32>),
 }
 
 impl ThrottledReplicas {
-    /// What `leader.replication.throttled.replicas` or `follower.replication.throttled.replicas` says for `broker`: `*`, or pairs
-    /// partition:broker. What is no pair of numbers names nobody; the controller refuses it.
+    /// Parses `leader.replication.throttled.replicas` or `follower.replication.throttled.replicas` for `broker`: `*`,
+    /// or partition:broker pairs. Malformed pairs are ignored; the controller rejects them.
     pub fn of(value: &str, broker: i32) -> ThrottledReplicas {
         if value.trim() == "*" {
             return ThrottledReplicas::All;

@@ -10,7 +10,7 @@ use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a session is worth: those of followers more, then those of more partitions.
+/// The eviction order: followers' sessions rank higher, then those with more partitions.
 type Worth = (bool, usize, i32);
 
 /// A session that wants to be.

@@ -24,7 +24,7 @@ struct CachedPartition<H> {
     high_watermark: i64,
     /// As last told; -1 before.
     log_start_offset: i64,
-    /// Its position in `Session::unsettled`. `None` while it is settled.
+    /// The position in `Session::unsettled`; `None` while the partition is settled.
     unsettled_at: Option<usize>,
 }
 

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 /// The number by which a [`Watch`] knows a partition.
 pub type Slot = usize;
 
-/// What has changed in a replica, by its weight for a fetch that waits.
+/// A change in a replica, ordered by its importance to a delayed fetch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
     /// Offsets that the next response has to tell. No fetch wakes up for them.

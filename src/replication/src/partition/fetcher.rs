@@ -1,9 +1,8 @@
-//! What a fetcher decides about the replicas that it fetches from one leader: what an error leads to, who is left out of the next
-//! fetches, and for how long.
+//! A fetcher's retry policy: how it handles each error, which partitions it backs off, and for how long.
 //!
 //! Owner: the fetcher (`broker::replica::fetchers`, or the simulator's). Times are milliseconds on any monotonic clock.
 //!
-//! Invariant: a replica whose answer did not move it is not asked for again at once, so no retry spins.
+//! Invariant: a partition whose response brought no progress is backed off, so no retry spins.
 
 use super::FetchPosition;
 use ottla_base::errors::KafkaError;
@@ -12,10 +11,10 @@ use std::fmt;
 
 /// The first wait after a failure. A leader often hears of its election a moment later than its followers.
 const BACKOFF_MS_MIN: u64 = 5;
-/// A replica that is left out for so long is named in the log, and a fetcher names one no more often.
+/// A partition that is backed off for this long is logged. A fetcher warns at most once per interval.
 const WARNING_INTERVAL_MS: u64 = 10_000;
 
-/// The wait after one of `delay_ms` (0: none yet): twice as long, up to `replica.fetch.backoff.ms`.
+/// Doubles `delay_ms` (0 before the first retry), up to `replica.fetch.backoff.ms`.
 pub fn next_backoff_ms(delay_ms: u64, backoff_ms_max: u64) -> u64 {
     delay_ms.saturating_mul(2).max(BACKOFF_MS_MIN).min(backoff_ms_max)
 }
@@ -25,22 +24,23 @@ pub fn next_backoff_ms(delay_ms: u64, backoff_ms_max: u64) -> u64 {
 pub enum RemoteRecords {
     /// The topic is not tiered, or this node has no remote storage.
     None,
-    /// It begins behind those that the leader has nowhere else.
+    /// The follower starts after the records that the leader has only in remote storage.
     SkipMoved,
-    /// An empty log begins behind all of them (KIP-1023).
+    /// An empty follower starts after all remote records (KIP-1023).
     SkipAll,
 }
 
 /// What a fetcher does about a leader's error for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// It asks where the leader's log lies, for [`Partition::on_out_of_range`](super::Partition::on_out_of_range).
+    /// Ask for the leader's start and end offsets, for
+    /// [`Partition::on_out_of_range`](super::Partition::on_out_of_range).
     AskLogRange,
     /// The leader cannot read the offset: [`Partition::on_leader_damaged`](super::Partition::on_leader_damaged).
     PassDamage,
-    /// It has the replica begin behind the remote records, and leaves it out meanwhile.
+    /// Restart the log after the remote records, and do not fetch the partition meanwhile.
     StartBehindRemote,
-    /// It leaves the replica out for a while. Mostly one of the two does not know yet what the other knows.
+    /// Back off. Usually the leader or the follower has stale metadata.
     Wait,
 }
 
@@ -60,17 +60,17 @@ impl Remedy {
     }
 }
 
-/// Why a replica is left out.
+/// Why a partition is backed off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// The leader has refused, or the follower's disk.
+    /// The leader or the follower's disk returned an error.
     Error(KafkaError),
-    /// The leader's answer for this offset has not moved the replica: its first batch has a damaged leader epoch, say.
+    /// The response for this offset did not advance the replica, e.g. because a batch has a corrupt leader epoch.
     NoProgress(i64),
 }
 
 impl Obstacle {
-    /// What keeps a replica at `position` after it has taken over an answer to `asked` that has records, or says that the logs part.
+    /// Returns an obstacle if a response with records or a diverging epoch left the replica at the position `asked`.
     pub fn after_news(asked: &FetchPosition, position: Option<FetchPosition>) -> Option<Obstacle> {
         (position == Some(*asked)).then_some(Obstacle::NoProgress(asked.fetch_offset))
     }
@@ -85,7 +85,7 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// The replicas that are left out, or were and have had no good answer since.
+/// The backoff of each partition that has had no good response since its last failure.
 #[derive(Debug)]
 pub struct Delays<K> {
     backoff_ms_max: u64,
@@ -107,7 +107,7 @@ impl<K: Ord + Copy> Delays<K> {
         Delays { backoff_ms_max, delayed: BTreeMap::new(), warned_ms: None }
     }
 
-    /// Leaves a replica out for a while, each time for longer.
+    /// Backs a partition off, each time for longer.
     pub fn put_off(&mut self, key: K, now_ms: u64) {
         let first = Delay { since_ms: now_ms, until_ms: now_ms, length_ms: 0, logged_ms: None };
         let delay = self.delayed.entry(key).or_insert(first);
@@ -115,7 +115,7 @@ impl<K: Ord + Copy> Delays<K> {
         delay.until_ms = now_ms.saturating_add(delay.length_ms);
     }
 
-    /// Whether an operator is to be told of a replica now. If so, that counts as done.
+    /// Whether to warn about this partition now. If so, the warning interval restarts.
     pub fn take_warning(&mut self, key: K, now_ms: u64) -> bool {
         let has_lasted = |since_ms: u64| now_ms.saturating_sub(since_ms) >= WARNING_INTERVAL_MS;
         let is_due = self.delayed.get(&key).is_some_and(|delay| has_lasted(delay.since_ms))
@@ -126,7 +126,7 @@ impl<K: Ord + Copy> Delays<K> {
         is_due
     }
 
-    /// Whether the error for which a replica was just put off is to be logged. If so, that counts as done.
+    /// Whether to log the error that just backed this partition off. If so, the interval restarts.
     pub fn take_error(&mut self, key: K, now_ms: u64) -> bool {
         let Some(delay) = self.delayed.get_mut(&key) else { return true };
         let is_due = delay.logged_ms.is_none_or(|at_ms| now_ms.saturating_sub(at_ms) >= WARNING_INTERVAL_MS);
@@ -136,7 +136,7 @@ impl<K: Ord + Copy> Delays<K> {
         is_due
     }
 
-    /// A replica has had a good answer, has another leader epoch, or is gone.
+    /// Resets the backoff after a good response, a new leader epoch or the partition's removal.
     pub fn forget(&mut self, key: K) {
         self.delayed.remove(&key);
     }
@@ -145,7 +145,7 @@ impl<K: Ord + Copy> Delays<K> {
         self.delayed.get(&key).is_some_and(|delay| delay.until_ms > now_ms)
     }
 
-    /// Those that were left out long enough.
+    /// Returns the partitions whose backoff has expired.
     pub fn over(&self, now_ms: u64) -> impl Iterator<Item = K> {
         self.delayed.iter().filter(move |(_, delay)| delay.until_ms <= now_ms).map(|(key, _)| *key)
     }

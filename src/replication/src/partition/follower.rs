@@ -1,16 +1,16 @@
-//! What a follower makes of its leader's answers (`AbstractFetcherThread`, `ReplicaFetcherThread`).
+//! How a follower handles fetch responses (`AbstractFetcherThread`, `ReplicaFetcherThread`).
 //!
-//! Logs that have parted are told by leader epochs in the fetch itself (KIP-595): the follower says of which epoch its last
-//! record is, the leader answers where that epoch ends with it, and the follower cuts what lies beyond.
+//! Divergence is detected in the fetch itself (KIP-595): the follower sends the epoch of its last record, the leader
+//! answers with its end offset for that epoch, and the follower truncates what lies beyond.
 //!
 //! Invariants
-//! - The high watermark follows the leader's only with records that the leader has confirmed: an answer that tells of
-//!   parted logs moves nothing (KAFKA-14704).
+//! - The high watermark advances only over records that the leader has confirmed: a response with a diverging epoch
+//!   does not move it (KAFKA-14704).
 //! - A compacted log that ends below the leader's high watermark keeps what lies above its own only if the leader's next
 //!   batch is of the same epoch.
-//! - Committed records are not deleted on a leader's word. The follower refuses while the controller may still elect a better
-//!   log, and otherwise keeps them aside.
-//! - An answer counts only for the role, epoch and position that it was asked for.
+//! - Committed records are not deleted just because a leader lacks them. The follower refuses while the controller may
+//!   still elect a better log, and otherwise keeps them aside.
+//! - A response applies only to the role, epoch and position of its request.
 
 use super::misfit::{LogEnd, first_misfit};
 use super::{FetchWait, Partition, ReadBound, Role};
@@ -21,62 +21,55 @@ use ottla_storage::log::{AppendError, EpochCache, LogError, OffsetAndEpoch, Read
 use std::ops::Range;
 use thiserror::Error;
 
-/// Where a follower goes on reading.
+/// Where a follower fetches next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchPosition {
-    /// Whom it follows.
     pub leader: i32,
-    /// In which epoch.
     pub leader_epoch: i32,
-    /// The next record that it needs.
     pub fetch_offset: i64,
-    /// Epoch of its last record; `None` of an empty log.
+    /// The epoch of the last record; `None` if the log is empty.
     pub last_fetched_epoch: Option<i32>,
     pub log_start_offset: i64,
-    /// The follower has refused one answer for this offset, and asks again at once.
+    /// The follower has rejected one response for this offset, and fetches it again at once.
     pub is_confirming: bool,
 }
 
-/// A leader's answer to a fetch, without an error.
+/// A successful fetch response for one partition.
 #[derive(Clone, Debug)]
 pub struct Fetched {
-    /// Whole batches, the last one possibly cut.
+    /// Whole batches, except that the last may be partial.
     pub records: Bytes,
-    /// The leader's.
     pub high_watermark: i64,
-    /// The leader's.
     pub log_start_offset: i64,
-    /// Where the logs part, if they do: the leader's end of the epoch that it knows.
+    /// The leader's end offset of the last common epoch, if the logs diverge.
     pub diverging: Option<OffsetAndEpoch>,
 }
 
 /// What a follower does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Follow {
-    /// It goes on reading.
+    /// Keep fetching.
     On,
-    /// It has to cut its log to this offset first ([`Partition::truncate`]), after the checkpoint of its recovery point was
-    /// lowered to it: what replaces the cut part is not on the medium.
+    /// Truncate to this offset ([`Partition::truncate`]). Lower the checkpointed recovery point to it first: the
+    /// records that replace the truncated ones are not synced yet.
     Truncate(i64),
-    /// Nothing has come of the answer, and the same fetch would get the same: it is left out for a while.
+    /// Back off: the response brought no progress, and a retry would get the same one.
     Wait,
-    /// It has fetched lost offsets, and has to put them in place ([`Partition::begin_replacement`]).
+    /// Put the refetched lost offsets in place ([`Partition::begin_replacement`]).
     Repair,
 }
 
 /// Why a follower cannot go on.
 #[derive(Debug, Error)]
 pub enum FollowError {
-    /// Its log refused the records.
     #[error(transparent)]
     Append(#[from] AppendError),
-    /// Its log cannot be changed.
     #[error(transparent)]
     Log(#[from] LogError),
 }
 
 impl FollowError {
-    /// What the disk said, if that is the reason.
+    /// Returns the disk error, if that is the cause.
     pub fn storage(&self) -> Option<&StorageError> {
         match self {
             FollowError::Append(AppendError::Storage(error)) => Some(error),
@@ -87,7 +80,7 @@ impl FollowError {
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
-    /// Where this replica goes on reading from its leader; `None` unless it follows one.
+    /// Returns the next fetch position; `None` unless this replica follows a leader.
     pub fn fetch_position(&self) -> Option<FetchPosition> {
         let Role::Follower { epoch, leader } = self.role else { return None };
         if leader < 0 || self.log.is_offline() || self.repair.is_replacing {
@@ -108,7 +101,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         })
     }
 
-    /// Takes over what the leader answered to a fetch from `asked`.
+    /// Applies the leader's response to a fetch from `asked`.
     pub fn on_fetched(&mut self, asked: &FetchPosition, fetched: &Fetched, now: Now) -> Result<Follow, FollowError> {
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
@@ -129,12 +122,12 @@ impl<P, F: FetchWait> Partition<P, F> {
         if !records.is_empty() {
             let appended = self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now);
             if asked.is_confirming && self.log.log_end_offset() == before {
-                // The first batch stays confirmed. Otherwise the position would change in turns, and end each backoff.
+                // Keep the first batch confirmed. Otherwise the position would alternate, which resets the backoff.
                 self.repair.misfit = misfit;
             }
             appended?;
         }
-        // What is committed once stays so: a new leader may know less of it than this replica.
+        // The high watermark never goes back, although a new leader's may be lower than this replica's.
         let high_watermark = fetched.high_watermark.min(self.log.log_end_offset()).max(self.log.high_watermark());
         let moved = high_watermark > self.log.high_watermark();
         self.log.set_high_watermark(high_watermark);
@@ -147,9 +140,10 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(Follow::On)
     }
 
-    /// A leader that has copied a compacted log takes an epoch to begin at the first batch that was left of it. So it does not see that the
-    /// epoch before goes on for too long here. What is not known to be committed is then copied again. That risks nothing: who ends below
-    /// the leader's high watermark may not lead anyway.
+    /// Refetches the uncommitted tail of a compacted log if the leader may have missed a divergence. A leader that
+    /// replicated a compacted log takes an epoch to start at its first surviving batch, so it cannot see that the
+    /// previous epoch runs too far here. This is safe: a replica that ends below the leader's high watermark cannot be
+    /// elected.
     fn doubt(&self, asked: &FetchPosition, fetched: &Fetched) -> Option<Follow> {
         let (committed, end) = (self.log.high_watermark(), asked.fetch_offset);
         if !self.log.config().compact || committed == end || fetched.high_watermark <= end {
@@ -162,7 +156,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         (next.partition_leader_epoch > asked.last_fetched_epoch?).then_some(Follow::Truncate(committed))
     }
 
-    /// What is taken of the fetched records for now ([`super::misfit`]). `epoch` is that of the record before them.
+    /// Returns the records before the first suspect batch ([`super::misfit`]). `epoch` is that of the record before
+    /// them.
     pub(super) fn fitting(&mut self, asked: &FetchPosition, fetched: &Fetched, epoch: Option<i32>) -> Bytes {
         let (records, start) = (&fetched.records, self.log.log_start_offset().max(fetched.log_start_offset));
         let end = LogEnd {
@@ -181,7 +176,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     fn append_fetched(&mut self, fetched: &Fetched, leader_epoch: i32, now: Now) -> Result<(), FollowError> {
         let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
-        // What lies before the leader's start is of no use here either.
+        // Records below the leader's log start offset are of no use here either.
         let has_nothing = start == end || end <= fetched.log_start_offset;
         match self.log.append_as_follower(&fetched.records, leader_epoch, now) {
             // The leader's log starts inside a batch (DeleteRecords; KAFKA-6975): this one has to begin with that batch too.
@@ -190,7 +185,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             {
                 self.log.truncate_fully_and_start_at(first_offset, Some(end), now)?;
                 if let Err(error) = self.log.append_as_follower(&fetched.records, leader_epoch, now) {
-                    // The disk is full, say. It has nothing as before, and ends where it did.
+                    // The disk may be full. Restore the empty log with its old end offset.
                     self.log.truncate_fully_and_start_at(end, None, now)?;
                     return Err(error.into());
                 }
@@ -202,8 +197,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(())
     }
 
-    /// Where this log parts from the leader's (`getOffsetTruncationState`). When this replica does not know the epoch that the
-    /// leader named either, the next fetch tells more.
+    /// Returns the offset at which this log diverges from the leader's (`getOffsetTruncationState`). If this replica
+    /// does not know the leader's epoch either, the next fetch narrows it down.
     fn truncation_offset(&self, theirs: OffsetAndEpoch) -> i64 {
         let end = self.log.log_end_offset();
         match self.log.end_offset_for_epoch(theirs.epoch) {
@@ -213,9 +208,9 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// What to cut so that this log ends at `offset`. If it would end before it starts, it begins where the leader's does: from
-    /// `offset` on (`UnifiedLog.truncateTo`) it would lack what the leader has before, and could lead without that. One that ends where it
-    /// starts has seen everything before deleted: it stays there, for it may be in sync, and would lead with offsets that were given away.
+    /// Decides how to truncate to `offset`. Below the local start offset, the log restarts at the leader's start
+    /// offset: restarting at `offset` (`UnifiedLog.truncateTo`) would let it lead without the leader's earlier records.
+    /// A log that ends at its start offset stays there: it may be in sync, and would otherwise reuse offsets as leader.
     fn cut_at(&mut self, offset: i64, leader_start: i64, leader_high_watermark: i64) -> Follow {
         let committed = self.log.high_watermark();
         // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to give way.
@@ -240,7 +235,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         Follow::Truncate(if is_outside { offset.min(leader_start) } else { offset })
     }
 
-    /// The leader has nothing at the offset that was asked for: its log lies from `start` to `end`.
+    /// Handles OFFSET_OUT_OF_RANGE. The leader's log spans `start` to `end`.
     pub fn on_out_of_range(
         &mut self,
         asked: &FetchPosition,
@@ -271,8 +266,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(Follow::On)
     }
 
-    /// Where the last batch begins, if it alone claims a later epoch than `leader_epoch`. No CRC covers that field, and a
-    /// recovery has no later batch to compare it with.
+    /// Returns the base offset of the last batch, if it alone has a later epoch than `leader_epoch`. No CRC covers that
+    /// field, and recovery has no later batch to compare it with.
     fn last_batch_beyond(&mut self, leader_epoch: i32) -> Option<i64> {
         let offset = self.log.epochs().entries().iter().find(|entry| entry.epoch > leader_epoch)?.start_offset;
         let end = self.log.log_end_offset();
@@ -283,7 +278,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         is_last.then_some(offset)
     }
 
-    /// The leader has the offset that was asked for in remote storage only. This log begins anew, with `remote` there.
+    /// Restarts the log after `remote`, because the leader has the requested offset only in remote storage.
     pub fn start_behind_remote(
         &mut self,
         asked: &FetchPosition,
@@ -305,7 +300,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(())
     }
 
-    /// Cuts the log as [`Follow::Truncate`] said, unless the replica has another role or epoch by now.
+    /// Carries out [`Follow::Truncate`], unless the role or the epoch has changed since.
     pub fn truncate(&mut self, asked: &FetchPosition, offset: i64, now: Now) -> Result<(), FollowError> {
         if self.fetch_position() != Some(*asked) {
             return Ok(());

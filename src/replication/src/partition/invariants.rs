@@ -20,8 +20,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// Runs the check of this build, and takes the log offline if that fails. Returns whether the replica may go on,
-    /// which it may not after a violation in its log either.
+    /// Runs this build's check, and takes the log offline if it fails. Returns false if the partition or its log has
+    /// violated an invariant.
     pub(super) fn check_after_change(&mut self) -> bool {
         if !self.log.is_offline()
             && let Err(violation) = invariant::check(self, Self::check_high_watermark, Self::check_invariants)

@@ -1,16 +1,16 @@
 //! What a leader knows of its followers, and which of them are in sync (`Partition`, `Replica`, `PartitionState`).
 //!
-//! The leader proposes a changed ISR, the controller decides (AlterPartition, KIP-497). While a proposal is on its way the
-//! *maximal* ISR counts for the high watermark: whoever is in sync now, and whoever may be once the answer has come.
+//! The leader proposes a changed ISR, the controller decides (AlterPartition, KIP-497). While a proposal is in flight
+//! the *maximal* ISR counts for the high watermark: the union of the current and the proposed ISR.
 //!
 //! Invariants
-//! - One proposal at a time. One that was refused because the leader's view is old stays until metadata brings the new one.
-//! - Metadata that brings a state that the controller has answered before is no news: a proposal that is based on that state
-//!   still counts. (Kafka forgets it, and the high watermark may pass somebody who is about to join.)
-//! - Whom the controller has taken out of the ISR is waited for again only after it has caught up anew. (Kafka waits for up to
-//!   `replica.lag.time.max.ms` as long as its broker lives.)
-//! - A follower is proposed when it has everything below the high watermark *and* below the start of the leader's epoch: what
-//!   the leader before had acknowledged, it has too.
+//! - At most one proposal is in flight. One that was rejected as stale blocks others until newer metadata arrives.
+//! - Metadata that repeats a state which the controller has already returned keeps a proposal based on that state.
+//!   (Kafka drops it, and the high watermark may pass a replica that is about to join.)
+//! - A replica that the controller removed from the ISR holds the high watermark back only once it has caught up again.
+//!   (Kafka waits for up to `replica.lag.time.max.ms` as long as its broker is alive.)
+//! - A follower is proposed when it has everything below the high watermark *and* below the start of the leader's
+//!   epoch: it then has all that the previous leader acknowledged.
 //! - A leader proposes an ISR without itself only if all that it has acknowledged is committed, and acknowledges
 //!   nothing alone until it knows the outcome ([`crate::progress`]).
 
@@ -26,11 +26,11 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerFetch {
     pub broker: i32,
-    /// Its epoch; −1 from brokers that do not tell.
+    /// −1 if the follower does not send its epoch.
     pub broker_epoch: i64,
-    /// The leader's epoch in which it asked.
+    /// The current leader epoch in the request.
     pub leader_epoch: i32,
-    /// It has everything below.
+    /// The fetch offset: the follower has everything below it.
     pub log_end_offset: i64,
     pub log_start_offset: i64,
     /// Where the leader's log ended when it was read for this fetch.
@@ -40,13 +40,13 @@ pub struct FollowerFetch {
 /// What a leader knows about one of the other replicas (`ReplicaState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Follower {
-    /// Its log's end, as far as its fetches have shown; −1 before the first.
+    /// The last fetch offset; −1 before the first fetch.
     pub log_end_offset: i64,
-    /// Its log's start; −1 before the first fetch.
+    /// −1 before the first fetch.
     pub log_start_offset: i64,
-    /// The epoch in which it fetched; −1 when it does not tell, none before the first fetch.
+    /// The broker epoch of the last fetch: −1 if the follower sends none, `None` before the first fetch.
     pub broker_epoch: Option<i64>,
-    /// The leader's end at its last fetch: once it has as much, it had caught up then.
+    /// A follower that reaches this offset was caught up at the time of its last fetch.
     leader_end_at_last_fetch: i64,
     last_fetch_mono_ms: u64,
     last_caught_up_mono_ms: Option<u64>,
@@ -60,12 +60,12 @@ impl Follower {
             broker_epoch: None,
             leader_end_at_last_fetch: -1,
             last_fetch_mono_ms: 0,
-            // Who was in sync gets the whole time to show itself.
+            // An ISR member gets the full lag time for its first fetch.
             last_caught_up_mono_ms: in_sync.then_some(now.mono_ms),
         }
     }
 
-    /// `end` is the leader's now. It may have grown since it was read.
+    /// Records a fetch. `end` is the leader's current log end offset, which may have grown since the read.
     fn fetched(&mut self, fetch: FollowerFetch, end: i64, now: Now) {
         let caught_up = if fetch.log_end_offset >= fetch.leader_end {
             Some(now.mono_ms)
@@ -91,35 +91,32 @@ impl Follower {
 /// An ISR that the controller is asked for (`AlterPartitionItem`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrProposal {
-    /// The epoch that the leader leads in.
     pub leader_epoch: i32,
-    /// The partition epoch that it is based on.
+    /// The partition epoch that the proposal is based on.
     pub partition_epoch: i32,
-    /// (broker, the epoch in which it has fetched or −1).
+    /// Broker ids, each with the broker epoch of its last fetch or −1.
     pub isr: Vec<(i32, i64)>,
 }
 
 /// What becomes of a proposal that was answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProposalFate {
-    /// It is settled, or metadata will settle it.
+    /// The proposal is finished, or a metadata update will finish it.
     Settled,
-    /// The same is to be asked again.
+    /// Retry the same proposal.
     Again,
 }
 
-/// What a leader's own replica says to a change of the ISR.
+/// The leader's own state, as far as shrinking the ISR depends on it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Own {
     pub id: i32,
-    /// Where its log ends.
     pub end: i64,
     /// No record that was acknowledged with acks=1 lies above the high watermark.
     pub is_all_acknowledged_committed: bool,
     pub min_insync_replicas: usize,
 }
 
-/// The state of a leader.
 #[derive(Clone, Debug)]
 pub(super) struct LeaderState {
     pub epoch: i32,
@@ -137,7 +134,7 @@ pub(super) struct LeaderState {
 }
 
 impl LeaderState {
-    /// Begins to lead, or (with `known`, of the same epoch) goes on with what metadata says now.
+    /// Starts a leader epoch, or applies new metadata to the `known` state of the same epoch.
     pub fn new(
         leadership: &Leadership,
         local_id: i32,
@@ -152,7 +149,7 @@ impl LeaderState {
             let before = known.as_ref().and_then(|leader| leader.followers.get(&id)).copied();
             let mut follower = before.unwrap_or_else(|| Follower::new(leadership.isr.contains(&id), now));
             if !leadership.isr.contains(&id) && known.as_ref().is_some_and(|leader| leader.isr.contains(&id)) {
-                // The controller knows why, a full disk say: it may be alive and not fetch for long.
+                // The controller removed it, e.g. for a full disk: it may be alive and not fetch for a long time.
                 follower.last_caught_up_mono_ms = None;
             }
             followers.insert(id, follower);
@@ -170,22 +167,22 @@ impl LeaderState {
         }
     }
 
-    /// What the controller has agreed to last.
+    /// Returns the ISR that the controller last committed.
     pub fn isr(&self) -> &[i32] {
         &self.isr
     }
 
-    /// Whether this is the state that the controller has answered last. (The replicas are in metadata only.)
+    /// Whether `leadership` has the epochs that this leader already knows. (Only metadata carries the replica list.)
     pub fn knows(&self, leadership: &Leadership) -> bool {
         self.epoch == leadership.epoch && self.partition_epoch == leadership.partition_epoch
     }
 
-    /// Whether metadata of this partition epoch says nothing new.
+    /// Whether `leadership` is older than this leader's state.
     pub fn knows_later_than(&self, leadership: &Leadership) -> bool {
         self.epoch == leadership.epoch && self.partition_epoch > leadership.partition_epoch
     }
 
-    /// `min.insync.replicas` as far as there are replicas.
+    /// Returns `min.insync.replicas`, capped at the replication factor.
     pub fn effective_min_isr(&self, min_insync_replicas: usize) -> usize {
         min_insync_replicas.min(self.replicas)
     }
@@ -194,14 +191,14 @@ impl LeaderState {
         self.isr.contains(&id) || self.proposed.as_ref().is_some_and(|isr| isr.contains(&id))
     }
 
-    /// A follower has fetched; false when it is not one.
+    /// Records a follower's fetch. Returns false if it is stale or not from a follower.
     pub fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: Now) -> bool {
         if fetch.leader_epoch != self.epoch {
-            // It was held up over a change of leaders, and its log may have been cut since.
+            // The fetch was delayed across a leader change, and the follower may have truncated since.
             return false;
         }
         match self.followers.get_mut(&fetch.broker) {
-            // A request of a former life that was held up.
+            // Ignore a delayed fetch with an older broker epoch.
             Some(follower) if fetch.broker_epoch != -1 && Some(fetch.broker_epoch) < follower.broker_epoch => false,
             Some(follower) => {
                 follower.fetched(fetch, leader_end, now);
@@ -212,8 +209,8 @@ impl LeaderState {
         }
     }
 
-    /// How far the in-sync replicas have come, the leader (`local_end`) among them. Who has caught up and is about to join is
-    /// waited for too: it could not join while the high watermark runs ahead of it.
+    /// Returns the lowest log end offset in the maximal ISR, including the leader's `local_end`. A caught-up follower
+    /// that is about to join counts too: it could never join if the high watermark ran ahead of it.
     pub fn replicated_end(&self, local_end: i64, leader_end: i64, peers: &Peers, now: Now) -> i64 {
         let mut end = local_end;
         for (id, follower) in &self.followers {
@@ -228,7 +225,7 @@ impl LeaderState {
         end
     }
 
-    /// Proposes to take a follower in that has caught up.
+    /// Proposes to add a follower that has caught up to the ISR.
     pub fn expand(&mut self, id: i32, high_watermark: i64, peers: &Peers, local_id: i32) -> Option<IsrProposal> {
         let follower = self.followers.get(&id)?;
         let is_in_sync = follower.log_end_offset >= high_watermark && follower.log_end_offset >= self.start_offset;
@@ -244,8 +241,7 @@ impl LeaderState {
         Some(self.propose(isr, local_id))
     }
 
-    /// Proposes to leave out who has not caught up for too long, or the leader itself if no in-sync follower reaches
-    /// it.
+    /// Proposes to remove lagging followers from the ISR, or the leader itself if no in-sync follower reaches it.
     pub fn shrink(&mut self, own: Own, peers: &Peers, now: Now) -> Option<IsrProposal> {
         let (local_id, leader_end) = (own.id, own.end);
         if self.proposed.is_some() {
@@ -282,13 +278,13 @@ impl LeaderState {
         self.proposed.as_ref().is_some_and(|isr| !isr.contains(&local_id))
     }
 
-    /// The controller keeps this leader: it is one of Kafka or of an older release, or no follower can lead.
+    /// Notes that the controller keeps this leader: it is Kafka's or an older release's, or no follower can lead.
     pub fn handover_refused(&mut self) {
         (self.proposed, self.is_handover_refused) = (None, true);
     }
 
     fn propose(&mut self, mut isr: Vec<i32>, local_id: i32) -> IsrProposal {
-        // The order that tools show. Kafka proposes a set of integers.
+        // Tools show this order. Kafka proposes a set of integers.
         isr.sort_unstable();
         let epoch_of = |id: i32| match self.followers.get(&id) {
             Some(follower) if id != local_id => follower.broker_epoch.unwrap_or(-1),
@@ -303,14 +299,14 @@ impl LeaderState {
         proposal
     }
 
-    /// Whether the answer to `proposal` is still waited for.
+    /// Whether `proposal` is still in flight.
     pub fn is_proposing(&self, proposal: &IsrProposal) -> bool {
         self.proposed.is_some()
             && self.epoch == proposal.leader_epoch
             && self.partition_epoch == proposal.partition_epoch
     }
 
-    /// The controller has answered (`handleAlterPartitionUpdate`, `handleAlterPartitionError`).
+    /// Applies the controller's response (`handleAlterPartitionUpdate`, `handleAlterPartitionError`).
     pub fn answered(&mut self, proposal: &IsrProposal, answer: Result<AlteredPartition, KafkaError>) -> ProposalFate {
         if !self.is_proposing(proposal) {
             return ProposalFate::Settled;
@@ -325,7 +321,7 @@ impl LeaderState {
                 }
                 ProposalFate::Settled
             }
-            // The wish itself was wrong by now: the next fetch may lead to another.
+            // The controller did not apply the proposal. The next fetch may lead to another.
             Err(KafkaError::OperationNotAttempted | KafkaError::IneligibleReplica) => {
                 self.proposed = None;
                 ProposalFate::Settled
@@ -355,7 +351,7 @@ impl LeaderState {
         found.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// The lowest start of all logs, the leader's included, of replicas that are alive (`lowWatermarkIfLeader`).
+    /// Returns the lowest log start offset of the leader and its live followers (`lowWatermarkIfLeader`).
     pub fn low_watermark(&self, local_start: i64, peers: &Peers) -> i64 {
         let alive = self.followers.iter().filter(|(id, _)| peers.is_active(**id));
         alive.map(|(_, follower)| follower.log_start_offset).fold(local_start, i64::min)

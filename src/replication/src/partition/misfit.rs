@@ -1,6 +1,6 @@
-//! No CRC covers a batch's offset or leader epoch, and a copy with a wrong one would never be checked again. So a follower
-//! compares both with the batches around. It asks once more for a batch that does not fit, which has its leader check it,
-//! and then believes the leader.
+//! Detects fetched batches with a suspect base offset or leader epoch. No CRC covers those fields, and a replicated
+//! error would never be found, so a follower compares them with the neighbouring batches. It refetches a suspect batch
+//! once, which makes the leader check it, and then trusts the leader.
 
 use ottla_record::batch::BatchHeader;
 use std::cmp::Ordering;
@@ -11,33 +11,32 @@ pub(super) struct LogEnd {
     pub offset: i64,
     /// The leader epoch of the log's last record. `None` if the log has no records that the leader has.
     pub epoch: Option<i32>,
-    /// The epoch in which the leader is followed.
+    /// The current leader epoch.
     pub leader_epoch: i32,
-    /// The leader's high watermark.
     pub high_watermark: i64,
     /// The log is compacted, or has been.
     pub has_gaps: bool,
 }
 
-/// A batch that did not fit.
+/// A batch whose offset or leader epoch is out of sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Misfit {
-    /// The offset that it should have had.
+    /// The expected base offset.
     offset: i64,
-    /// Its offset and leader epoch, if an answer began with it.
+    /// The batch's base offset and leader epoch, if it was the first of a response.
     refused: Option<(i64, i32)>,
-    /// A leader's search passes over a batch whose offset has become too low, so the next answer may begin with a gap.
+    /// A leader's lookup skips a batch whose offset is too low, so the next response may begin with a gap.
     is_too_low: bool,
 }
 
 impl Misfit {
-    /// Whether an answer for `offset` has been refused because of it.
+    /// Whether this batch caused a response for `offset` to be rejected.
     pub fn is_refused_at(self, offset: i64) -> bool {
         self.offset == offset && self.refused.is_some()
     }
 }
 
-/// The first whole batch in `records` that does not fit, with its position. `earlier` is that of an earlier answer.
+/// Returns the first suspect whole batch in `records`, with its position. `earlier` comes from a previous response.
 pub(super) fn first_misfit(records: &[u8], mut end: LogEnd, earlier: Option<Misfit>) -> Option<(usize, Misfit)> {
     let earlier = earlier.filter(|it| it.offset == end.offset);
     let mut may_follow_gap = end.has_gaps && !earlier.is_some_and(|it| it.is_too_low);
@@ -68,7 +67,7 @@ fn fits(header: &BatchHeader, end: &LogEnd, next: Option<&BatchHeader>, may_foll
         Ordering::Greater => may_follow_gap && is_next_behind.unwrap_or(false),
     };
     let epoch = header.partition_leader_epoch;
-    // The first records of a new leader need no second look.
+    // The first records of a new leader need no confirmation.
     let is_news = epoch == end.leader_epoch && header.next_offset() >= end.high_watermark;
     let epoch_fits = end.epoch == Some(epoch)
         || end.epoch.is_none_or(|before| before < epoch)

@@ -1,20 +1,19 @@
-//! One replica of a partition: its log, its role, its high watermark, and who waits for what.
+//! One replica of a partition: its log, its role, its high watermark, and the requests that wait on it.
 //!
-//! Owner: whoever drains the partition's inbox (`broker::replica`); one owner at a time, no lock inside. Readers use the
-//! [`PartitionView`] that the owner publishes.
+//! Owner: the task that drains the partition's inbox (`broker::replica`); one owner at a time, no lock inside. Readers
+//! use the [`PartitionView`] that the owner publishes.
 //!
 //! Invariants
 //! - The high watermark never goes back within a leader epoch, never passes the log's end, and does not advance while
 //!   fewer than the effective `min.insync.replicas` are in the ISR (KIP-966).
 //! - An append with acks=all is answered only when the high watermark has passed it.
 //! - Nothing is appended by a replica that does not lead.
-//! - What `flush.messages` wants on the medium counts for the high watermark when it is there: Kafka flushes inside the
-//!   append, before the high watermark moves.
+//! - Records that `flush.messages` wants synced count for the high watermark only after the sync: Kafka flushes inside
+//!   the append, before the high watermark moves.
 //!
-//! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`] (what
-//! a follower makes of its leader's answers), [`fetcher`] (when it asks again), `repair` (of lost offsets), [`report`]
-//! (for the controller), `misfit` (fetched batches that are doubted), `serving` (what a reader is checked for), `space`
-//! (full disks), [`peers`], `invariants`.
+//! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`]
+//! (fetch responses), [`fetcher`] (backoff), `repair` (of lost offsets), [`report`] (for the controller), `misfit`
+//! (suspect batches), `serving` (checks before a read), `space` (full disks), [`peers`], `invariants`.
 //!
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
 
@@ -59,11 +58,11 @@ use leader::{LeaderState, Own};
 use repair::RepairState;
 use report::Standing;
 
-/// Somebody who waits for records to become readable.
+/// A delayed fetch that waits for records.
 pub trait FetchWait {
-    /// `bytes` more became readable in this partition. True when nobody waits any longer.
+    /// Reports that `bytes` more are readable in this partition. Returns true if the fetch waits no longer.
     fn on_readable(&self, bytes: u64) -> bool;
-    /// Whether nobody waits any longer.
+    /// Whether the fetch waits no longer.
     fn is_done(&self) -> bool;
 }
 
@@ -78,12 +77,12 @@ pub enum ReadBound {
     LogEndOffset,
 }
 
-/// Whose acknowledgement a producer waits for.
+/// The acknowledgements that a producer waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// Nobody's beyond the leader's (acks 0 and 1).
+    /// acks=0 or acks=1.
     Leader,
-    /// Every in-sync replica's (acks −1).
+    /// acks=−1: every in-sync replica.
     All,
 }
 
@@ -92,10 +91,8 @@ pub enum Acks {
 pub struct PartitionAppend<P> {
     /// Validated batches; they succeed or fail together.
     pub batches: SmallVec<[AppendBatch; 1]>,
-    /// Who appends.
     pub origin: AppendOrigin,
     pub txn: TxnCheck,
-    /// What is waited for.
     pub acks: Acks,
     /// Handed back with the result.
     pub token: P,
@@ -112,25 +109,20 @@ impl<P> PartitionAppend<P> {
 /// Why an append failed.
 #[derive(Debug, Error)]
 pub enum AppendFailure {
-    /// This replica does not lead.
     #[error("this replica does not lead the partition")]
     NotLeader,
     /// Fewer replicas than `min.insync.replicas` are in sync; nothing was appended.
     #[error("The size of the current ISR {isr:?} is insufficient to satisfy the min.isr requirement of {min_isr}")]
     NotEnoughReplicas {
         isr: Vec<i32>,
-        /// What is required.
         min_isr: usize,
     },
-    /// The log refused it.
     #[error(transparent)]
     Log(#[from] AppendError),
 }
 
-/// The result of an append.
 pub type AppendResult = Result<AppendInfo, AppendFailure>;
 
-/// What role a replica has.
 #[derive(Clone, Debug)]
 enum Role {
     Leader(LeaderState),
@@ -138,33 +130,29 @@ enum Role {
         epoch: i32,
         leader: i32,
     },
-    /// Known, but not told yet who leads.
+    /// The replica has not been given a role yet.
     Waiting,
 }
 
 /// What metadata says about the partition that this replica leads.
 #[derive(Clone, Debug)]
 pub struct Leadership {
-    /// The leader epoch.
     pub epoch: i32,
-    /// The partition epoch: it tells which of two states is the newer one.
+    /// Orders the states within one leader epoch.
     pub partition_epoch: i32,
-    /// In-sync replicas.
     pub isr: Vec<i32>,
-    /// All replicas.
     pub replicas: Vec<i32>,
 }
 
-/// A published look at a replica, for readers.
+/// An immutable view of a replica, published for readers.
 #[derive(Clone, Debug)]
 pub struct PartitionView {
     pub topic_id: Uuid,
     pub log: Arc<LogSnapshot>,
-    /// The epoch it leads or follows in; −1 before it was told.
+    /// −1 until the replica has a role.
     pub leader_epoch: i32,
-    /// Whether it leads.
     pub is_leader: bool,
-    /// Where its epoch began, when it leads.
+    /// The start offset of the leader epoch; −1 unless the replica leads.
     pub leader_start_offset: i64,
     pub is_compacted: bool,
 }
@@ -211,14 +199,14 @@ pub struct Partition<P, F> {
     role: Role,
     min_insync_replicas: usize,
     peers: Arc<Peers>,
-    /// What the controller is to be asked for, until somebody takes it there.
+    /// The next AlterPartition request, until the owner takes it.
     proposal: Option<IsrProposal>,
     /// Appends with acks=all that wait for the high watermark, in the order of their arrival.
     awaiting: VecDeque<AwaitingAck<P>>,
     waiters: Vec<Waiter<F>>,
     /// (end offset, bytes) of appends that the high watermark has not passed.
     unreadable: VecDeque<(i64, u64)>,
-    /// Up to where this replica counts for the high watermark: an end of an append, or of a sync.
+    /// The offset up to which this replica counts for the high watermark: the end of an append or of a sync.
     counted_end: i64,
     /// While this replica leads: the highest high watermark of its leader epoch.
     epoch_high_watermark: i64,
@@ -227,7 +215,7 @@ pub struct Partition<P, F> {
     allows_unclean_election: bool,
     /// The leader has told this replica to cut off committed records.
     refuses_truncation: bool,
-    /// Where this replica's epoch began, if it was the last to lead as far as it knows.
+    /// The start offset of this replica's last leader epoch, unless another broker is known to have led since.
     led_from: Option<i64>,
     repair: RepairState,
     /// The end of the last append of a producer that did not wait for followers, since this replica last followed.
@@ -235,7 +223,7 @@ pub struct Partition<P, F> {
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
-    /// A replica on broker `local_id` that was not told its role yet.
+    /// Creates a replica without a role on broker `local_id`.
     pub fn new(
         topic_id: Uuid,
         local_id: i32,
@@ -243,7 +231,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         min_insync_replicas: usize,
         peers: Arc<Peers>,
     ) -> Partition<P, F> {
-        // What was there at start is served, as in Kafka: recovery has read it.
+        // Records found at startup count as synced, as in Kafka: recovery has read them.
         let log_end_offset = log.log_end_offset();
         Partition {
             topic_id,
@@ -267,7 +255,6 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// The log.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -283,18 +270,18 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.advance_high_watermark(now)
     }
 
-    /// The log was exchanged for one that holds the same, all of it on the medium.
+    /// Advances the high watermark after the log was swapped for a fully synced copy.
     pub fn on_log_replaced(&mut self, now: Now) -> Vec<(P, AppendResult)> {
         self.advance_high_watermark(now)
     }
 
-    /// Takes over a changed `min.insync.replicas`; whatever else of the configuration has changed counts from now on, too.
+    /// Sets `min.insync.replicas`, and re-evaluates the high watermark under the current configuration.
     pub fn set_min_insync_replicas(&mut self, n: usize, now: Now) -> Vec<(P, AppendResult)> {
         self.min_insync_replicas = n;
         self.advance_high_watermark(now)
     }
 
-    /// Takes over `unclean.leader.election.enable`.
+    /// Sets `unclean.leader.election.enable`.
     pub fn allow_unclean_election(&mut self, is_allowed: bool) {
         self.allows_unclean_election = is_allowed;
     }
@@ -304,7 +291,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         if self.is_leader() { self.log.delete_old_segments(now) } else { self.log.delete_old_segments_as_follower(now) }
     }
 
-    /// A look for readers.
+    /// Returns a view for readers.
     pub fn view(&mut self) -> PartitionView {
         let (leader_epoch, is_leader, leader_start_offset) = match &self.role {
             Role::Leader(leader) => (leader.epoch, true, leader.start_offset),
@@ -321,7 +308,6 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// Whether this replica leads.
     pub fn is_leader(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
@@ -335,8 +321,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// Leads from now on, or goes on leading with a changed ISR. A new epoch begins at the log's end. What is older than what
-    /// the controller has answered meanwhile changes nothing.
+    /// Becomes the leader, or applies a changed ISR. A new epoch starts at the log end offset. Metadata that is older
+    /// than the controller's last response is ignored.
     pub fn lead(&mut self, leadership: &Leadership, now: Now) -> Result<Vec<(P, AppendResult)>, LogError> {
         let known = match &self.role {
             Role::Leader(leader) if leader.knows_later_than(leadership) => return Ok(Vec::new()),
@@ -361,10 +347,10 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(self.advance_high_watermark(now))
     }
 
-    /// Follows from now on: everybody who waits at this replica is told to look elsewhere.
+    /// Becomes a follower, failing all waiting appends and waking all delayed fetches.
     pub fn follow(&mut self, leader: i32, epoch: i32) -> Vec<(P, AppendResult)> {
         if matches!(self.role, Role::Follower { epoch: known, leader: same } if known == epoch && same == leader) {
-            // Its ISR or its replicas have changed, which is no matter of a follower's.
+            // Only the ISR or the replicas have changed, which does not concern a follower.
             return Vec::new();
         }
         self.led_from = self.led_from.filter(|_| leader < 0);
@@ -375,20 +361,20 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.dismiss()
     }
 
-    /// Takes no more part: it is removed, the node stops, or its disk cannot be trusted.
+    /// Drops the role: the replica is removed, the node stops, or the disk cannot be trusted.
     pub fn go_offline(&mut self) -> Vec<(P, AppendResult)> {
         self.role = Role::Waiting;
         self.repair = RepairState::default();
         self.dismiss()
     }
 
-    /// Takes no more part, and its log takes nothing any more: a sync failed, so nobody knows what the medium holds.
+    /// Drops the role and takes the log offline: after a failed sync the contents of the disk are unknown.
     pub fn fail(&mut self) -> Vec<(P, AppendResult)> {
         self.log.take_offline();
         self.go_offline()
     }
 
-    /// Answers everybody who waits here: leadership is lost or the replica goes away.
+    /// Fails all waiting appends and wakes all delayed fetches.
     pub fn dismiss(&mut self) -> Vec<(P, AppendResult)> {
         self.unreadable.clear();
         self.proposal = None;
@@ -398,7 +384,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.awaiting.drain(..).map(|a| (a.token, Err(AppendFailure::NotLeader))).collect()
     }
 
-    /// Whether enough replicas are in sync for an append that is answered when all of them have it.
+    /// Checks that enough replicas are in sync for an append with acks=all.
     pub fn check_min_isr(&self) -> Result<(), AppendFailure> {
         let Role::Leader(leader) = &self.role else { return Err(AppendFailure::NotLeader) };
         let min_isr = leader.effective_min_isr(self.min_insync_replicas);
@@ -485,7 +471,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         done
     }
 
-    /// A follower has fetched. It may move the high watermark, and lead to a proposal that takes it into the ISR.
+    /// Records a follower's fetch, which may advance the high watermark and propose to expand the ISR.
     pub fn on_follower_fetch(&mut self, fetch: FollowerFetch, now: Now) -> Vec<(P, AppendResult)> {
         let (end, high_watermark) = (self.log.log_end_offset(), self.log.high_watermark());
         let Role::Leader(leader) = &mut self.role else { return Vec::new() };
@@ -514,12 +500,12 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// The ISR that the controller is to be asked for now. What it says goes to [`Partition::on_isr_answered`].
+    /// Takes the pending ISR proposal. Pass the controller's response to [`Partition::on_isr_answered`].
     pub fn take_isr_proposal(&mut self) -> Option<IsrProposal> {
         self.proposal.take()
     }
 
-    /// The controller has answered a proposal, or nobody has.
+    /// Applies the controller's response to a proposal, or the failure to get one.
     pub fn on_isr_answered(
         &mut self,
         proposal: &IsrProposal,
@@ -539,7 +525,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         (fate, self.advance_high_watermark(now))
     }
 
-    /// Where the logs of all replicas that are alive have started, as far as the leader knows: what DeleteRecords waits for.
+    /// Returns the lowest log start offset of the live replicas, which DeleteRecords waits for.
     pub fn low_watermark(&self) -> i64 {
         let start = self.log.log_start_offset();
         match &self.role {
@@ -553,7 +539,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         if let Role::Leader(leader) = &self.role { leader.readable_at(offset) } else { Vec::new() }
     }
 
-    /// If this replica leads others: when one of them last fetched, or it began to lead.
+    /// Returns when a follower last fetched or this replica began to lead; `None` unless it leads followers.
     pub fn followed_ms(&self) -> Option<u64> {
         match &self.role {
             Role::Leader(leader) if !leader.followers.is_empty() => Some(leader.followed_ms),
@@ -561,13 +547,13 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// In-sync replicas as the controller has agreed to them last; empty unless this replica leads.
+    /// Returns the ISR that the controller last committed; empty unless this replica leads.
     pub fn isr(&self) -> &[i32] {
         if let Role::Leader(leader) = &self.role { leader.isr() } else { &[] }
     }
 
-    /// Registers a reader that found too little up to `seen`, the bound that it read to. If more became readable since,
-    /// it is told at once. True when it is parked.
+    /// Parks a fetch that found too little below `seen`, the bound that it read to. If the bound has moved since, the
+    /// fetch is notified at once. Returns whether it was parked.
     pub fn park(&mut self, wait: F, bound: ReadBound, seen: i64) -> bool {
         self.waiters.retain(|w| !w.wait.is_done());
         let current = match bound {
@@ -587,7 +573,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.waiters.len()
     }
 
-    /// Up to where this replica has what its configuration demands of a replica that is in sync.
+    /// Returns the offset up to which the local log counts for the high watermark, given `flush.messages`.
     fn local_end(&mut self) -> i64 {
         let (end, flushed) = (self.log.log_end_offset(), self.log.flushed_end_offset());
         self.counted_end = if end.saturating_sub(flushed) < self.log.config().flush_messages {
@@ -598,7 +584,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.counted_end
     }
 
-    /// Moves the high watermark to what every in-sync replica has, and answers who waited for it.
+    /// Advances the high watermark to what every in-sync replica has, and completes the appends that it passes.
     fn advance_high_watermark(&mut self, now: Now) -> Vec<(P, AppendResult)> {
         if !self.check_after_change() {
             return self.go_offline();
@@ -618,13 +604,13 @@ impl<P, F: FetchWait> Partition<P, F> {
                 bytes += n;
                 counted_to = end;
             }
-            // Not counted: what was appended before this replica led, and a part of a group of appends. The reader
-            // looks again and parks again if it wants more.
+            // Bytes are unknown for records from before this replica led, and for a part of a group of appends. The
+            // fetch then reads again, and parks again if it wants more.
             let bytes = if counted_to == high_watermark { bytes } else { u64::MAX };
             self.wake(ReadBound::HighWatermark, bytes);
         }
         if self.log.last_stable_offset() > stable_before {
-            // Whose bytes became stable is not counted; the reader looks again and parks again if it wants more.
+            // Stable bytes are not counted: the fetch reads again, and parks again if it wants more.
             self.wake(ReadBound::LastStableOffset, u64::MAX);
         }
         let mut done = Vec::new();

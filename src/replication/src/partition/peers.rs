@@ -1,12 +1,12 @@
-//! What the partitions of a node know of the other brokers: who may be in an in-sync replica set.
+//! What a node's partitions know of the other brokers, chiefly which of them may be in an ISR.
 //!
-//! Written by whoever publishes metadata, before any partition hears of it; read by every leader.
+//! The metadata publisher writes it before any partition sees the change. Every leader reads it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 
-/// `replica.lag.time.max.ms`, unless it is set.
+/// The default of `replica.lag.time.max.ms`.
 pub const LAG_MS_MAX: u64 = 30_000;
 
 /// Shared by all partitions of a node.
@@ -25,7 +25,7 @@ impl Default for Peers {
 }
 
 impl Peers {
-    /// Nobody is active yet. `lag_ms_max` is `replica.lag.time.max.ms`.
+    /// Starts without active brokers. `lag_ms_max` is `replica.lag.time.max.ms`.
     pub fn new(lag_ms_max: u64) -> Peers {
         Peers { active: RwLock::default(), lag_ms_max, controller_compares_logs: AtomicBool::new(true) }
     }
@@ -35,12 +35,12 @@ impl Peers {
         self.controller_compares_logs.load(Ordering::Relaxed)
     }
 
-    /// Takes over what the answer to a heartbeat says of that.
+    /// Records what the last heartbeat response says about log reports.
     pub fn set_controller_compares_logs(&self, compares: bool) {
         self.controller_compares_logs.store(compares, Ordering::Relaxed);
     }
 
-    /// Whether no more than one broker is active: there is nobody to replicate to.
+    /// Whether at most one broker is active, so that nothing is replicated.
     pub fn is_alone(&self) -> bool {
         self.active.read().unwrap_or_else(PoisonError::into_inner).len() <= 1
     }
@@ -50,19 +50,18 @@ impl Peers {
         self.lag_ms_max
     }
 
-    /// Takes over which brokers are active, with their epochs.
+    /// Sets the active brokers, with their epochs.
     pub fn set_active(&self, active: BTreeMap<i32, i64>) {
         *self.active.write().unwrap_or_else(PoisonError::into_inner) = active;
     }
 
-    /// Whether `broker`, which fetched in the life `epoch`, may join an ISR (`Partition.isReplicaIsrEligible`). A former life
-    /// may hold records that this one has lost, and who has not fetched yet has shown nothing.
+    /// Whether `broker`, which fetched with broker epoch `epoch`, may join an ISR (`Partition.isReplicaIsrEligible`). A
+    /// fetch with an older epoch proves nothing, since the broker may have lost records in its restart.
     pub(super) fn is_eligible(&self, broker: i32, epoch: Option<i64>) -> bool {
         let active = self.active.read().unwrap_or_else(PoisonError::into_inner);
         epoch.is_some_and(|epoch| active.get(&broker).is_some_and(|known| epoch == -1 || epoch == *known))
     }
 
-    /// Whether `broker` is active.
     pub(super) fn is_active(&self, broker: i32) -> bool {
         self.active.read().unwrap_or_else(PoisonError::into_inner).contains_key(&broker)
     }

@@ -2,9 +2,10 @@
 //! replication throttle counts them, and they show the leader that this replica is not in sync.
 //!
 //! Invariants
-//! - A repair begins when the leader has confirmed the log's end, and lasts for one leader epoch: what it fetches is of the
-//!   same history as what it keeps.
-//! - What a leader lacks too is not asked for again in its epoch. The follower goes on behind it, and may lead in its turn.
+//! - A repair begins when the leader has confirmed the log's end, and lasts for one leader epoch: what it fetches
+//!   cannot diverge from what it keeps.
+//! - Offsets that the leader lacks too are not requested again in its epoch. The follower continues after them, and may
+//!   itself become leader.
 
 use super::misfit::Misfit;
 use super::{FetchPosition, FetchWait, Fetched, Follow, FollowError, Partition, Role};
@@ -13,26 +14,26 @@ use ottla_storage::log::repair::{Patch, Replacement};
 use ottla_storage::log::{AppendError, LogError, LostOffsets, OffsetAndEpoch};
 use std::ops::Range;
 
-/// How often the same offsets are repaired in quick succession.
+/// The most repairs of the same offsets in quick succession.
 const REPEATS_MAX: u32 = 3;
 
-/// What a follower knows in one leader epoch.
+/// A follower's repair state. Each leader epoch starts with a fresh one.
 #[derive(Debug, Default)]
 pub(super) struct RepairState {
     /// The leader has everything that this log has.
     pub is_end_confirmed: bool,
-    /// Lost offsets that are not to be asked for.
+    /// Lost offsets that are not requested again.
     passed: LostOffsets,
     pub patch: Option<Patch>,
     /// The patch is being put in place, and nothing is fetched meanwhile.
     pub is_replacing: bool,
-    /// The offset at which the leader has no records to give, and since when.
+    /// The offset that the leader cannot serve, and since when.
     blocked: Option<(i64, u64)>,
-    /// The last batch that was not taken at once.
+    /// The last suspect batch.
     pub misfit: Option<Misfit>,
-    /// The leader has stood by a gap in its log.
+    /// The leader has confirmed a gap in its log.
     pub has_confirmed_gap: bool,
-    /// What was repaired last, when, and for which time in a row.
+    /// The offsets repaired last, when, and how many times in a row.
     last: Option<(LostOffsets, u64, u32)>,
 }
 
@@ -41,7 +42,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         matches!(self.role, Role::Follower { leader, .. } if leader >= 0) && self.next_lost(0).is_some()
     }
 
-    /// Whether a repair begins with the leader's next answer, even if that has no news.
+    /// Whether a repair begins with the leader's next response, even an empty one.
     pub fn awaits_confirmation(&self) -> bool {
         self.is_repairing() && !self.repair.is_end_confirmed
     }
@@ -70,7 +71,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         wanted.first_from(from).map(|lost| lost.start.max(from)..lost.end)
     }
 
-    /// Takes what the leader has sent for a repair.
+    /// Adds the records of a repair fetch to the patch.
     pub(super) fn on_repair_fetched(
         &mut self,
         asked: &FetchPosition,
@@ -92,10 +93,10 @@ impl<P, F: FetchWait> Partition<P, F> {
             added?;
             return Ok(self.go_on_with(patch));
         }
-        // The first batch stays confirmed. Otherwise it would be refused and confirmed in turns, without a pause.
+        // Keep the first batch confirmed. Otherwise it would be rejected and confirmed in turns, without a backoff.
         self.repair.misfit = misfit;
         if let Err(error @ AppendError::Storage(_)) = added {
-            // A patch must not keep the room that the disk lacks.
+            // Drop the patch: the disk may need its space.
             return Err(error.into());
         }
         // Kafka and earlier releases send damaged bytes as they are. A wrong epoch or length is no error above.
@@ -118,8 +119,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         follow
     }
 
-    /// The leader has answered a fetch with CORRUPT_MESSAGE. If it has told so, it lacks the offsets up to `lost`, which
-    /// are all of that epoch ([`LogSnapshot::lost_from`](ottla_storage::log::LogSnapshot::lost_from)).
+    /// Handles CORRUPT_MESSAGE from the leader. `lost`, if sent, is the end and the epoch of the offsets that the
+    /// leader lacks ([`LogSnapshot::lost_from`](ottla_storage::log::LogSnapshot::lost_from)).
     pub fn on_leader_damaged(
         &mut self,
         asked: &FetchPosition,
@@ -132,7 +133,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         let offset = asked.fetch_offset;
         let lost = lost.filter(|lost| lost.offset > offset && lost.epoch <= asked.leader_epoch);
         let lost_end = lost.map(|lost| lost.offset);
-        // A damaged leader hands over if it can, and it knows the end of new damage a moment after it has met it.
+        // Wait a little: a damaged leader hands over if it can, and needs a moment to find the end of new damage.
         let (_, since_ms) = *self.repair.blocked.insert(match self.repair.blocked {
             Some((at, since_ms)) if at == offset => (at, since_ms),
             _ => (offset, now.mono_ms),
@@ -143,9 +144,9 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Ok(self.pass(end.map_or(0..i64::MAX, |end| offset..end)));
         }
         let Some(OffsetAndEpoch { offset: end, epoch }) = lost.filter(|_| has_lasted) else { return Ok(Follow::Wait) };
-        // Without followers the leader would commit nothing ever again. A replica that has these offsets leads when it is back.
+        // Skip the gap, or the leader would never commit again. A replica with these offsets leads when it returns.
         if self.log.latest_epoch().is_none_or(|latest| latest < epoch) {
-            // A leader that did not know the epoch would have a replica with these records cut them off.
+            // Keep the epoch: a leader without it would make a replica that has these records truncate them.
             self.log.assign_epoch_start_offset(epoch, offset).map_err(LogError::from)?;
         }
         self.log.skip_lost(end, now)?;
@@ -164,13 +165,13 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// The first step after [`Follow::Repair`]. [`Replacement::write`] is the second, and needs no owner of the partition.
+    /// Starts [`Follow::Repair`]. The second step, [`Replacement::write`], can run off the partition's owner.
     pub fn begin_replacement(&mut self, now: Now) -> Result<Option<Replacement>, LogError> {
         let Some(patch) = self.repair.patch.take().filter(|patch| self.log.takes(patch)) else { return Ok(None) };
         self.log.begin_replacement(patch, now).map(Some)
     }
 
-    /// The third step, which waits for the disk. False if the log or its leader has changed since the fetch from `asked`.
+    /// Swaps the replacement in, blocking on the disk. Returns false if the log or the leader changed since `asked`.
     pub fn finish_replacement(
         &mut self,
         asked: &FetchPosition,
@@ -189,12 +190,12 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(is_replaced)
     }
 
-    /// Ends what [`Follow::Repair`] has begun, whatever has come of it.
+    /// Ends a [`Follow::Repair`], whether or not it succeeded.
     pub fn resume_fetching(&mut self) {
         self.repair.is_replacing = false;
     }
 
-    /// Offsets that count as lost again and again would come from this leader in the same way once more.
+    /// Gives up on offsets that are lost again and again: this leader would only send the same bytes once more.
     fn count_repair(&mut self, fetched: LostOffsets, now: Now) {
         let is_again = |(before, at_ms, _): &(LostOffsets, u64, u32)| {
             now.mono_ms.saturating_sub(*at_ms) < self.peers.lag_ms_max()

@@ -6,19 +6,19 @@ use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistr
 
 pub use ottla_metadata::log_report::{EPOCHS_MAX, LogEnd, LogReport, LogReports, REPORTS_MAX};
 
-/// What the metadata says of a partition beside its leader.
+/// This replica's place in the partition's metadata.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Standing {
     pub is_replicated: bool,
     pub is_in_sync: bool,
-    /// It is in the ELR, and so leads without a comparison.
+    /// The replica is in the ELR, so it can be elected without a comparison of logs.
     pub is_eligible: bool,
     /// The leader was not known to have everything when it was elected, and no follower has caught up with it since.
     pub is_leader_unclean: bool,
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
-    /// Takes note of changed metadata of the partition, before the replica is told its role.
+    /// Applies changed partition metadata. Call it before the replica is given its role.
     pub fn on_registration(&mut self, registration: &PartitionRegistration) {
         self.standing = Standing {
             is_replicated: registration.replicas.len() > 1,
@@ -28,7 +28,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         };
     }
 
-    /// What the controller has to know now; mostly nothing.
+    /// Returns the report for the next heartbeat. A healthy partition has none.
     pub fn report(&self) -> Option<LogReport> {
         let (leader_epoch, is_compared) = match &self.role {
             Role::Leader(leader) => (leader.epoch, false),
@@ -59,7 +59,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             offset,
             epochs: last.iter().map(|entry| (entry.epoch, entry.start_offset)).collect(),
             committed,
-            // A leader knows what is committed of its own records, but not of those that it has found.
+            // A leader knows which of its own records are uncommitted, but not which of those it inherited.
             uncommitted: self.led_from.map_or(offset, |start| start.max(committed).min(offset)),
         }
     }

@@ -1,4 +1,4 @@
-//! A leader whose log is still empty takes over the batches of another log, with their offsets.
+//! Restores another log's batches, with their offsets, into a leader's empty log.
 
 use super::{AppendFailure, FetchWait, Partition, ReadBound, Role};
 use bytes::BytesMut;
@@ -7,7 +7,7 @@ use ottla_record::batch::{PARTITION_LEADER_EPOCH_OFFSET, stored_batches};
 use ottla_storage::log::{AppendError, LogError};
 
 impl<P, F: FetchWait> Partition<P, F> {
-    /// Lets the log begin at `offset`. False if it is no leader's, or has records.
+    /// Moves the start of the log to `offset`. Returns false unless this replica leads and its log is empty.
     pub fn begin_restore(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
         let Role::Leader(leader) = &self.role else { return Ok(false) };
         let (epoch, is_empty) = (leader.epoch, self.log.log_end_offset() == 0);
@@ -19,7 +19,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(is_empty)
     }
 
-    /// Appends whole batches as this leader's.
+    /// Appends whole batches, stamped with this leader's epoch.
     pub fn restore(&mut self, batches: &[u8], now: Now) -> Result<(), AppendFailure> {
         let Role::Leader(leader) = &self.role else { return Err(AppendFailure::NotLeader) };
         let (epoch, mut stamped) = (leader.epoch, BytesMut::from(batches));

@@ -8,7 +8,7 @@ use ottla_storage::log::OffsetAndEpoch;
 const NO_EPOCH: i32 = -1;
 
 impl PartitionView {
-    /// Whether the replica may answer, and whether the client knows its leader epoch (`Partition.localLogWithEpochOrThrow`).
+    /// Checks the request's leader epoch and the replica's role (`Partition.localLogWithEpochOrThrow`).
     pub fn check_leader(&self, current_leader_epoch: i32, only_from_leader: bool) -> Result<(), KafkaError> {
         if current_leader_epoch != NO_EPOCH {
             if current_leader_epoch < self.leader_epoch {
@@ -24,8 +24,8 @@ impl PartitionView {
         Ok(())
     }
 
-    /// The high watermark for a follower that has everything below `fetch_offset`. One that hears of a higher one may cut
-    /// its compacted log back and copy it again, which must not be asked of it while it has what is lost here.
+    /// Returns the high watermark to send to a follower at `fetch_offset`. A higher one may make it truncate and
+    /// refetch a compacted log, which must not happen while it holds offsets that are lost here.
     pub fn high_watermark_for(&self, fetch_offset: i64) -> i64 {
         let high_watermark = self.log.high_watermark;
         if self.is_compacted && self.log.lost.overlaps(0..fetch_offset) {
@@ -35,7 +35,7 @@ impl PartitionView {
         }
     }
 
-    /// Where the reader's log parts from this one, if it does (KIP-595): our end of the epoch that its last record is of.
+    /// Returns this log's end of the reader's last epoch, if the two logs diverge (KIP-595).
     pub fn diverging(
         &self,
         last_fetched_epoch: Option<i32>,

@@ -1,4 +1,4 @@
-//! What lets a partition free disk space while some of its replicas have none, and so do not fetch.
+//! Frees disk space while some replicas have full disks and therefore do not fetch.
 
 use super::{AppendFailure, FetchPosition, FetchWait, Partition};
 use ottla_base::clock::Now;
@@ -14,8 +14,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// A follower has learnt its leader's log start offset without a fetch, so the two logs have not been compared. It
-    /// gives up only what it knows as committed, or else everything, if the leader starts beyond its end.
+    /// Applies a leader's log start offset that was learnt without a fetch, so without a check for divergence. Only
+    /// committed records are deleted, unless the leader starts beyond this log's end.
     pub fn follow_log_start(&mut self, asked: &FetchPosition, start: i64) -> Result<(), LogError> {
         if self.fetch_position() != Some(*asked) {
             return Ok(());
@@ -34,7 +34,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.repair_offset().is_some()
     }
 
-    /// Removes what a repair has fetched so far. The repair begins anew when there is room.
+    /// Discards what a repair has fetched so far. The repair restarts when the disk has space.
     pub fn discard_patch(&mut self) {
         self.repair.patch = None;
     }

@@ -101,7 +101,7 @@ impl SharePartition {
         self.leader_epoch
     }
 
-    /// What the coordinator should have. `None` while a write is under way.
+    /// Returns the state that the coordinator should have; `None` while a write is in flight.
     pub fn recorded(&self) -> Option<Recorded> {
         (!self.is_writing).then_some(self.recorded)
     }

@@ -6,7 +6,7 @@
 
 use ottla_coordinator::share_state::{ShareState, StateUpdate};
 
-/// What the coordinator has at least and at most, if nobody but this leader has changed the state.
+/// Bounds on the coordinator's state, provided that only this leader has changed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recorded {
     state_epoch: i32,

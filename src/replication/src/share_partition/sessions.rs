@@ -16,7 +16,7 @@ pub const CLOSE_EPOCH: i32 = -1;
 /// A topic's id, and a partition's number.
 pub type PartitionId = (Uuid, i32);
 
-/// Whose a session is.
+/// The member that owns a session.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MemberKey {
     pub group_id: Arc<str>,
@@ -34,12 +34,12 @@ struct Session {
     partitions: IndexMap<PartitionId, bool>,
 }
 
-/// See the module.
+/// The share sessions of a broker.
 #[derive(Debug)]
 pub struct ShareSessions {
     sessions: BTreeMap<MemberKey, Session>,
     sessions_max: usize,
-    /// Of all sessions.
+    /// The total over all sessions.
     partitions: usize,
     partitions_max: usize,
 }
@@ -99,7 +99,7 @@ impl ShareSessions {
         Ok(all)
     }
 
-    /// Those of `named` that a ShareFetch with `epoch` brings into its session.
+    /// Returns the partitions of `named` that a ShareFetch with `epoch` adds to its session.
     pub fn entering(&self, key: &MemberKey, epoch: i32, named: &[PartitionId]) -> Vec<PartitionId> {
         let session = self.sessions.get(key).filter(|_| epoch != OPEN_EPOCH);
         named.iter().copied().filter(|id| session.is_none_or(|it| !it.partitions.contains_key(id))).collect()
@@ -136,7 +136,7 @@ impl ShareSessions {
         partitions.into_keys().collect()
     }
 
-    /// Whose sessions were opened on a connection.
+    /// Returns the members whose sessions were opened on a connection.
     pub fn of_connection(&self, connection: u64) -> Vec<MemberKey> {
         self.sessions.iter().filter(|(_, it)| it.connection == connection).map(|(key, _)| key.clone()).collect()
     }

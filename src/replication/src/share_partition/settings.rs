@@ -15,7 +15,7 @@ pub struct SharePartitionConfig {
     max_in_flight: Bounded,
 }
 
-/// What holds for one group now.
+/// One group's current settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     pub lock_ms: i32,

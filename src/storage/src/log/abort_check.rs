@@ -22,7 +22,7 @@ const NEWEST_BYTES: u64 = 32 << 10;
 /// How much is compared for a reader at a time.
 const WINDOW_BYTES: u64 = 16 << 20;
 
-/// What the index of a segment has to say of the markers within `offsets`, and does not.
+/// The correct transaction index entries for a segment's markers within `offsets`, where the index differs.
 #[derive(Debug)]
 pub(super) struct Correction {
     segment: Arc<Segment>,
@@ -48,7 +48,7 @@ impl Correction {
     }
 }
 
-/// What [`compare`] has found.
+/// The result of [`compare`].
 #[derive(Debug, Default)]
 pub(super) struct Compared {
     pub corrections: Vec<Correction>,
@@ -71,7 +71,7 @@ impl LogSnapshot {
         }
     }
 
-    /// What [`Self::check_old_aborts`] has to do.
+    /// Returns the ranges that [`Self::check_old_aborts`] still has to check.
     pub(super) fn unchecked_aborts(&self, offsets: Range<i64>) -> impl Iterator<Item = (SegmentCheck<'_>, Range<i64>)> {
         self.segment_checks(offsets.clone()).filter_map(move |check| {
             let checked = check.segment.checked();

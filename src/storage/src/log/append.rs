@@ -23,9 +23,8 @@ use std::sync::Arc;
 /// untouched bytes after the header.
 #[derive(Clone, Debug)]
 pub struct AppendBatch {
-    /// Of the batch.
     pub header: BatchHeader,
-    /// What follows the header.
+    /// The bytes after the header.
     pub records: Bytes,
     /// Bytes of memory that keeping `records` keeps alive: the whole frame that it is a slice of.
     pub pinned: usize,
@@ -49,7 +48,6 @@ impl AppendBatch {
 pub struct AppendRequest<'a> {
     /// At least one.
     pub batches: &'a [AppendBatch],
-    /// Who appends.
     pub origin: AppendOrigin,
     pub txn: TxnCheck,
 }
@@ -101,7 +99,7 @@ impl Stage {
         self.batches.len()
     }
 
-    /// Of the first batch.
+    /// Returns the maximum timestamp of the first batch.
     pub(super) fn first_timestamp(&self) -> Option<i64> {
         self.batches.first().map(|batch| batch.header.max_timestamp)
     }
@@ -509,7 +507,7 @@ impl Log {
         }
         if self.is_flush_due(self.log_end_offset) {
             let request = self.flush_request_for(self.log_end_offset, FlushScope::Records).inspect_err(|error| {
-                // The batches are written, but nobody may wait for a sync that does not come.
+                // The batches are written. Go offline, so that no append waits for a sync that never comes.
                 tracing::error!("{}: cannot prepare a flush: {error}", self.label);
                 self.offline = true;
             })?;

@@ -18,19 +18,19 @@ use super::walk::Walk;
 use ottla_record::batch::{BatchHeader, NO_PARTITION_LEADER_EPOCH};
 use std::ops::Range;
 
-/// What a check reads at a time, and covers at least: a reader with small fetches does not need one for each.
+/// The read size of a check, and the least that it covers, so that small fetches do not each need one.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// What a walk does at something that looks wrong.
+/// How a walk treats a batch that looks wrong.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Doubt {
-    /// The walk gives up. It may have begun at a wrong index entry, or have believed a wrong offset.
+    /// Give up: the walk may have started at a wrong index entry, or trusted a wrong offset.
     GiveUp,
-    /// The walk finds out which bytes are damaged. It must begin at a place that is known to be right.
+    /// Find out which bytes are damaged. The walk must start at a verified position.
     Resolve,
 }
 
-/// What a walk over batches has found.
+/// The result of a walk over batches.
 pub(super) struct Walked {
     pub end: Cursor,
     /// The whole batches, if they were asked for.
@@ -48,7 +48,7 @@ pub(super) struct SegmentCheck<'a> {
     pub segment: &'a Segment,
     /// The bytes that can be read.
     pub size: u64,
-    /// Where the next segment begins, or the log ends.
+    /// The next segment's base offset, or the log end offset.
     pub bound: i64,
 }
 
@@ -68,7 +68,7 @@ impl LogSnapshot {
         (first..end).map(|index| self.segment_check(index))
     }
 
-    /// The first range that is lost among `offsets`, also one that the log's owner has not heard of yet.
+    /// Returns the first lost range within `offsets`, including one that the log's owner has not noted yet.
     pub(super) fn first_lost(&self, offsets: Range<i64>) -> Option<Range<i64>> {
         let noted = self.lost.first_from(offsets.start).filter(|lost| lost.start < offsets.end);
         let found = self.segment_checks(offsets.clone()).find_map(|it| it.segment.checked().lost_in(offsets.clone()));
@@ -84,8 +84,8 @@ impl LogSnapshot {
         ReadError::Lost { dir: self.segments.first().map(|s| s.files.label()).unwrap_or_default(), offsets }
     }
 
-    /// Checks all of the segments that have any of `offsets`, and fails if some of these are lost. `on_bytes` is told
-    /// of the progress.
+    /// Checks every segment that overlaps `offsets`, and fails if any of these offsets is lost. `on_bytes` reports
+    /// progress.
     pub(super) fn check_segments<E: From<ReadError>>(
         &self,
         offsets: Range<i64>,
@@ -121,7 +121,7 @@ impl SegmentCheck<'_> {
         self.segment.checked().covers(bytes)
     }
 
-    /// Checks the batches that have any of `bytes`, as far as this process has neither written nor checked them.
+    /// Checks the batches that overlap `bytes`, unless this process has written or checked them.
     pub fn check(&self, bytes: Range<u64>) -> Result<(), StorageError> {
         let checked = self.segment.checked();
         if checked.covers(&bytes) {
@@ -136,7 +136,7 @@ impl SegmentCheck<'_> {
         }
     }
 
-    /// Checks the batches that have any of `bytes`, whatever is known of them.
+    /// Checks the batches that overlap `bytes`, even if they were checked before.
     pub fn check_again(&self, bytes: Range<u64>) -> Result<(), StorageError> {
         // The batch at an index entry has no known predecessor, so the walk begins one entry earlier.
         let entry_before = |position: u64| self.segment.batch_start_before(position).unwrap_or(0);
@@ -149,7 +149,7 @@ impl SegmentCheck<'_> {
         self.check_from(known.unwrap_or(self.start()), bytes.end, false).map(drop)
     }
 
-    /// Checks from a place that is known to be right, up to the batch that has the byte before `to`.
+    /// Checks from a verified position through the batch that holds the byte before `to`.
     pub fn check_from(&self, start: Cursor, to: u64, keeps_batches: bool) -> Result<Walked, StorageError> {
         let walked = match self.walk(start, to, Doubt::GiveUp, keeps_batches)? {
             Some(walked) => Some(walked),
@@ -185,14 +185,14 @@ impl SegmentCheck<'_> {
         Ok(())
     }
 
-    /// `None` if it has given up.
+    /// Returns `None` if the walk gave up.
     fn walk(&self, start: Cursor, to: u64, doubt: Doubt, keeps_batches: bool) -> Result<Option<Walked>, StorageError> {
         let bytes = (start.position, self.size);
         let mut walk = Walk::within(self.segment, bytes, u64::MAX, start.next_offset, Some(self.bound))?;
         walk.reader.read_at_once(PIECE_BYTES);
         let batches = keeps_batches.then(Vec::new);
         let mut walked = Walked { end: start, batches, transactional: 0..0, damage: Vec::new() };
-        // Damage reaches up to the next batch that is whole and in its place.
+        // Damage extends to the next intact batch that is in sequence.
         let mut damage: Option<DamagedBytes> = None;
         let mut contested_end = i64::MIN;
         while walk.reader.position() < to || damage.is_some() {
@@ -235,7 +235,7 @@ impl SegmentCheck<'_> {
         Ok(Some(walked))
     }
 
-    /// Why a batch whose CRC is right must not be served.
+    /// Returns the reason, if any, why a batch with a valid CRC must not be served.
     fn fault(
         &self,
         walk: &mut Walk<'_>,
@@ -248,7 +248,7 @@ impl SegmentCheck<'_> {
             return Ok(Some(format!("offset {} where {} was expected", header.base_offset, walk.next_offset)));
         }
         let next = walk.reader.peek().map_err(|e| self.segment.error(e))?;
-        // Most batches of a compacted log lie behind a gap. Witnesses are read only for those that reach too far.
+        // Most batches of a compacted log follow a gap. Later batches are consulted only for one that reaches too far.
         let reach = next.map_or(self.bound, |next| next.base_offset.min(self.bound));
         let is_in_order = header.base_offset >= walk.next_offset
             && (header.base_offset..reach).contains(&header.last_offset())
@@ -290,8 +290,8 @@ impl SegmentCheck<'_> {
     }
 }
 
-/// The offset of the last index entry, if its position is not within `size` bytes. The file is short only if no batch
-/// has that offset either: one wrong bit in the index proves nothing.
+/// Returns the offset of the last index entry if it points beyond `size` bytes. The file is short only if no batch has
+/// that offset either: one flipped bit in the index proves nothing.
 pub(super) fn indexed_behind(segment: &Segment, size: u64) -> Option<i64> {
     let last = segment.with_indexes(|indexes, files| {
         indexes.offset.entries().checked_sub(1).map(|last| indexes.offset.entry(files, last)).transpose()
@@ -307,9 +307,8 @@ impl DamagedBytes {
     }
 }
 
-/// Why a batch must not be served although no witness is against it: it lies behind a gap, and the next batch claims
-/// some of its offsets. Either offset may be the damaged one, so both batches are refused. `contested_end` remembers
-/// that for the second.
+/// Rejects a batch that follows a gap if the next batch claims some of its offsets. Either base offset may be the
+/// damaged one, so both batches are rejected. `contested_end` remembers that for the second.
 fn overlap(walk: &Walk<'_>, header: &BatchHeader, contested_end: &mut i64) -> Option<String> {
     let room = walk.next_offset + i64::from(header.last_offset_delta) + 1..header.next_offset();
     if walk.reader.peeked().is_some_and(|next| room.contains(&next.base_offset)) {
@@ -318,7 +317,7 @@ fn overlap(walk: &Walk<'_>, header: &BatchHeader, contested_end: &mut i64) -> Op
     (header.base_offset < *contested_end).then(|| format!("two batches claim offset {}", *contested_end - 1))
 }
 
-/// The smallest range that has both.
+/// Returns the smallest range that covers both.
 fn hull(a: &Range<i64>, b: &Range<i64>) -> Range<i64> {
     match (a.is_empty(), b.is_empty()) {
         (true, _) => b.clone(),

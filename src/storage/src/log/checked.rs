@@ -35,14 +35,14 @@ pub(super) struct DamagedBytes {
     pub reason: String,
 }
 
-/// What the offset index and the time index of a segment should hold.
+/// The correct entries of a segment's offset index and time index.
 #[derive(Debug, Default)]
 pub(super) struct IndexEntries {
     pub offsets: Vec<OffsetEntry>,
     pub times: Vec<TimeEntry>,
 }
 
-/// See the module.
+/// The results of checking one segment.
 #[derive(Debug, Default)]
 pub(super) struct Checked {
     /// The bytes below it were there before this process.

@@ -1,10 +1,11 @@
 //! Compaction (`LogCleaner`, `Cleaner`): of each key in the cleaned part of a log the newest record stays.
 //!
 //! [`Candidate`] says what of a log could be cleaned and how much that is worth; the shell picks the dirtiest. A
-//! [`Cleaning`] then goes in steps: [`Cleaning::work`] reads and writes files and may take long (nobody waits for it, and
-//! readers go on), [`Cleaning::advance`] is called with the log by its owner and takes the time of a few renames.
+//! [`Cleaning`] then goes in steps: [`Cleaning::work`] reads and writes files and may take long (it blocks neither
+//! appends nor reads), [`Cleaning::advance`] is called with the log by its owner and takes the time of a few renames.
 //!
-//! 1. Everything up to the first uncleanable offset is flushed: a record that goes must have a newer one on the medium.
+//! 1. Everything up to the first uncleanable offset is flushed: a record may be removed only if the newer one is
+//!    durable.
 //! 2. The keys of the dirty part go into an [`OffsetMap`], as many as fit. If there are transactions, the indexes of
 //!    the aborted ones are compared with the markers; after a correction the map is made again.
 //! 3. Each group of segments is written into one `.cleaned` segment, which is synced; renamed to `.swap`, synced; the old
@@ -14,7 +15,7 @@
 //! Invariants
 //! - Only sealed segments below the last stable offset are touched; offsets, sequences and epochs stay as they were.
 //! - A log with lost offsets is not cleaned.
-//! - While a [`Cleaning`] lives, no segment is deleted; a truncation, a close or a deletion of the log aborts it.
+//! - While a [`Cleaning`] exists, no segment is deleted; a truncation, a close or a deletion of the log aborts it.
 //!
 //! - Messages of magic 0 and 1 come out as batches of magic 2, as from Kafka 4.
 //!
@@ -56,7 +57,7 @@ const PACE_BYTES: usize = 256 << 10;
 /// Bytes that are gathered before they are written.
 const WRITE_BYTES: usize = 512 << 10;
 
-/// What bounds a cleaning.
+/// The limits of a cleaning.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CleanerConfig {
     /// Memory of one offset map: `log.cleaner.dedupe.buffer.size` per thread.
@@ -74,7 +75,7 @@ impl Default for CleanerConfig {
 /// Why a cleaning ended early.
 #[derive(Debug, Error)]
 pub enum CleanError {
-    /// It was told to, or the log was cut, closed or deleted meanwhile.
+    /// The cleaning was aborted, or the log was truncated, closed or deleted meanwhile.
     #[error("aborted")]
     Aborted,
     /// The disk. Nothing was lost; on a full disk it may be tried again.
@@ -104,7 +105,7 @@ impl From<ReadError> for CleanError {
     }
 }
 
-/// What of a log can be cleaned now (`LogToClean`, `LogCleanerManager.cleanableOffsets`).
+/// The cleanable part of a log (`LogToClean`, `LogCleanerManager.cleanableOffsets`).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Candidate {
     /// Everything below has been cleaned before.
@@ -200,7 +201,7 @@ fn sealed_from(log: &LogSnapshot, from: i64) -> impl Iterator<Item = &Arc<Segmen
     between(log, from, active).iter()
 }
 
-/// What a log and the one who cleans it share.
+/// The state that a log shares with its cleaner.
 #[derive(Debug, Default)]
 pub(super) struct Guard {
     aborted: AtomicBool,
@@ -208,7 +209,7 @@ pub(super) struct Guard {
     pending: Mutex<Option<Arc<Segment>>>,
 }
 
-/// Tells whether the log wants its cleaning to end. The log counts as being cleaned while one of these lives.
+/// Tells whether the log wants its cleaning to end. The log counts as being cleaned while one of these exists.
 #[derive(Clone, Debug)]
 pub struct AbortFlag(Arc<Guard>);
 
@@ -219,7 +220,6 @@ impl AbortFlag {
     }
 }
 
-/// What a cleaning did.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CleanerStats {
     /// Bytes read for the map.
@@ -248,12 +248,12 @@ enum Stage {
     Written(Arc<Segment>),
     /// Renamed to `.swap`; the directory is to be synced.
     Swap(Arc<Segment>),
-    /// It has taken its place; the directory is to be synced.
+    /// The segment is in place; the directory still needs a sync.
     Placed(Arc<Segment>),
     Done,
 }
 
-/// A cleaning of one log that is under way. See the module.
+/// One log's compaction in progress.
 #[derive(Debug)]
 pub struct Cleaning {
     guard: Arc<Guard>,
@@ -277,7 +277,7 @@ pub struct Cleaning {
 }
 
 impl Log {
-    /// Begins to clean what `candidate` says. `None` if somebody is at it, it is paused, or the log is offline or has
+    /// Begins to clean `candidate`. Returns `None` if cleaning is in progress or paused, or the log is offline or has
     /// lost offsets.
     pub fn begin_cleaning(
         &mut self,
@@ -326,7 +326,7 @@ impl Log {
         }))
     }
 
-    /// While it is paused nobody begins to clean the log; who is at it stops (`abortAndPauseCleaning`).
+    /// Pauses or resumes cleaning. A pause aborts a cleaning in progress (`abortAndPauseCleaning`).
     pub fn pause_cleaning(&mut self, paused: bool) {
         self.cleaning_paused = paused;
         if paused {
@@ -395,12 +395,10 @@ impl Cleaning {
         self.end_offset
     }
 
-    /// What has been done so far.
     pub fn stats(&self) -> CleanerStats {
         self.stats
     }
 
-    /// What it was asked to clean.
     pub fn candidate(&self) -> Candidate {
         self.candidate
     }
@@ -539,8 +537,8 @@ impl Cleaning {
         Ok(())
     }
 
-    /// What is wrong in the indexes of aborted transactions, as far as this cleaning goes by them. An entry that is lost
-    /// would let an aborted record replace a committed one; a wrong one would remove committed records.
+    /// Returns corrections for the transaction index entries that this cleaning relies on. A missing entry would let an
+    /// aborted record replace a committed one; a wrong one would remove committed records.
     fn compare_aborts(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<Vec<Correction>, CleanError> {
         let (start, end) = (self.candidate.first_dirty_offset, self.candidate.first_uncleanable_offset);
         let indexed = self.log.indexed_aborts(0, end)?;

@@ -126,8 +126,8 @@ fn free_name(files: &LogFiles, offset: i64) -> String {
     }
 }
 
-/// Copies the rest of a segment's file from `position` on, where `offset` was expected, and puts that on the medium: then it may be
-/// cut.
+/// Copies a segment's file from `position` on, where `offset` was expected, and syncs the copy so that the segment may
+/// be truncated.
 pub(super) fn copy_aside(
     files: &LogFiles,
     file: &dyn File,

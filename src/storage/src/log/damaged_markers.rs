@@ -64,7 +64,7 @@ pub(super) fn was_marker(
     Ok(Remains::at(segment, position)?.is_some() || (is_indexed && position + MARKER_BYTES as u64 <= segment.size()))
 }
 
-/// What is left of a marker. The file stays as it is.
+/// The readable remains of a damaged marker. The file is not changed.
 struct Remains {
     header: BatchHeader,
     bytes: [u8; MARKER_BYTES],

@@ -10,7 +10,6 @@ use std::fmt::Write;
 pub struct EpochEntry {
     /// The leader epoch.
     pub epoch: i32,
-    /// Its first offset.
     pub start_offset: i64,
 }
 

@@ -22,7 +22,6 @@ pub enum StorageError {
     Io {
         /// The file that was touched.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
     /// An earlier error left the files of this log in a state that only a restart can judge.
@@ -40,7 +39,7 @@ pub enum StorageError {
     },
 }
 
-/// What an error says about the disk.
+/// The scope of the damage that an error indicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
     /// Nothing: the process lacks descriptors or memory, or the error has been told before.
@@ -54,7 +53,7 @@ pub enum Damage {
 }
 
 impl StorageError {
-    /// What is to be taken out of service.
+    /// Says what must be taken out of service.
     pub fn damage(&self) -> Damage {
         match self {
             StorageError::DiskFull { .. } => Damage::Full,
@@ -142,7 +141,6 @@ pub enum LogError {
     AboveHighWatermark {
         /// The partition's directory.
         dir: String,
-        /// What was asked for.
         offset: i64,
         /// The bound.
         high_watermark: i64,
@@ -152,7 +150,6 @@ pub enum LogError {
     NegativeOffset {
         /// The partition's directory.
         dir: String,
-        /// What was asked for.
         offset: i64,
     },
     /// A leader or a file names an offset above [`MAX_OFFSET`].
@@ -244,7 +241,6 @@ pub enum AppendError {
     StillLooking {
         /// The partition's directory.
         dir: String,
-        /// Of the batch.
         producer_id: i64,
     },
     /// INVALID_TXN_STATE.
@@ -281,9 +277,7 @@ pub enum AppendError {
     UnexpectedAppendOffset {
         /// The partition's directory.
         dir: String,
-        /// Of the append.
         first_offset: i64,
-        /// Of the append.
         last_offset: i64,
         log_end_offset: i64,
     },
@@ -297,7 +291,6 @@ pub enum ReadError {
         "Received request for offset {offset}, but we only have log segments from {log_start_offset} up to {log_end_offset}."
     )]
     OutOfRange {
-        /// What was asked for.
         offset: i64,
         /// First offset that can be read.
         log_start_offset: i64,
@@ -316,7 +309,6 @@ pub enum ReadError {
         /// The segment's file.
         path: PathBuf,
         position: u64,
-        /// What is wrong.
         reason: String,
     },
     /// This replica should have these offsets, and cannot serve them until it is repaired.

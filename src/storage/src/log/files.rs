@@ -76,8 +76,8 @@ impl LogFiles {
         StorageError::new(self.path(name), source)
     }
 
-    /// Replaces a small file without waiting for the medium; a later flush makes it durable. A crash of the machine may
-    /// leave an empty or cut file, which every reader of such files must survive.
+    /// Replaces a small file without a sync; a later flush makes it durable. A crash of the machine may leave an empty
+    /// or cut file, which every reader of such files must survive.
     pub fn replace(&self, name: &str, content: &[u8]) -> Result<(), StorageError> {
         let path = self.path(name);
         let tmp = self.path(&format!("{name}.tmp"));

@@ -1,7 +1,7 @@
-//! How what readers and the background pass have found reaches the log's owner.
+//! Passes the damage that readers and the scrubber find to the log's owner.
 //!
-//! They leave it with the segment ([`super::checked`]) and set a flag. Whoever drives the log then calls
-//! [`Log::note_findings`] as its owner, who alone changes lost offsets and files.
+//! They record it in the segment ([`super::checked`]) and set a flag. The owner then calls [`Log::note_findings`]: only
+//! it changes lost offsets and files.
 
 use super::checked::{DamagedBytes, IndexEntries};
 use super::error::{Damage, ReadError, StorageError};
@@ -13,7 +13,7 @@ use super::{Log, LogSnapshot};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-/// What checks of a log have done, for the metrics.
+/// Counters of a log's checks, for the metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CheckCounts {
     pub bytes: u64,
@@ -64,7 +64,7 @@ impl LogSnapshot {
         self.segments.first().is_some_and(|segment| segment.files.findings.is_pending.load(Ordering::SeqCst))
     }
 
-    /// What was counted since the last call.
+    /// Returns the counters and resets them.
     pub fn take_check_counts(&self) -> CheckCounts {
         let Some(findings) = self.segments.first().map(|segment| &segment.files.findings) else {
             return CheckCounts::default();
@@ -104,7 +104,7 @@ impl Log {
         self.note_findings()
     }
 
-    /// Takes over what checks have found: damage becomes lost offsets, and corrected indexes are written.
+    /// Applies the findings of checks: marks damaged offsets as lost, and writes corrected indexes.
     pub fn note_findings(&mut self) -> Result<(), StorageError> {
         let files = Arc::clone(&self.files);
         if self.offline || !files.findings.is_pending.swap(false, Ordering::SeqCst) {
@@ -133,7 +133,8 @@ impl Log {
         }
     }
 
-    /// Notes the offsets of all damage as lost. Returns how each segment with new damage would be if it were put back.
+    /// Marks the offsets of all damage as lost. Returns the manifest entries by which intact copies of the newly
+    /// damaged segments are recognised.
     pub(super) fn note_damage(&mut self) -> Vec<ListedSegment> {
         let mut wanted = Vec::new();
         for segment in Arc::clone(&self.segments).iter() {
@@ -163,19 +164,19 @@ impl Log {
             let reason = "the file has vanished or shrunk".to_owned();
             let mut checked = segment.checked();
             checked.add_damage(DamagedBytes { bytes: position..segment.size(), offsets: offset..check.bound, reason });
-            // Appends go on behind the end that the active segment should have.
+            // Appends continue at the size that the active segment should have.
             checked.shrunk_to = check.is_closed().then_some(position);
             drop(checked);
             if check.is_closed() && len == 0 {
-                // They may have vanished too, and retention must not fail for them.
+                // The indexes may have vanished too, and retention must not fail on them.
                 segment.with_indexes(|indexes, files| indexes.reset(files))?;
             }
         }
         Ok(())
     }
 
-    /// Gives up the indexes of aborted transactions that have vanished or been damaged under this process. The next
-    /// read_committed reader, or the background pass, rebuilds them from the markers.
+    /// Discards the indexes of aborted transactions that have vanished or been damaged under this process. The next
+    /// read_committed reader, or the scrubber, rebuilds them from the markers.
     fn discard_unreadable_aborts(&mut self) -> Result<(), StorageError> {
         let log = self.snapshot();
         for segment in log.segments.iter() {
@@ -229,7 +230,7 @@ impl Log {
     }
 }
 
-/// The position and the offset behind the last batch that lies within the first `len` bytes.
+/// Returns the position and the offset after the last batch within the first `len` bytes.
 fn end_within(segment: &Segment, len: u64) -> (u64, i64) {
     let mut end = (0, segment.base_offset);
     if let Ok(mut scan) = segment.scan(0, len) {

@@ -20,7 +20,7 @@ pub(super) enum FlushScope {
     Records,
 }
 
-/// What a flush covers. It is handed back to the log when the flush has succeeded.
+/// The extent of a flush. It is handed back to the log when the flush has succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FlushToken {
     up_to: i64,

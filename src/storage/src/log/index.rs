@@ -110,7 +110,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Cuts the file to whole entries, so that a stray rest of an earlier life is not taken for entries.
+    /// Truncates the file to whole entries, so that leftovers of an earlier process are not read as entries.
     pub fn trim(&mut self, files: &LogFiles) -> io::Result<()> {
         self.write_out(files)?;
         if self.ragged {
@@ -188,8 +188,8 @@ impl<const N: usize> IndexFile<N> {
         Ok(low)
     }
 
-    /// What is needed to search without the lock: the largest pending entry for which `before` holds, or else the file
-    /// and how many entries it has.
+    /// Prepares a search that runs without the lock. Returns the largest pending entry for which `before` holds, or
+    /// else the file and its number of entries.
     pub fn search(&mut self, files: &LogFiles, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<Search<N>> {
         let (pending, _) = self.pending.as_chunks::<N>();
         let count = pending.partition_point(|entry| before(entry));

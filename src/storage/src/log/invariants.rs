@@ -35,7 +35,7 @@ impl Log {
         }
     }
 
-    /// Takes the log offline for the life of this process.
+    /// Takes the log offline until the process restarts.
     #[cold]
     pub fn on_violation(&mut self, violation: Violation) {
         tracing::error!("[UnifiedLog partition={}] {violation}", self.label);

@@ -29,7 +29,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-/// What is known of a log before it is opened.
+/// The inputs for opening a log.
 #[derive(Debug)]
 pub struct OpenParams {
     /// The log directory was closed cleanly (`.kafka_cleanshutdown`).
@@ -41,7 +41,7 @@ pub struct OpenParams {
     /// From `cleaner-offset-checkpoint`; 0 if not there. Below it the log was compacted once, whatever its policy is now, and
     /// has holes that are no loss.
     pub cleaned_offset: i64,
-    /// Its partition has other replicas, from which it gets again what a recovery cuts.
+    /// The partition has other replicas, from which the log can refetch what recovery truncates.
     pub is_replicated: bool,
     /// The topic's id, if the log is certainly that topic's (else see [`Log::claim`]). Written to `partition.metadata` when
     /// that is missing.

@@ -1,7 +1,8 @@
 //! Offsets that a log should hold and cannot serve: their segment is missing or short, or their bytes are damaged.
 //!
-//! Readers get an error for a lost offset, never the batch behind it. The log start offset does not move because of a loss.
-//! The log's owner keeps them, and the [manifest](super::manifest) remembers them for the next start.
+//! Readers get an error for a lost offset, never the batch after it. The log start offset does not move because of a
+//! loss. The log's owner tracks the lost offsets, and the [manifest](super::manifest) remembers them for the next
+//! start.
 
 use super::Log;
 use std::fmt;
@@ -21,12 +22,12 @@ impl LostOffsets {
         self.0.is_empty()
     }
 
-    /// How many offsets there are.
+    /// Returns the number of offsets.
     pub fn count(&self) -> i64 {
         self.0.iter().map(|range| range.end - range.start).sum()
     }
 
-    /// The first range that has `offset`, or lies behind it.
+    /// Returns the first range that contains `offset` or lies after it.
     pub fn first_from(&self, offset: i64) -> Option<Range<i64>> {
         self.0.get(self.0.partition_point(|range| range.end <= offset)).cloned()
     }
@@ -77,7 +78,7 @@ impl Log {
         &self.lost
     }
 
-    /// Notes that the log cannot serve `offsets`. False if that was known.
+    /// Marks `offsets` as lost. Returns false if they already were.
     pub fn note_lost(&mut self, offsets: Range<i64>) -> bool {
         self.note_lost_because(offsets, "they cannot be read")
     }
@@ -95,8 +96,8 @@ impl Log {
         true
     }
 
-    /// Notes that `offsets` are not lost: they are deleted, cut off, or the leader has no records there either. Damaged
-    /// bytes among them are still not served.
+    /// Unmarks `offsets`: they are deleted or truncated, or the leader has no records there either. Damaged bytes among
+    /// them are still not served.
     pub fn forget_lost(&mut self, offsets: Range<i64>) {
         if !self.lost.overlaps(offsets.clone()) {
             return;
@@ -107,8 +108,8 @@ impl Log {
         self.change_lost(|lost| lost.remove(offsets));
     }
 
-    /// Where a truncation to `offset` has to cut. A log must not end with lost offsets: the next append would hide them
-    /// in a gap within a segment.
+    /// Lowers a truncation offset so that the log does not end with lost offsets: the next append would hide them in a
+    /// gap within a segment.
     pub fn end_without_loss(&self, offset: i64) -> i64 {
         self.lost.first_from(offset - 1).map_or(offset, |lost| lost.start.min(offset))
     }

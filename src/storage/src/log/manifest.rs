@@ -7,7 +7,7 @@
 //! Invariants
 //! - A segment leaves the manifest before its file is removed or cut. It stays while it is being replaced: it can be lost
 //!   then too.
-//! - Each line has a checksum and is true by itself. A torn or missing file only tells less.
+//! - Each line has a checksum and is valid by itself. A torn or missing file only holds less information.
 
 use super::Log;
 use super::error::{Damage, StorageError};
@@ -17,7 +17,7 @@ use std::ops::Range;
 
 pub(super) const MANIFEST: &str = ".ottla-manifest.deleted";
 
-/// A segment file with `size` bytes, which has all the records that there are among `offsets`.
+/// A segment file of `size` bytes that holds every record within `offsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ListedSegment {
     pub base_offset: i64,
@@ -25,19 +25,19 @@ pub(super) struct ListedSegment {
     pub offsets: Range<i64>,
 }
 
-/// What the file says.
+/// The contents of the manifest.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Listing {
     /// The closed segments.
     pub segments: Vec<ListedSegment>,
-    /// Segments as they were before a loss, or as they are about to be. If such a file is there, a gap among its
+    /// Segments as they were before a loss, or will be after a repair. If such a file exists, a gap within its
     /// `offsets` is legal.
     pub wanted: Vec<ListedSegment>,
     pub lost: Vec<Range<i64>>,
 }
 
 impl Listing {
-    /// Leaves out the lines that are damaged.
+    /// Parses a manifest, skipping damaged lines.
     pub fn parse(bytes: &[u8]) -> Listing {
         let mut listing = Listing::default();
         for line in bytes.split(|byte| *byte == b'\n').filter_map(|line| std::str::from_utf8(line).ok()) {
@@ -75,22 +75,22 @@ fn checksum(text: &str) -> String {
     format!("{:08x}", crc32c::crc32c(text.as_bytes()))
 }
 
-/// What the owner of a log keeps for its manifest.
+/// The owner's in-memory state of the manifest.
 #[derive(Debug, Default)]
 pub(super) struct Manifest {
     /// See [`Listing::wanted`].
     pub wanted: Vec<ListedSegment>,
-    /// The last of the segments that are taking the place of others, with the offsets of the gap that it leaves.
+    /// The last new segment of a swap in progress, with the offsets of the gap that it leaves.
     pub replacing: Option<ListedSegment>,
-    /// The CRC of the file; that of nothing if there is none.
+    /// The CRC of the file; 0 if there is none.
     pub written: u32,
     /// The last write has failed.
     pub is_behind: bool,
 }
 
 impl Log {
-    /// Brings the manifest up to date, before segments that it lists go or after a change. If it cannot be written it
-    /// is removed, which needs no disk space, and a later call writes it.
+    /// Updates the manifest after a change, or before listed segments are removed. If the write fails, removes the
+    /// file, which needs no disk space; a later call writes it.
     pub(super) fn write_manifest(&mut self) -> Result<(), StorageError> {
         let Err(error) = self.replace_manifest() else { return Ok(()) };
         if error.damage() == Damage::Directory {
@@ -99,7 +99,7 @@ impl Log {
         self.remove_manifest()
     }
 
-    /// As [`Self::write_manifest`], after a change that leaves what the file says true.
+    /// Updates the manifest after a change that leaves the old file valid, so that a failed write is harmless.
     pub(super) fn update_manifest(&mut self) {
         if !self.offline
             && let Err(error) = self.replace_manifest()
@@ -116,7 +116,7 @@ impl Log {
         }
     }
 
-    /// Precedes an exchange of segments, and follows it with `None`. See [`Manifest::replacing`].
+    /// Sets [`Manifest::replacing`] before a swap of segments, and clears it afterwards.
     pub(super) fn list_replacing(&mut self, segment: Option<ListedSegment>) -> Result<(), StorageError> {
         if let Some(manifest) = &mut self.manifest {
             manifest.replacing = segment;
@@ -144,13 +144,13 @@ impl Log {
         } else if self.lost.is_empty() {
             self.replace_file(MANIFEST, text.as_bytes())
         } else {
-            // Nothing else may tell of a loss, so a power cut must leave the old content or the new one.
+            // The manifest may be the only record of a loss, so a power cut must leave the old or the new contents.
             let path = self.files.path(MANIFEST);
             self.files.storage.write_atomically(&path, text.as_bytes()).map_err(|e| StorageError::new(&path, e))
         };
         match (&written, &mut self.manifest) {
             (Ok(()), Some(manifest)) => (manifest.written, manifest.is_behind) = (crc, false),
-            // What was written of it would take space that is scarce.
+            // Remove the partial file: space may be scarce.
             _ => drop(remove_if_exists(&*self.files.storage, &self.files.path(&format!("{MANIFEST}.tmp")))),
         }
         written

@@ -1,9 +1,9 @@
 //! How a start finds lost offsets without reading old segments.
 //!
-//! The directory listing is compared with the [manifest](super::manifest). Where there is none, because Kafka or an
-//! earlier release has had the directory, indexes that have outlived their records are the witnesses. Either only
-//! raises a suspicion, and so does a loss that is remembered. The files decide: of the suspect offsets those are lost
-//! that lie in damage, or in a gap between two segments.
+//! The directory listing is compared with the [manifest](super::manifest). If there is none, because Kafka or an
+//! earlier release last had the directory, indexes that outlived their records are the evidence. Both only make offsets
+//! suspect, as does a remembered loss. The files decide: a suspect offset is lost if it lies in damage, or in a gap
+//! between two segments.
 //!
 //! Invariant: a gap alone is no loss, for compaction leaves gaps.
 
@@ -26,15 +26,15 @@ use std::sync::Arc;
 
 const INDEX_SUFFIXES: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX];
 
-/// What a start has gathered.
+/// The evidence of loss that is gathered while a log is opened.
 #[derive(Debug, Default)]
 pub(super) struct Suspicion {
     manifest: Manifest,
     listing: Listing,
-    /// The offsets of wanted segments that are there. They are checked, but a gap among them is no loss.
+    /// The offsets of wanted segments that exist again. They are checked, but a gap within them is no loss.
     returned: Vec<Range<i64>>,
     offsets: LostOffsets,
-    /// The base offsets of indexes that tell of a missing segment. They stay until the manifest has the loss.
+    /// The base offsets of indexes whose segment is missing. They are kept until the manifest records the loss.
     orphans: Vec<i64>,
 }
 
@@ -52,7 +52,7 @@ impl Loader<'_> {
                 Err(error) if Failure::of(&error) == Failure::File => b"unreadable".to_vec(),
                 read => read.map_err(|e| self.io(MANIFEST, e))?,
             };
-            // A file that is empty is there all the same.
+            // Tell an empty file from a missing one.
             self.suspicion.manifest.written = crc32c::crc32c(&bytes) | u32::from(bytes.is_empty());
             self.suspicion.listing = Listing::parse(&bytes);
         }
@@ -110,7 +110,8 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// The offset index of a segment is about to be rebuilt, and may be all that tells that the segment is short.
+    /// Checks a segment against its offset index before that is rebuilt: it may be the only sign that the segment is
+    /// short.
     pub(super) fn suspect_by_index(&mut self, segment: &Segment, next_base: Option<i64>) -> Result<(), LogError> {
         if let Some(next_base) = next_base.filter(|base| self.is_shortness_a_loss(*base))
             && let Some(indexed) = indexed_behind(segment, segment.size())
@@ -123,8 +124,8 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// A clean stop leaves leader epochs that begin where the log does. They also reach further back in a log that was
-    /// tiered until just now, so this counts only where a leader can tell the true start.
+    /// Suspects a loss if the leader epochs start before the log after a clean shutdown. They also do in a log that was
+    /// tiered until just now, so this counts only where a leader can supply the true start.
     pub(super) fn suspect_by_epochs(&mut self, segments: &[Arc<Segment>], epochs: &EpochCache) {
         let is_witness = self.params.clean_shutdown && self.params.is_replicated && self.config.tiering.is_none();
         if let (true, Some(first), Some(earliest)) = (is_witness, segments.first(), epochs.earliest()) {
@@ -132,8 +133,8 @@ impl Loader<'_> {
         }
     }
 
-    /// A recovery takes leader epochs from whole batches. One that begins in damage is known only to the checkpoint, and
-    /// a leader without it would have whole replicas cut these records off.
+    /// Keeps checkpointed epochs that start in damage. Recovery takes epochs from intact batches only, and a leader
+    /// without such an epoch would make intact replicas truncate its records.
     pub(super) fn keep_epochs_of_damage(&self, checkpointed: &EpochCache, epochs: &mut EpochCache) {
         let is_hidden = |entry: &&EpochEntry| {
             let next = epochs.entries().iter().find(|it| it.start_offset > entry.start_offset);
@@ -146,7 +147,8 @@ impl Loader<'_> {
         epochs.merge(&hidden);
     }
 
-    /// A power cut may shorten a segment that was not flushed. A sole replica has not promised to keep that.
+    /// Whether a short segment counts as a loss. A power cut may shorten unflushed data, which a sole replica never
+    /// promised to keep.
     fn is_shortness_a_loss(&self, end_offset: i64) -> bool {
         self.params.is_replicated || self.was_flushed(end_offset - 1)
     }
@@ -164,7 +166,7 @@ impl Log {
         }
         returned.into_iter().for_each(|offsets| gaps.remove(offsets));
         if let Some(first) = gaps.ranges().first() {
-            // The start does not move because of a loss.
+            // A loss never advances the log start offset.
             self.log_start_offset = self.log_start_offset.min(first.start);
             self.snapshot = None;
         }
@@ -174,7 +176,7 @@ impl Log {
         let mut wanted = self.note_damage();
         wanted.retain(|segment| !manifest.wanted.contains(segment));
         wanted.extend(manifest.wanted);
-        // Until here the log has had no manifest, so that the file is not written with a part of the losses.
+        // Attach the manifest only now, so that it is never written with a part of the losses.
         self.manifest = Some(Manifest { wanted, ..manifest });
         self.update_manifest();
         if self.manifest.as_ref().is_some_and(|manifest| !manifest.is_behind) {
@@ -186,8 +188,8 @@ impl Log {
         Ok(())
     }
 
-    /// Gives up the segments that an operator has taken from a sole replica, as Kafka does: the oldest ones, and one that
-    /// is still there under a longer name, such as `….log.bak`. No repair could bring them back.
+    /// Accepts the loss of segments that an operator has removed from a sole replica, as Kafka does: the oldest ones,
+    /// and any that was renamed, e.g. to `….log.bak`. No repair could bring them back.
     pub fn accept_removed_segments(&mut self) -> Result<(), LogError> {
         // Remote storage may have what a tiered log lacks.
         if self.lost().is_empty() || self.config.tiering.is_some() {
@@ -222,7 +224,7 @@ impl Log {
         Ok(())
     }
 
-    /// Checks the batches among `suspect`, and adds to `gaps` what of it lies between segments.
+    /// Checks the batches within `suspect`, and adds the parts of it that lie between segments to `gaps`.
     fn check_suspect(&mut self, suspect: &Range<i64>, gaps: &mut LostOffsets) -> Result<(), ReadError> {
         let log = self.snapshot();
         let first_base = log.first_base_offset();

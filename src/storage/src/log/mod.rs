@@ -12,9 +12,9 @@
 //!   read), `scrub` (in the background), `findings` (from there to the owner).
 //! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote storage).
 //!
-//! A [`Log`] has one owner at a time, who calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that the
-//! owner publishes. Writes go to the page cache inline. What may block for long leaves as a [`LogEffect`]: syncs (whose
-//! success comes back through [`Log::on_flushed`]) and removal of files.
+//! A [`Log`] has one owner at a time, which calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that
+//! the owner publishes. Writes go to the page cache inline. Slow work leaves as a [`LogEffect`]: syncs (whose success
+//! comes back through [`Log::on_flushed`]) and removal of files.
 //!
 //! Invariants (`invariants` checks those that need no file)
 //! - The log file of the active segment holds exactly the batches below the log's end, except while a write fails.
@@ -137,7 +137,7 @@ pub enum LogEffect {
     },
 }
 
-/// What the owner alone knows about the segment that is being written.
+/// The owner's private state of the active segment.
 #[derive(Debug, Default)]
 struct Active {
     file: Option<Arc<dyn File>>,
@@ -182,9 +182,9 @@ pub struct Log {
     cache: Arc<TailCache>,
     snapshot: Option<Arc<LogSnapshot>>,
     effects: Vec<LogEffect>,
-    /// Side files that may not be on the medium yet, each with the number of its change.
+    /// Side files that may be unsynced, each with the number of its change.
     unsynced: Vec<(String, u64)>,
-    /// Changes of the directory's entries so far, and how many of them are on the medium.
+    /// The number of changes to the directory's entries, and how many of them are synced.
     dir_changes: u64,
     dir_changes_synced: u64,
     /// Counts truncations: a flush that began before one proves nothing about what came after.
@@ -192,7 +192,7 @@ pub struct Log {
     rng: Rng,
     /// The epoch checkpoint is behind. The recovery point does not pass what it lacks.
     epochs_unwritten: bool,
-    /// The log file was cut, and the medium may still have what was behind.
+    /// The log file was truncated, and the disk may still hold the old tail.
     cut_unsynced: bool,
     offline: bool,
     /// The log went offline only for lack of disk space, descriptors or memory.
@@ -288,7 +288,7 @@ impl Log {
         self.segments.last().map_or(0, |s| s.base_offset)
     }
 
-    /// What read_committed readers may read up to: the first offset of an undecided transaction, or of a decided one
+    /// Returns the bound for read_committed readers: the first offset of an undecided transaction, or of a decided one
     /// whose marker is not replicated, else the high watermark.
     pub fn last_stable_offset(&self) -> i64 {
         match self.producers.first_unstable_offset() {

@@ -1,18 +1,19 @@
 //! A log that moves to another log directory (`ReplicaAlterLogDirsThread`, KIP-113): a *future* log there is filled by
 //! copying while the current one is written to, and takes its place once it has all of it.
 //!
-//! Owner: whoever carries out the move. [`FutureLog::copy`] and [`FutureLog::flush`] need a view of the current log only and
-//! may take long; [`FutureLog::take_over`] is called with the current log by its owner and takes the time of a small copy,
-//! its sync and two renames.
+//! Owner: the task that carries out the move. [`FutureLog::copy`] and [`FutureLog::flush`] need a view of the current
+//! log only and may take long; [`FutureLog::take_over`] is called with the current log by its owner and takes the time
+//! of a small copy, its sync and two renames.
 //!
 //! Invariants
 //! - The future log holds batches of the current one, with their offsets, in their order, and nothing else. The current one may
 //!   have lost some since: what a power cut took, or what it has cut off to follow another leader. So [`FutureLog::align`] cuts the
 //!   future log before anything is copied.
-//! - When the future log becomes the live one, everything in it is on the medium.
+//! - When the future log becomes the live one, everything in it is synced.
 //! - At every moment one of the two is whole. For a moment both are live: the older one then holds [`REPLACED`], and a start
 //!   takes it out of the way (`log_dirs::settle_replaced`). Kafka refuses to start then.
-//! - An exchange that fails is taken back. What the disk keeps of that nobody knows, so the older one holds [`KEPT`] from then on.
+//! - An exchange that fails is rolled back. It is unknown how much of that is durable, so the older one holds [`KEPT`]
+//!   from then on.
 //!
 //! Deliberately absent: the copying of indexes and snapshots, which are made anew. Only a log that begins in remote storage takes
 //! the producer snapshot at its local start along.
@@ -46,7 +47,7 @@ pub enum MoveError {
     /// The disk of the future log. When it is full nothing was changed, and the move may go on later.
     #[error(transparent)]
     Target(#[from] StorageError),
-    /// What is in the current log cannot be appended to another.
+    /// The current log's batches cannot be appended to another log.
     #[error("{0}")]
     Refused(String),
 }
@@ -178,7 +179,7 @@ impl FutureLog {
         }
     }
 
-    /// Puts everything on the medium. An error is the target's, and a sync is not tried again.
+    /// Syncs the future log. An error belongs to the target directory, and a sync is not retried.
     pub fn flush(&mut self, now: Now) -> Result<(), StorageError> {
         if let Some(request) = self.log.flush_request(self.log.log_end_offset)? {
             // Not for lack of room either: what the kernel could not write is gone.
@@ -188,7 +189,7 @@ impl FutureLog {
         Ok(())
     }
 
-    /// What others have to do. Nobody waits for syncs of this log.
+    /// Takes the log's effects, without the flushes: nothing waits for syncs of this log.
     pub fn take_effects(&mut self) -> Vec<LogEffect> {
         let mut effects = self.log.take_effects();
         effects.retain(|effect| !matches!(effect, LogEffect::Flush(_)));
@@ -223,7 +224,7 @@ impl FutureLog {
             return Ok(false);
         }
         self.flush(now)?;
-        // Opened before anything has a new name: whether that stays or is taken back, both have to reach the medium.
+        // Open both before any rename: the renames, or their rollback, must be synced.
         let target = open_dir(&self.log, self.log.dir().parent())?;
         let source = open_dir(current, Some(&current.dir())).map_err(|e| MoveError::Source(ReadError::Storage(e)))?;
         if let Err(error) = self.become_live(live, &*target) {
@@ -238,8 +239,8 @@ impl FutureLog {
         Ok(true)
     }
 
-    /// When this returns the medium has the new name: after a crash both logs may be live, but not neither. After an error the log has its
-    /// old name again, unless its disk refuses that too.
+    /// Renames the log and syncs the new name: after a crash both logs may be live, but never neither. After an error
+    /// the log has its old name again, unless that rename fails too.
     fn become_live(&mut self, live: &str, parent: &dyn File) -> Result<(), StorageError> {
         let future = self.log.dir();
         self.log.rename_dir_unsynced(live)?;

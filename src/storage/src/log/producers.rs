@@ -38,7 +38,7 @@ pub struct BatchMetadata {
     pub last_offset: i64,
     /// Last offset minus first offset.
     pub offset_delta: i32,
-    /// Its maximal timestamp.
+    /// The batch's maximum timestamp.
     pub timestamp: i64,
 }
 
@@ -58,18 +58,18 @@ impl BatchMetadata {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerStateEntry {
     pub producer_id: i64,
-    /// Its last epoch; -1 before the first batch.
+    /// -1 before the first batch.
     pub producer_epoch: i16,
-    /// Of the coordinator that wrote the last marker; -1 if none.
+    /// The epoch of the coordinator that wrote the last marker; -1 if none.
     pub coordinator_epoch: i32,
-    /// Of its last batch or marker.
+    /// The timestamp of the last batch or marker.
     pub last_timestamp: i64,
     /// Where its open transaction starts.
     pub current_txn_first_offset: Option<i64>,
     batches: SmallVec<[BatchMetadata; NUM_BATCHES_TO_RETAIN]>,
     /// When this broker last wrote for it. Its timestamps may be those of records that are years old.
     written_ms: i64,
-    /// Its batches below this offset have not been read since it was loaded from a snapshot; 0 if it was not.
+    /// The producer's batches below this offset are known only from a snapshot; 0 if it was not loaded from one.
     unread_below: i64,
 }
 
@@ -144,9 +144,7 @@ impl ProducerStateEntry {
 pub struct EndTxnMarker {
     /// Abort, not commit.
     pub abort: bool,
-    /// Of the coordinator that wrote it.
     pub coordinator_epoch: i32,
-    /// Of its record.
     pub timestamp: i64,
 }
 
@@ -185,9 +183,8 @@ impl EndTxnMarker {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompletedTxn {
     pub producer_id: i64,
-    /// Of its first batch.
     pub first_offset: i64,
-    /// Of its marker.
+    /// The offset of the marker.
     pub last_offset: i64,
     /// Aborted, not committed.
     pub aborted: bool,
@@ -235,12 +232,11 @@ pub(crate) struct Check<'a> {
     pub partition: &'a str,
 }
 
-/// What an append of one batch with a producer id comes to.
+/// The result of checking a batch that has a producer id.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Checked {
-    /// It may be written.
     New,
-    /// It is in the log already.
+    /// The batch is already in the log.
     Duplicate(BatchMetadata),
 }
 
@@ -265,7 +261,7 @@ pub(crate) struct ProducerStateManager {
 }
 
 impl ProducerStateManager {
-    /// Knows nobody. `snapshots` are the offsets of the snapshot files in the directory.
+    /// Starts without producers. `snapshots` are the offsets of the snapshot files in the directory.
     pub fn new(snapshots: BTreeSet<i64>, expiration_ms: i64) -> ProducerStateManager {
         ProducerStateManager { snapshots, expiration_ms, ..ProducerStateManager::default() }
     }

@@ -6,7 +6,7 @@ use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify
 use std::io;
 use std::sync::Arc;
 
-/// What a [`BatchReader`] finds.
+/// The next item of a [`BatchReader`].
 pub(super) enum Next {
     End,
     /// No batch, and why.

@@ -151,7 +151,7 @@ impl Loader<'_> {
         !self.params.clean_shutdown && header.base_offset > next_offset && is_doubtful
     }
 
-    /// Whether what is missing or wrong at `next_offset` had been on the medium.
+    /// Whether the data at `next_offset` had been synced.
     pub(super) fn was_flushed(&self, next_offset: i64) -> bool {
         self.params.clean_shutdown || (self.knows_recovery_point() && next_offset < self.params.recovery_point)
     }
@@ -270,8 +270,8 @@ impl Loader<'_> {
                         is_damaged = true;
                         continue;
                     }
-                    // Only where more of the log follows, or the stop was clean, is it certain to be more than a torn tail.
-                    // But a marker is not cut: nobody would write it again.
+                    // Only where more of the log follows, or the stop was clean, is it certain to be more than a torn
+                    // tail. But a marker is not cut: no coordinator would write it again.
                     let later = next_segment.is_some_and(|base| base <= self.params.recovery_point);
                     if !later
                         && !self.params.clean_shutdown
@@ -386,8 +386,8 @@ impl Loader<'_> {
         Ok(cut)
     }
 
-    /// No later start looks at a flushed segment whose offset index is there, so its aborted transactions have to be on
-    /// the medium before that.
+    /// Syncs the transaction index. No later start checks a flushed segment that has an offset index, so this must come
+    /// first.
     fn sync_aborted(&self, segment: &Segment) -> Result<(), StorageError> {
         match segment.with_indexes(|indexes, files| indexes.txn.write_out(files)) {
             Ok(true) => {}
@@ -417,7 +417,7 @@ fn epoch_of_last_batch(segments: &[Arc<Segment>]) -> Result<i32, LogError> {
 /// The aborted transactions of a segment that is being recovered.
 #[derive(Default)]
 struct Aborts {
-    /// What its index had.
+    /// The entries that the index had.
     indexed: Vec<AbortedTxn>,
     found: Vec<AbortedTxn>,
     /// Positions of damage since the last whole batch.

@@ -1,10 +1,10 @@
-//! Lost offsets are filled with batches from another replica. These gather in a [`Patch`]; a [`Replacement`] merges them with
-//! what is whole in the segments around; and the new segments take the place of the old ones as compacted segments do
-//! (`.cleaned`, `.swap`), so a start after a crash finishes or drops the exchange, Kafka's too. The log is then opened again,
-//! which rebuilds its indexes and producers.
+//! Repairs lost offsets with batches from another replica. The batches are collected in a [`Patch`], and a
+//! [`Replacement`] merges them with the intact batches of the affected segments. The new segments are swapped in as
+//! compacted ones are (`.cleaned`, `.swap`), so recovery, Kafka's too, finishes or drops the swap. The log is then
+//! reopened, which rebuilds its indexes and producer state.
 //!
 //! Invariants
-//! - The old segments stay until the new ones are whole and synced.
+//! - The old segments stay until the new ones are complete and synced.
 //! - A compacted log keeps none of its own batches: the patch has all of it.
 //! - Offsets that stay lost lie between new segments. Where the other replica has no records either, the gap lies within one.
 
@@ -28,10 +28,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-/// What is written to a new segment at once.
+/// The write size for new segments.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// A file that is no part of the log. It goes when this is dropped, or by its name at the next start.
+/// A temporary file. It is removed on drop, or by its name at the next start.
 #[derive(Debug)]
 struct Scratch {
     files: Arc<LogFiles>,
@@ -75,10 +75,10 @@ pub struct Patch {
     is_whole_log: bool,
     first_offset: i64,
     next_offset: i64,
-    /// The offsets of which the other replica has sent all that it has.
+    /// The offsets for which the other replica has sent every record that it has.
     fetched: LostOffsets,
     has_transactions: bool,
-    /// The leader epochs of batches for which the log has another one on record.
+    /// The leader epochs of fetched batches that differ from the log's epoch cache.
     other_epochs: Vec<EpochEntry>,
 }
 
@@ -87,24 +87,24 @@ impl Patch {
         self.next_offset
     }
 
-    /// The log has the offsets before `offset`, or they stay lost.
+    /// Skips the offsets before `offset`: the log has them, or they stay lost.
     pub fn skip_to(&mut self, offset: i64) {
         self.next_offset = self.next_offset.max(offset);
     }
 }
 
-/// New segments for those that a [`Patch`] concerns.
+/// New segments to replace those that a [`Patch`] affects.
 #[derive(Debug)]
 pub struct Replacement {
     patch: Patch,
     old: Vec<Arc<Segment>>,
-    /// The base offset of the segment behind the old ones.
+    /// The base offset of the segment after the old ones.
     old_end: i64,
     segment_bytes: u64,
-    /// What the patch does not mend.
+    /// The lost offsets that the patch does not repair.
     lost: LostOffsets,
     new: Vec<(i64, Scratch)>,
-    /// The last new segment's file, and what is still to be written to it.
+    /// The file of the last new segment, and its write buffer.
     open: Option<(Arc<dyn File>, Vec<u8>)>,
     /// One past the last offset in the new segments.
     next_offset: i64,
@@ -129,21 +129,22 @@ impl Log {
         })
     }
 
-    /// Whether `patch` still fits: the log has not been cut or moved, and has deleted none of the patch's offsets.
+    /// Whether `patch` still applies: the log has not been truncated or moved, and has deleted none of its offsets.
     pub fn takes(&self, patch: &Patch) -> bool {
         patch.generation == self.generation
             && patch.is_whole_log == self.config.compact
             && patch.first_offset >= self.local_start_offset()
     }
 
-    /// Whether offsets from `offset` on still go into `patch`. One patch is for about one segment, which is then written once.
+    /// Whether offsets from `offset` on still belong in `patch`. A patch covers about one segment, which is then
+    /// written once.
     pub fn has_room_in(&self, patch: &Patch, offset: i64) -> bool {
         let segment_of = |offset: i64| self.segments.partition_point(|s| s.base_offset <= offset);
         let is_near = offset == patch.next_offset || segment_of(offset) == segment_of(patch.next_offset - 1);
         patch.is_whole_log || is_near && patch.scratch.size < u64::from(self.config.segment_bytes)
     }
 
-    /// Adds the batches of a fetch at the patch's next offset, as far as they begin below `end`.
+    /// Appends the fetched batches that start below `end` to the patch.
     pub fn add_to_patch(
         &self,
         patch: &mut Patch,
@@ -160,7 +161,7 @@ impl Log {
                     header.base_offset
                 )));
             }
-            // The copy of a whole log has to reach the old end, or old segments would stay behind it.
+            // A copy of the whole log must reach the old end, or old segments would remain after it.
             if next_offset >= end || header.base_offset >= end && !patch.is_whole_log {
                 next_offset = next_offset.max(end);
                 break;
@@ -181,7 +182,7 @@ impl Log {
         Ok(())
     }
 
-    /// Closes the segments that `patch` concerns.
+    /// Starts to replace the segments that `patch` affects, rolling the active one if it is among them.
     pub fn begin_replacement(&mut self, patch: Patch, now: Now) -> Result<Replacement, LogError> {
         let end = patch.fetched.ranges().last().map_or(patch.first_offset, |last| last.end);
         if end > self.active_segment_base_offset() {
@@ -204,8 +205,8 @@ impl Log {
         })
     }
 
-    /// Puts the new segments in place, and opens the log again. False if it has changed since the replacement began, or a
-    /// compaction is still ending. After an error the log is as it was, or offline.
+    /// Swaps the new segments in, and reopens the log. Returns false if the log has changed since the replacement
+    /// began, or a compaction is still ending. After an error the log is unchanged or offline.
     pub fn apply_replacement(&mut self, replacement: Replacement, now: Now) -> Result<bool, LogError> {
         self.check_online()?;
         self.abort_cleaning();
@@ -248,7 +249,7 @@ impl Log {
             self.note_lost(range.clone());
         }
         if !replacement.new.is_empty() {
-            // The leader may have sent an offset or a leader epoch that had gone bad there.
+            // The leader may have sent a corrupt offset or leader epoch.
             self.note_damage();
         }
         tracing::info!("[UnifiedLog partition={}] Repaired offsets {fetched} with the leader's records", self.label);
@@ -312,8 +313,8 @@ impl Log {
         Some(producers.iter().filter_map(|it| Some((it.producer_id, it.current_txn_first_offset?))).collect())
     }
 
-    /// Has the segments from `base_offset` on read again. The log went on there without knowing of the repaired
-    /// transactions, so its snapshots and indexes of aborts are wrong.
+    /// Rebuilds the segments from `base_offset` on. They were written without knowledge of the repaired transactions,
+    /// so their producer snapshots and transaction indexes are wrong.
     fn rebuild_from(&mut self, base_offset: i64, now: Now) -> Result<(), LogError> {
         let removed = self.producers.remove_snapshots(&self.files, base_offset + 1..);
         removed.map_err(|e| self.files.error("producer snapshot", e))?;
@@ -350,7 +351,7 @@ impl Log {
         Ok(())
     }
 
-    /// Lets a follower's log go on at `offset`, behind offsets that its leader has lost.
+    /// Continues a follower's log at `offset`, after offsets that its leader has lost.
     pub fn skip_lost(&mut self, offset: i64, now: Now) -> Result<(), LogError> {
         super::error::check_offset(&self.label, offset)?;
         let lost = self.log_end_offset..offset;
@@ -385,13 +386,13 @@ impl Replacement {
         self.patch.scratch.size
     }
 
-    /// How large the new segments can be together.
+    /// Returns an upper bound on the total size of the new segments.
     pub fn bytes_max(&self) -> u64 {
         let kept = self.old.iter().filter(|_| !self.patch.is_whole_log);
         self.fetched_bytes() + kept.map(|segment| segment.size()).sum::<u64>()
     }
 
-    /// Writes the new segments and syncs them. Takes as long as the disk needs for that.
+    /// Writes and syncs the new segments, blocking on the disk.
     pub fn write(&mut self) -> Result<(), LogError> {
         let mut patch = BatchReader::from(Arc::clone(&self.patch.file), self.patch.scratch.size, 0);
         let old = if self.patch.is_whole_log { Vec::new() } else { self.old.clone() };
@@ -403,7 +404,7 @@ impl Replacement {
         Ok(self.close_segment()?)
     }
 
-    /// Copies the whole batches of `segment` that the patch does not have, and the patch's batches between them.
+    /// Merges the intact batches of `segment` that the patch lacks with the patch's batches.
     fn merge(&mut self, segment: &Segment, bound: i64, patch: &mut BatchReader) -> Result<(), LogError> {
         if segment.size() == 0 {
             return Ok(());
@@ -453,7 +454,7 @@ impl Replacement {
         Ok(())
     }
 
-    /// The old segments have damage from `start` to `end`, which may not have been known.
+    /// Notes possibly new damage in the old segments, from `start` to `end`.
     fn note_damage(&mut self, start: i64, end: i64) {
         self.lost.add(start..end);
         self.patch.fetched.ranges().iter().for_each(|fetched| self.lost.remove(fetched.clone()));

@@ -65,7 +65,7 @@ pub(super) fn snapshot_error(files: &LogFiles, source: io::Error) -> LogError {
     LogError::Storage(files.error("producer snapshot", source))
 }
 
-/// Of the segment that holds `offset`, or of the first one.
+/// Returns the index of the segment that holds `offset`, or else 0.
 fn index_of(segments: &[Arc<Segment>], offset: i64) -> usize {
     segments.partition_point(|s| s.base_offset <= offset).saturating_sub(1)
 }

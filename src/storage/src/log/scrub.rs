@@ -1,7 +1,7 @@
-//! The background pass over one log: it checks the batches that no reader asks for, and compares the indexes with them.
+//! The scrubber: a background pass that checks the batches that no reader asks for, and compares the indexes with them.
 //!
-//! Whoever drives it sets the pace. A step needs only a view of the log, and reads the disk. The log may change between
-//! two steps. What they find goes to the log's owner through [`Log::note_findings`].
+//! The caller sets the pace. A step needs only a view of the log, and reads the disk. The log may change between steps.
+//! Findings reach the log's owner through [`Log::note_findings`].
 //!
 //! Deliberately absent: the offset and time indexes of the active segment, which change all the time. They are compared
 //! once it is closed.
@@ -22,7 +22,7 @@ const UNINDEXED_BYTES_MAX: u64 = 16 << 20;
 /// Which segments a pass reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScrubScope {
-    /// Those with bytes that this process has not written.
+    /// Segments with bytes that this process has not written.
     Old,
     All,
 }
@@ -41,7 +41,7 @@ pub struct Scrub {
     current: Option<Progress>,
 }
 
-/// The segment that a pass is in.
+/// The position of a pass within a segment.
 #[derive(Debug)]
 struct Progress {
     /// Weak, so that a pass keeps no deleted file open.
@@ -90,7 +90,7 @@ impl Scrub {
             None => {
                 let files = &check.segment.files;
                 if !files.storage.exists(&files.path(&check.segment.log_name())) {
-                    // A file that is open can still be read.
+                    // Reads would not notice: an open file stays readable after it is removed.
                     files.findings.suspect_files();
                 }
                 let indexes = check.is_closed().then(|| IndexComparison::of(check.segment)).transpose()?;
@@ -107,7 +107,7 @@ impl Scrub {
         if !walked.transactional.is_empty() && walked.transactional.end > self.aborts_end {
             let offsets = walked.transactional.start.max(self.aborts_end)..walked.transactional.end;
             self.aborts_end = match log.check_aborts(check, offsets.clone()) {
-                // Readers are told, and a repair brings the marker back.
+                // Readers get the error, and a repair restores the marker.
                 Err(ReadError::Lost { .. }) => offsets.end,
                 checked => checked?,
             };
@@ -151,9 +151,9 @@ impl Log {
     }
 }
 
-/// Compares the offset and time indexes of a closed segment with its batches, and builds right ones meanwhile. Entries
-/// may lie elsewhere than this log would put them: Kafka adds one for each append, with the last offset of its last
-/// batch.
+/// Compares the offset and time indexes of a closed segment with its batches, and builds correct ones meanwhile.
+/// Entries may lie elsewhere than this log would put them: Kafka adds one for each append, with the last offset of its
+/// last batch.
 #[derive(Debug, Default)]
 struct IndexComparison {
     /// The entries that no batch has reached yet.
@@ -219,7 +219,7 @@ impl IndexComparison {
         }
     }
 
-    /// After the last batch: what the indexes should hold, if they are wrong.
+    /// Returns the correct entries if the indexes are wrong. Call it after the last batch.
     fn correction(mut self) -> Option<IndexEntries> {
         self.add_max();
         let is_used_up = self.offsets.is_empty() && self.times.is_empty() && self.awaited.is_none();

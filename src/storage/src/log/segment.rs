@@ -1,6 +1,6 @@
 //! One segment: its log file, its indexes, and how to find a batch in it.
 //!
-//! Shared by the log's owner, who writes, and by readers. Files are opened when they are needed and can be closed at
+//! Shared by the log's owner, which writes, and by readers. Files are opened when they are needed and can be closed at
 //! any time; a reader that holds a handle goes on reading. The owner alone changes sizes.
 
 use super::checked::Checked;
@@ -47,7 +47,7 @@ pub(crate) struct Indexes {
     /// The last entries, once known.
     last_offset: Option<i64>,
     last_time: Option<TimestampOffset>,
-    /// They are being rebuilt. Until that is done they have no files, so that a start that ends early leaves no doubt.
+    /// The indexes have no files until their rebuild is done, so that an interrupted start leaves no partial ones.
     is_rebuilding: bool,
 }
 
@@ -68,11 +68,11 @@ pub(crate) struct Segment {
 #[derive(Debug)]
 struct LogFile {
     open: Option<Arc<dyn File>>,
-    /// What the names of all files of the segment end with: nothing, `.cleaned`, `.swap` or `.deleted`.
+    /// The suffix of all the segment's files: none, `.cleaned`, `.swap` or `.deleted`.
     suffix: &'static str,
 }
 
-/// What the directory listing says about a segment's files: lengths, `None` where there is none.
+/// A segment's files according to the directory listing. A length is `None` if the file is missing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SegmentFiles {
     pub log_len: u64,
@@ -136,7 +136,6 @@ impl Segment {
         format!("{}{suffix}", file_name(self.base_offset, kind))
     }
 
-    /// What the names of its files end with.
     pub fn suffix(&self) -> &'static str {
         lock(&self.log).suffix
     }
@@ -179,7 +178,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Puts all of a segment that nobody writes to on the medium.
+    /// Syncs all files of a segment that is no longer written to.
     pub fn sync(&self) -> Result<(), StorageError> {
         self.log_file().and_then(|file| file.sync()).map_err(|e| self.error(e))?;
         let files = self.with_indexes(|indexes, files| {
@@ -208,7 +207,7 @@ impl Segment {
         self.ahead_ms.store(now.ahead_ms, Ordering::Relaxed);
     }
 
-    /// What [`Segment::set_written`] was last told of the calendar.
+    /// Returns the wall-clock time last given to [`Segment::set_written`].
     pub fn written(&self) -> Now {
         Now { mono_ms: 0, wall_ms: self.modified_ms(), ahead_ms: self.ahead_ms.load(Ordering::Relaxed) }
     }
@@ -229,7 +228,8 @@ impl Segment {
         Ok(file)
     }
 
-    /// What is known of its bytes. It is locked before the indexes, and never during a read of the log file.
+    /// Locks the results of checks. This lock is taken before the indexes', and never held during a read of the log
+    /// file.
     pub(super) fn checked(&self) -> MutexGuard<'_, Checked> {
         lock(&self.checked)
     }
@@ -636,7 +636,7 @@ impl Indexes {
         Ok(self.time.push(TimeEntry { timestamp: max.timestamp, relative_offset }.encode()))
     }
 
-    /// What a roll or a clean close does: the largest timestamp gets its entry, and the files are whole
+    /// Finishes the indexes at a roll or a clean close: indexes the largest timestamp, and trims the files
     /// (`onBecomeInactiveSegment`).
     pub fn seal(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
         self.is_rebuilding = false;
@@ -705,14 +705,14 @@ pub(crate) struct HeaderScan<'a> {
     file: Arc<dyn File>,
     position: u64,
     limit: u64,
-    /// Of the last batch, and where that starts.
+    /// The offset after the last batch, and that batch's position.
     next_offset: i64,
     last: u64,
     buffer: Vec<u8>,
     buffer_start: u64,
 }
 
-/// What a [`HeaderScan`] reads at a time.
+/// The read size of a [`HeaderScan`].
 pub(crate) const SCAN_BYTES: usize = 4096;
 
 /// How far a reader looks for a batch behind damage. Larger damage hides what lies before the next index entry.

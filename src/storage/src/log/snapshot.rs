@@ -1,7 +1,7 @@
 //! What readers see of a log: an immutable view that its owner publishes after each change. Reading takes no lock of
 //! the writer; a view stays usable (files and all) after segments of it were deleted.
 //!
-//! A read yields a *plan*: bytes that are in memory, or a range of a file, to be sent by whoever answers. A plan has no
+//! A read yields a *plan*: bytes that are in memory, or a range of a file, for the caller to send. A plan has no
 //! unchecked bytes ([`super::check`]), and ends before a lost offset.
 
 use super::check::SegmentCheck;
@@ -20,7 +20,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 const HEADER_BYTES: u64 = ottla_record::batch::RECORD_BATCH_OVERHEAD as u64;
-/// What is read at once in search of headers.
+/// The read size when searching for headers.
 const HEADERS_BYTES: u64 = 4096;
 
 /// A published view of a log.
@@ -35,9 +35,7 @@ pub struct LogSnapshot {
     pub local_start_offset: i64,
     /// One past the last offset.
     pub log_end_offset: i64,
-    /// What consumers may read up to.
     pub high_watermark: i64,
-    /// What read_committed consumers may read up to.
     pub last_stable_offset: i64,
     /// Leader epochs.
     pub epochs: Arc<EpochCache>,
@@ -63,7 +61,7 @@ pub enum PlanPart {
     },
 }
 
-/// What a read returns. Starts with the batch that holds the fetch offset; the last batch may be cut.
+/// The result of a read. It starts with the batch that holds the fetch offset; the last batch may be partial.
 #[derive(Clone, Debug, Default)]
 pub struct FetchPlan {
     /// In order.
@@ -126,15 +124,14 @@ impl FetchPlan {
 /// An offset that was looked up by its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampAndOffset {
-    /// Of the record; -1 where Kafka gives none.
+    /// -1 where Kafka returns none.
     pub timestamp: i64,
-    /// Of the record.
     pub offset: i64,
     /// The epoch of its batch, if known.
     pub leader_epoch: Option<i32>,
 }
 
-/// What a read does at bytes that have not been checked yet.
+/// How a read treats bytes that have not been checked yet.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Unchecked {
     Check,
@@ -150,7 +147,7 @@ struct Wanted {
     min_one_message: bool,
 }
 
-/// What a read has found in one segment.
+/// The result of a read in one segment.
 #[allow(clippy::large_enum_variant)] // A box would cost each read an allocation.
 enum Planned {
     Plan(FetchPlan),
@@ -469,9 +466,8 @@ impl LogSnapshot {
         self.segments.len()
     }
 
-    /// Transactions that were aborted and overlap `[from, to)`, for a reader who has read these offsets. The first call
-    /// for transactions that this process has not written compares the indexes with the markers, and may wait for the
-    /// disk.
+    /// Transactions that were aborted and overlap `[from, to)`, which the caller has read. The first call for
+    /// transactions that this process has not written compares the indexes with the markers, and may wait for the disk.
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Result<Vec<AbortedTxn>, ReadError> {
         self.check_old_aborts(from..to)?;
         self.indexed_aborts(from, to)

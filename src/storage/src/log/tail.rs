@@ -1,8 +1,8 @@
 //! The newest batches of a log, in memory: where they are, and, while a node-wide budget lasts, their bytes. A reader
-//! at the tail needs no index and no disk. A log whose tail nobody has read for a while keeps positions only.
+//! at the tail needs no index and no disk. A log whose tail has not been read for a while keeps positions only.
 //!
-//! Each log has one [`Tail`], written by its owner and read by anybody; its lock is held for a few instructions.
-//! The [`TailCache`] of a node takes back the bytes of the oldest batches, of whatever log, once the budget is spent.
+//! Each log has one [`Tail`], written by its owner and read by any thread; its lock is held for a few instructions. The
+//! [`TailCache`] of a node takes back the bytes of the oldest batches, of whatever log, once the budget is spent.
 //! Positions stay.
 
 use super::files::lock;
@@ -32,7 +32,7 @@ struct Ring {
     batches: VecDeque<TailBatch>,
     /// Batches are numbered as they come; the last one in the ring has the number before this.
     next_serial: u64,
-    /// Batches that came since somebody read here.
+    /// The number of batches appended since the last read.
     unread: usize,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Tail {
     ring: Mutex<Ring>,
 }
 
-/// What a read found at the tail.
+/// A batch found in the tail.
 #[derive(Debug)]
 pub(crate) struct TailHit {
     pub base_offset: i64,
@@ -71,7 +71,7 @@ impl Tail {
         let mut ring = lock(&self.ring);
         let serial = ring.next_serial;
         ring.next_serial += 1;
-        // Where nobody reads, memory that comes back at once is worth more: it is still in the processor's cache.
+        // Without readers, free the memory at once: it can be reused while it is still in the CPU cache.
         let keep_bytes = cache.limit > 0 && pinned <= cache.limit / 4 && ring.unread < TAIL_BATCHES;
         ring.unread += 1;
         if !keep_bytes {
@@ -170,7 +170,7 @@ impl TailCache {
         TailCache { limit, state: Mutex::default() }
     }
 
-    /// Bytes that are pinned now, as announced by those who appended.
+    /// Returns the pinned bytes, as the appenders have declared them.
     pub fn pinned(&self) -> usize {
         lock(&self.state).pinned
     }

@@ -8,7 +8,7 @@ use ottla_base::storage::Storage;
 use std::io;
 use std::path::Path;
 
-/// What `partition.metadata` says before the id.
+/// The text before the id in `partition.metadata`.
 const BEFORE_ID: &str = "version: 0\ntopic_id: ";
 /// So many of the 22 characters of two ids are the same once in ten million pairs.
 const TELLING: usize = 8;

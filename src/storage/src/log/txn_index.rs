@@ -16,13 +16,11 @@ pub(crate) const ABORTED_TXN_SIZE: usize = 34;
 /// A transaction that was aborted (`AbortedTxn`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct AbortedTxn {
-    /// Whose it was.
     pub producer_id: i64,
-    /// Of its first batch.
     pub first_offset: i64,
-    /// Of its abort marker.
+    /// The offset of the abort marker.
     pub last_offset: i64,
-    /// What the last stable offset became when it was aborted.
+    /// The last stable offset right after the abort.
     pub last_stable_offset: i64,
 }
 
@@ -188,7 +186,7 @@ impl TxnIndex {
         Ok(())
     }
 
-    /// What can be read of a file that may be damaged.
+    /// Returns the readable entries of a file that may be damaged.
     pub fn salvage(&self, files: &LogFiles) -> io::Result<Vec<AbortedTxn>> {
         Ok(decode_all(&self.read(files)?).flatten().collect())
     }

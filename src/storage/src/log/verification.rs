@@ -17,16 +17,15 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// What a refusal names.
+    /// The producer in an error response.
     pub const NONE: Producer = Producer { id: -1, epoch: -1 };
 
-    /// Who wrote the batch.
     pub fn of(header: &BatchHeader) -> Producer {
         Producer { id: header.producer_id, epoch: header.producer_epoch }
     }
 }
 
-/// See the module.
+/// A token that ties an append to the verification of its transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerificationGuard {
     number: u64,
@@ -34,16 +33,16 @@ pub struct VerificationGuard {
     log_end_offset: i64,
 }
 
-/// What a batch of a transaction has to pass.
+/// The check that a transactional batch must pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TxnCheck {
     /// Nothing: it is of no transaction, or verification is off.
     None,
-    /// Its transaction is open in this partition.
+    /// The transaction must be open in this partition.
     Ongoing,
-    /// Its transaction is open in this partition, or this guard still holds.
+    /// The transaction must be open in this partition, or this guard must still hold.
     Guarded(VerificationGuard),
-    /// It is a marker. From version 2 on its epoch is above that of the transaction.
+    /// The batch is a marker. From version 2 on, its epoch is above the transaction's.
     Marker { transaction_version: i16 },
 }
 
@@ -66,7 +65,7 @@ impl Verification {
     }
 }
 
-/// Those of one partition, by producer id.
+/// One partition's verifications, by producer id.
 #[derive(Debug, Default)]
 pub(super) struct Verifications {
     by_producer: BTreeMap<i64, Verification>,

@@ -1,4 +1,5 @@
-//! The batches of a segment in their order, over damage. For whoever cannot rely on headers: a start after a crash, a reader who finds gaps.
+//! Iterates over a segment's batches and steps over damage. It serves callers that cannot trust headers: recovery after
+//! a crash, and reads that meet gaps.
 //!
 //! A batch is whole if its CRC is right. Offset and leader epoch lie outside of that, so what may be believed of them is told by what is around
 //! the batch: offsets and epochs increase, the next segment's name says where that begins, and a log that was closed knows its end.
@@ -14,7 +15,7 @@ use std::sync::Arc;
 /// How many batches behind one with a gap before it are asked whether that is where it belongs.
 const WITNESSES: usize = 3;
 
-/// See the module.
+/// An iterator over the batches of a segment that may be damaged.
 pub(super) struct Walk<'a> {
     segment: &'a Segment,
     pub file: Arc<dyn File>,

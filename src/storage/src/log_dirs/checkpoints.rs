@@ -11,7 +11,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// Below these offsets logs are on the medium. Written every minute and at a clean stop.
+/// Below these offsets logs are synced. Written every minute and at a clean stop.
 pub const RECOVERY_POINT: &str = "recovery-point-offset-checkpoint";
 /// Where logs start. Written every minute and at a clean stop.
 pub const LOG_START_OFFSET: &str = "log-start-offset-checkpoint";
@@ -36,7 +36,6 @@ pub enum CheckpointError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
     /// Another version.
@@ -113,13 +112,13 @@ pub fn encode(offsets: &Offsets) -> String {
     out
 }
 
-/// Replaces the checkpoint `name` of a log directory; returns when it is on the medium.
+/// Atomically and durably replaces the checkpoint `name` of a log directory.
 pub fn write(storage: &dyn Storage, dir: &Path, name: &str, offsets: &Offsets) -> io::Result<()> {
     storage.write_atomically(&dir.join(name), encode(offsets).as_bytes())
 }
 
-/// Takes partitions out of the checkpoint `name` of a log directory. One that is damaged says nothing, to whoever opens logs too. One that
-/// could not be read may name them still, so that is an error.
+/// Removes partitions from the checkpoint `name` of a log directory. A corrupt file counts as empty, as it does when
+/// logs are opened. An unreadable one may still name them, so that is an error.
 pub fn retain(storage: &dyn Storage, dir: &Path, name: &str, keep: impl Fn(&(String, i32)) -> bool) -> io::Result<()> {
     let mut offsets = match read(storage, dir, name) {
         Ok(offsets) => offsets,
@@ -136,11 +135,9 @@ pub fn retain(storage: &dyn Storage, dir: &Path, name: &str, keep: impl Fn(&(Str
 /// Whether a log directory was closed cleanly, and by which broker epoch if the file says so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CleanShutdown {
-    /// It was not.
     No,
-    /// It was.
     Yes {
-        /// Of the broker that closed it.
+        /// The epoch of the broker that closed the directory.
         broker_epoch: Option<i64>,
     },
 }
@@ -173,10 +170,10 @@ pub fn write_clean_shutdown(storage: &dyn Storage, dir: &Path, broker_epoch: i64
     storage.sync_dir(dir)
 }
 
-/// To be called before logs of the directory are cut. What a log had behind the cut may come back in a power cut, amid what was
-/// appended since, and look right: each log is synced before its first append. This file has a process that is started after a kill
-/// make up for syncs that it knows nothing of. It need not be on the medium itself: without power the next process sees only
-/// what is.
+/// Creates a marker file before logs of the directory are truncated. A power cut could bring a truncated tail back amid
+/// later appends, so each log is synced before its first append. After a kill, the marker tells the next process to
+/// make up for those syncs. The marker needs no sync itself: after a power cut, the next process sees only durable
+/// data.
 pub fn begin_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     storage.open(&dir.join(TRUNCATING), OpenMode::Create).map(drop)
 }

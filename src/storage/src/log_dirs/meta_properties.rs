@@ -18,7 +18,7 @@ pub const META_PROPERTIES: &str = "meta.properties";
 /// Directory ids below this are reserved.
 pub const RESERVED_IDS: u128 = 100;
 
-/// What the file says.
+/// The contents of `meta.properties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     /// 0 (of ZooKeeper's time) or 1.
@@ -72,7 +72,6 @@ impl MetaProperties {
         Ok(MetaProperties { version, cluster_id, node_id, directory_id })
     }
 
-    /// What it says, by key.
     pub fn to_properties(&self) -> BTreeMap<&'static str, String> {
         let mut out = BTreeMap::from([("version", self.version.to_string())]);
         if let Some(id) = &self.cluster_id {
@@ -98,7 +97,7 @@ impl MetaProperties {
         out
     }
 
-    /// Writes it into `dir`; returns when it is on the medium.
+    /// Atomically and durably writes the file into `dir`.
     pub fn write(&self, storage: &dyn Storage, dir: &Path, now: Now) -> io::Result<()> {
         storage.write_atomically(&dir.join(META_PROPERTIES), self.encode(now).as_bytes())
     }
@@ -174,7 +173,7 @@ fn unescaped(c: Option<char>) -> char {
 pub enum MetaState {
     /// No file: not formatted.
     Empty,
-    /// It could not be read; the directory is broken.
+    /// The file could not be read; the directory is broken.
     Error(String),
     /// Formatted.
     Formatted(MetaProperties),
@@ -186,17 +185,15 @@ pub enum MetaPropertiesError {
     /// None is formatted.
     #[error("No readable meta.properties files found.")]
     NoneReadable,
-    /// Of another cluster.
     #[error("Invalid cluster.id in: {path}. Expected {expected}, but read {found}")]
     ClusterId {
         /// The file.
         path: String,
-        /// Of the others, or given.
+        /// The configured id, or that of the other directories.
         expected: String,
         /// In the file.
         found: String,
     },
-    /// Of another node.
     #[error(
         "Stored node id {found} doesn't match previous node id {expected} in {path}. If you moved your data, make sure your \
          configured node id matches. If you intend to create a new node, you should remove all data in your data directories."
@@ -251,7 +248,6 @@ pub enum MetaPropertiesError {
     #[error("Error while writing meta.properties to {dir}: {reason}")]
     Write {
         dir: String,
-        /// What the system said.
         reason: String,
     },
     /// Listed twice.
@@ -403,7 +399,7 @@ impl MetaPropertiesEnsemble {
         Ok(())
     }
 
-    /// What a node does before it opens its logs: check, and give an id to directories that have none.
+    /// Checks the directories, and gives an id to those without one. A node calls this before it opens its logs.
     pub fn initialize(
         &mut self,
         storage: &dyn Storage,

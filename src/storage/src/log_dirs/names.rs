@@ -11,7 +11,7 @@ pub struct PartitionDir {
     /// The topic; may be cut to fit for `-delete` and `-stray`.
     pub topic: String,
     pub partition: i32,
-    /// What the suffix says.
+    /// The kind that the name's suffix indicates.
     pub kind: DirKind,
 }
 
@@ -24,7 +24,7 @@ pub struct PartitionDir {
 pub struct NotAPartition {
     /// The whole path.
     pub path: String,
-    /// Its last part.
+    /// The last component of the path.
     pub name: String,
 }
 

@@ -36,7 +36,6 @@ const NOT_LOGS: [&str; 15] = [
 /// A log to open (or, by its kind, to remove).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogToOpen {
-    /// Its directory.
     pub path: PathBuf,
     pub name: PartitionDir,
     /// From the checkpoint; 0 if not there.
@@ -56,7 +55,7 @@ pub struct LogDirScan {
     pub path: PathBuf,
     /// Whether it was closed cleanly.
     pub clean_shutdown: CleanShutdown,
-    /// Its logs by directory name, `__cluster_metadata` left out.
+    /// The logs, sorted by directory name, without `__cluster_metadata`.
     pub logs: Vec<LogToOpen>,
 }
 
@@ -68,7 +67,6 @@ pub enum ScanError {
     Io {
         /// The directory.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
     /// A stranger in it: the node does not start.
@@ -107,7 +105,7 @@ pub fn scan_log_dir(storage: &dyn Storage, dir: &Path) -> Result<LogDirScan, Sca
     for entry in entries.into_iter().filter(|e| e.is_dir && !NOT_LOGS.contains(&&*e.name)) {
         let path = dir.join(&entry.name);
         let Some(name) = parse_dir_name(&entry.name) else {
-            // A link to something else is nobody's data.
+            // Skip a link with another name: it is not a log.
             if entry.link.is_some() {
                 continue;
             }
@@ -129,7 +127,8 @@ pub fn scan_log_dir(storage: &dyn Storage, dir: &Path) -> Result<LogDirScan, Sca
     Ok(LogDirScan { path: dir.into(), clean_shutdown, logs })
 }
 
-/// A damaged one says nothing, as in Kafka. What one says that the disk does not give is not known, and nobody may go on as if it said nothing.
+/// Reads a checkpoint. A corrupt one counts as empty, as in Kafka. An I/O error fails the scan, since the contents are
+/// unknown.
 fn checkpoint(storage: &dyn Storage, dir: &Path, name: &str, consequence: &str) -> Result<Offsets, ScanError> {
     checkpoints::read(storage, dir, name).or_else(|error| match error {
         CheckpointError::Io { path, source } => Err(ScanError::Io { path, source }),
@@ -162,7 +161,7 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
         let (scan, index) = match (replaced, kept) {
             ((true, false), _) | ((false, false), (false, true)) => first,
             ((false, true), _) | ((false, false), (true, false)) => second,
-            // Neither or both: somebody else's doing.
+            // Neither or both are marked, so no move of ours left this.
             _ => continue,
         };
         let Some(log) = scans.get_mut(scan).and_then(|s| s.logs.get_mut(index)) else { continue };
@@ -180,7 +179,8 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
     Ok(())
 }
 
-/// Refuses a partition that is live in two places. (Of a future log any will do: it is a copy, and whoever needs one takes one.)
+/// Refuses a partition that is live in two places. (Of a future log any will do: it is a copy, and a move takes one of
+/// them.)
 pub fn check_duplicate_logs(scans: &[LogDirScan]) -> Result<(), ScanError> {
     let mut seen: BTreeMap<&PartitionDir, &Path> = BTreeMap::new();
     for log in scans.iter().flat_map(|scan| &scan.logs) {

@@ -35,7 +35,7 @@ pub fn resume_bytes(space: Space) -> u64 {
     margin_bytes(space) * 3 / 2
 }
 
-/// What follows from one measurement of a volume.
+/// The verdict from one measurement of a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admission {
     /// Whether the directory is short from now on.

@@ -7,12 +7,11 @@ use ottla_base::ids::Uuid;
 use ottla_base::storage::{OpenMode, Storage};
 use std::path::{Path, PathBuf};
 
-/// What there must be room for before a full directory takes appends again: one large request.
+/// The free space that a full directory needs before it takes appends again: one large request.
 const PROBE_BYTES: usize = 1 << 20;
 /// The file that is written and removed to see that. Kafka ignores files that it does not know.
 const PROBE_FILE: &str = ".ottla-room";
 
-/// Of one directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DirState {
     /// In service.
@@ -23,12 +22,12 @@ pub enum DirState {
     Offline(String),
 }
 
-/// What follows from an error of a disk.
+/// The consequence of a disk error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Nothing that was not known.
     AsBefore,
-    /// It concerns one log only: its replica must leave service.
+    /// The error concerns one log only, whose replica must go offline.
     ReplicaFailed,
     /// The directory takes no appends from now on, until there is room.
     BecameFull,

@@ -1,13 +1,13 @@
 //! What the files of a log directory say of its logs, kept true while logs come and go, are cut and move (`OffsetCheckpoints`).
 //!
-//! Owner: whoever looks after the directory; called one at a time. Synchronous; an error leaves the files as they were or as they were to be,
-//! and the next call looks.
+//! Owner: the log manager, one call at a time. Synchronous. After an error each file is in its old or its new state,
+//! and the next call rereads it.
 //!
 //! Invariants
 //! - A log is made only when no checkpoint names an earlier one of its name: it would be taken to start, and to be flushed, where that did.
 //! - A log is cut only when no checkpoint says more of it than what is left.
 //! - A log is opened only when nothing says any more that all were closed cleanly.
-//! - As long as a cut may not be on the medium, the next start is told to sync everything.
+//! - As long as a cut may be unsynced, the next start is told to sync everything.
 //! - What the files hold is known, or read before it is changed: what could not be read is not taken for nothing.
 
 use crate::log::{Log, StorageError};
@@ -23,15 +23,15 @@ use std::path::{Path, PathBuf};
 pub enum Checkpoint {
     /// Where logs start.
     LogStart,
-    /// Up to where they are on the medium.
+    /// The offsets up to which logs are synced.
     RecoveryPoint,
     /// High watermarks.
     HighWatermark,
 }
 
 impl Checkpoint {
-    /// All of them, in the order in which they are written: a recovery point that the deletion of records has raised says something of the
-    /// medium only together with the start.
+    /// All checkpoints, in write order: a recovery point that record deletion has raised is true only together with the
+    /// log start offset.
     pub const ALL: [Checkpoint; 3] = [Checkpoint::LogStart, Checkpoint::RecoveryPoint, Checkpoint::HighWatermark];
 
     /// The file.
@@ -43,7 +43,7 @@ impl Checkpoint {
         }
     }
 
-    /// What it is to say of a log.
+    /// Returns a log's value for this checkpoint.
     pub fn of(self, log: &Log) -> i64 {
         match self {
             Checkpoint::LogStart => log.log_start_offset(),
@@ -53,16 +53,16 @@ impl Checkpoint {
     }
 }
 
-/// See the module.
+/// The checkpoint files of one log directory.
 #[derive(Debug)]
 pub struct LogCheckpoints {
     dir: PathBuf,
-    /// What the files hold; `None` when that has to be looked up.
+    /// The contents of the files; `None` if they must be read first.
     written: Option<Written>,
-    /// It is in service, and no log has been opened here yet.
+    /// The directory is online, and no log has been opened in it yet.
     pub(super) is_untouched: bool,
     pub(super) has_logs: bool,
-    /// Logs whose cut may not be on the medium.
+    /// Logs whose truncation may be unsynced.
     unsynced: BTreeSet<(String, i32)>,
 }
 
@@ -84,7 +84,7 @@ impl Written {
 }
 
 impl LogCheckpoints {
-    /// Of the log directory `dir`, where the marker of a clean stop may lie. Reads nothing yet.
+    /// Creates the state for `dir`, which may hold a clean shutdown marker. Reads nothing yet.
     pub fn new(dir: impl Into<PathBuf>) -> LogCheckpoints {
         LogCheckpoints { dir: dir.into(), written: None, is_untouched: true, has_logs: true, unsynced: BTreeSet::new() }
     }
@@ -111,7 +111,7 @@ impl LogCheckpoints {
                 *written.of(checkpoint) = match checkpoints::read(storage, &self.dir, checkpoint.name()) {
                     Ok(offsets) => offsets,
                     Err(CheckpointError::Io { path, source }) => return Err(StorageError::new(path, source)),
-                    // A damaged one says nothing, to whoever opens logs too.
+                    // A corrupt file counts as empty, as it does when logs are opened.
                     Err(
                         CheckpointError::Version { .. }
                         | CheckpointError::Malformed { .. }
@@ -124,7 +124,7 @@ impl LogCheckpoints {
         Ok(self.written.get_or_insert_default())
     }
 
-    /// What a checkpoint says of a partition.
+    /// Returns a partition's offset in a checkpoint.
     pub fn get(
         &mut self,
         storage: &dyn Storage,
@@ -204,7 +204,7 @@ impl LogCheckpoints {
         noted.map_err(|error| StorageError::new(self.dir.join(TRUNCATING), error))
     }
 
-    /// These cuts may not be on the medium, those are.
+    /// Records which truncations are synced and which may not be.
     pub(super) fn end_truncation(
         &mut self,
         storage: &dyn Storage,

@@ -7,39 +7,39 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::changes::{LocalPartition, LocalReplicaChanges};
 use std::sync::Arc;
 
-/// See the module.
+/// A log that failed, or could not be opened.
 #[derive(Clone, Debug)]
 pub struct FailedLog {
     /// Name of the topic.
     pub topic: Arc<str>,
-    /// What is known of it: kept in the checkpoints, and for the next attempt to open it.
+    /// The offsets to keep in the checkpoints, and for the next attempt to open the log.
     pub known: KnownLog,
-    /// It was open when it failed, and what its files hold can be told by a new process only.
+    /// The log was open when it failed, so only a restart can tell what its files hold.
     pub was_open: bool,
     /// The process lacked something that it may have by now. (A full directory is looked after as such.)
     pub lacked: bool,
 }
 
 impl FailedLog {
-    /// It was open, and lies in this directory.
+    /// Records the failure of an open log in `directory`.
     pub fn open(topic: Arc<str>, log: &Log, directory: usize, clean: bool) -> FailedLog {
         let lacked = log.may_reopen();
         FailedLog { topic, known: KnownLog::of(log, directory, clean), was_open: !lacked, lacked }
     }
 
-    /// It could not be opened.
+    /// Records a log that could not be opened.
     pub fn unopened(topic: Arc<str>, known: KnownLog, error: &LogError) -> FailedLog {
         let lacked = error.storage().is_some_and(|error| error.passes() && !error.is_disk_full());
         FailedLog { topic, known, was_open: false, lacked }
     }
 
-    /// Whether others have to hear of it, who have heard of what it was `before`.
+    /// Whether this failure must be reported, given the one reported `before`.
     pub fn is_news(&self, before: Option<&FailedLog>) -> bool {
         before.is_none_or(|before| before.lacked != self.lacked)
     }
 }
 
-/// What `image` wants of the logs that were never open, which may be tried again.
+/// Returns the roles that `image` assigns to logs that never opened, so that they can be retried.
 pub fn unopened<'a>(
     failed: impl IntoIterator<Item = (&'a (Uuid, i32), &'a FailedLog)>,
     node_id: i32,

@@ -13,27 +13,26 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// What is known of a log that is not open: what its directory's checkpoints say, zero where they say nothing.
+/// The state of a closed log according to its directory's checkpoints; zero where they have no entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KnownLog {
     pub directory: usize,
-    /// Up to where it is on the medium.
     pub recovery_point: i64,
     pub log_start_offset: i64,
-    /// What is committed.
     pub high_watermark: i64,
-    /// It was closed cleanly and not opened since: it is opened as such or not at all, for a recovery may cut.
+    /// The log was closed cleanly and not opened since. It is opened as clean or not at all, since recovery may
+    /// truncate.
     pub clean: bool,
     /// There is no log yet.
     pub is_new: bool,
-    /// Its partition was there when the node started, and no log of it, or one that had to be set aside: the controller is to be told.
+    /// The partition existed at startup, but its log was missing or had to be set aside. The controller must be told.
     pub was_missing: bool,
-    /// It was being cut, and that did not end.
+    /// A truncation was interrupted.
     pub is_half_cut: bool,
 }
 
 impl KnownLog {
-    /// Of a log that leaves service.
+    /// Captures the state of a log that goes offline.
     pub fn of(log: &Log, directory: usize, clean: bool) -> KnownLog {
         let [log_start_offset, recovery_point, high_watermark] = Checkpoint::ALL.map(|checkpoint| checkpoint.of(log));
         let known =
@@ -41,7 +40,7 @@ impl KnownLog {
         KnownLog { is_half_cut: log.may_reopen(), ..known }
     }
 
-    /// What a checkpoint is to say of it.
+    /// Returns this log's value for a checkpoint.
     pub fn says(&self, checkpoint: Checkpoint) -> i64 {
         match checkpoint {
             Checkpoint::LogStart => self.log_start_offset,
@@ -110,8 +109,8 @@ pub fn open_or_replace(
     set_aside: impl FnOnce(&KnownLog) -> Result<KnownLog, StorageError>,
 ) -> Result<Log, LogError> {
     match open(known) {
-        // A topic of this name was deleted and made anew, and the process ended before the directory was renamed. Or the power went before
-        // the log had its id on the medium, and nobody can tell.
+        // The topic was deleted and recreated, and the process ended before the directory was renamed. Or power failed
+        // before the topic id was synced; the two cases look the same.
         Err(LogError::InconsistentTopicId { .. }) => {
             *known = KnownLog { was_missing: true, ..set_aside(known)? };
             open(known)
@@ -125,13 +124,13 @@ pub fn open_or_replace(
 pub struct FoundFuture {
     /// Where it goes.
     pub directory: usize,
-    /// Its directory there.
+    /// The future log's own directory.
     pub path: PathBuf,
-    /// It was closed cleanly.
+    /// The log was closed cleanly.
     pub clean: bool,
 }
 
-/// What lay in the log directories at the start. Strays are left alone.
+/// The logs found in the log directories at startup. Strays are left alone.
 #[derive(Debug, Default)]
 pub struct Found {
     /// Logs, until metadata claims them.
@@ -180,7 +179,7 @@ impl Found {
     }
 }
 
-/// Which epoch the broker had before, as the markers of a clean stop say; −1 unless every directory was closed by the same life.
+/// Returns the broker epoch in the clean shutdown markers; −1 unless every directory has the same one.
 pub fn previous_broker_epoch<'a>(scans: impl IntoIterator<Item = &'a LogDirScan>) -> i64 {
     let mut epochs = scans.into_iter().map(|scan| match scan.clean_shutdown {
         CleanShutdown::Yes { broker_epoch } => broker_epoch.unwrap_or(-1),
@@ -191,9 +190,9 @@ pub fn previous_broker_epoch<'a>(scans: impl IntoIterator<Item = &'a LogDirScan>
 }
 
 impl LogManager {
-    /// Takes the directories over, which have been looked through and which nobody else uses; of one that is not in service the scan is left
-    /// out. What was closed cleanly is so until a log is opened ([`LogCheckpoints::enter`]): a node that waits for its controller in vain has
-    /// changed none. An error refuses the start.
+    /// Takes over directories that are scanned and locked; an offline one has no scan. Clean shutdown markers stay
+    /// until a log is opened ([`LogCheckpoints::enter`]), so a node that waits for its controller in vain changes none.
+    /// An error fails the start.
     pub fn start<'a>(
         storage: &dyn Storage,
         dirs: impl IntoIterator<Item = (&'a Path, Option<&'a LogDirScan>)>,

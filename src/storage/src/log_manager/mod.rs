@@ -4,8 +4,8 @@
 //! Reading order: [`checkpoints`] (what a directory says of its logs), this file, [`found`] (what a start finds, and how a log is opened),
 //! [`recreated`], [`failed`], [`truncation`], [`stop`].
 //!
-//! Owner: whoever looks after the directories; called one at a time. Synchronous. The logs themselves belong to others, who cut and close many
-//! side by side; an error of one directory is told with its index and keeps no other from going on.
+//! Owner: one task, one call at a time. Synchronous. The logs themselves have other owners, which truncate and close
+//! many in parallel. A directory's error is returned with its index, and does not stop the others.
 //!
 //! Invariants
 //! - A directory counts as closed cleanly only if none of its logs has been opened since a clean stop said so.
@@ -39,14 +39,14 @@ use std::path::{Path, PathBuf};
 /// Something of log directories, by their indexes.
 pub type ByDirectory<T> = BTreeMap<usize, T>;
 
-/// See the module.
+/// The checkpoints and shutdown markers of all log directories.
 #[derive(Debug)]
 pub struct LogManager {
     dirs: Vec<LogCheckpoints>,
 }
 
 impl LogManager {
-    /// What a directory says of its logs.
+    /// Returns the checkpoints of a directory.
     pub fn of(&mut self, directory: usize) -> &mut LogCheckpoints {
         &mut self.dirs[directory]
     }
@@ -78,8 +78,8 @@ impl LogManager {
         which: &[Checkpoint],
         mut now: impl FnMut(Checkpoint) -> ByDirectory<Offsets>,
     ) -> ByDirectory<StorageError> {
-        // Logs go on meanwhile. A recovery point that retention has raised since the start was read would say of older segments, which a
-        // power cut may bring back, that they are on the medium.
+        // Logs change meanwhile, so read in reverse write order. A recovery point that retention raised after the start
+        // offset was read would declare older segments synced, which a power cut may bring back.
         let mut said: Vec<_> = which.iter().rev().map(|checkpoint| (*checkpoint, now(*checkpoint))).collect();
         let mut failed = ByDirectory::new();
         while let Some((checkpoint, of_directories)) = said.pop() {

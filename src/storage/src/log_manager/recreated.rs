@@ -23,13 +23,14 @@ pub struct RecreatedLogs {
     cut_short: Vec<(String, i32)>,
     unreported: BTreeSet<(Uuid, i32)>,
     unopened: BTreeSet<(Uuid, i32)>,
-    /// Those of `unreported` that a controller of Apache Kafka does not elect for now, with the names of their topics.
+    /// The entries of `unreported` that an Apache Kafka controller does not elect for now, with their topic names.
     passed_over: BTreeMap<(Uuid, i32), String>,
 }
 
-/// Whether Kafka's controllers may elect `replica` without its having caught up in this life, while others may have more.
+/// Whether Kafka's controllers may elect `replica` without its having caught up since its restart, while others may
+/// have more.
 pub fn would_lead_unchecked(replica: i32, partition: &PartitionRegistration) -> bool {
-    // A new life of a broker is in the ISR of another leader only after it has caught up.
+    // A restarted broker is in another leader's ISR only after it has caught up.
     let is_last_in_sync = partition.isr.contains(&replica) && !partition.has_leader();
     partition.replicas.len() > 1
         && (is_last_in_sync || partition.elr.contains(&replica) || partition.last_known_elr.contains(&replica))

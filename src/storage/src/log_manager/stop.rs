@@ -1,4 +1,4 @@
-//! A clean stop: everything on the medium, then the checkpoints, at last the marker that the next start looks for.
+//! A clean shutdown: sync all logs, write the checkpoints, and last the marker that the next start looks for.
 
 use super::checkpoints::Checkpoint;
 use super::{ByDirectory, KnownLog, LogManager};
@@ -17,7 +17,7 @@ pub trait Logs {
     /// How many there are.
     fn count(&self) -> usize;
 
-    /// What a checkpoint is to say now; see [`LogManager::checkpoint`].
+    /// Returns the current values for a checkpoint; see [`LogManager::checkpoint`].
     fn offsets(&mut self, checkpoint: Checkpoint) -> ByDirectory<Offsets>;
 
     /// Does this with each log, to which nothing is appended from then on, side by side if that helps. Returns the directories where it

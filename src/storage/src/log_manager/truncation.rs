@@ -10,8 +10,8 @@ use crate::log_dirs::Offsets;
 use ottla_base::storage::Storage;
 use std::collections::BTreeSet;
 
-/// Logs that may be cut now. To be handed back when they have been, and are synced or could not be: until then nobody writes a checkpoint,
-/// which would say again what was taken back.
+/// Permission to truncate logs. Hand it back once they are truncated and synced, or have failed. Until then no
+/// checkpoint is written, since it would restore the old offsets.
 #[derive(Debug)]
 #[must_use = "the next start syncs the whole directory"]
 pub struct Truncation {
@@ -38,8 +38,8 @@ impl LogManager {
         Ok(Truncation { cuts })
     }
 
-    /// After that; `unsynced` are logs whose cut failed or may not be on the medium. Returns the directories whose note could not be removed:
-    /// their next start has more to sync.
+    /// Ends a truncation. `unsynced` are logs whose truncation failed or may be unsynced. Returns the directories whose
+    /// marker could not be removed: their next start has more to sync.
     pub fn end_truncation(
         &mut self,
         storage: &dyn Storage,

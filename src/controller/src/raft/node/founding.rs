@@ -1,9 +1,9 @@
-//! How voters without any entry begin a quorum, and when they must not.
+//! How voters without any entries bootstrap a quorum, and when they must not.
 //!
-//! Two empty voters of three are a majority, also where the third has the cluster's metadata. So an empty candidate
-//! counts no pre-vote until every other voter has answered it, or is absent: its address takes no connection. A
-//! voter with metadata answers as a member, and the candidate then joins (`joining`). Both take one round trip, so a
-//! new cluster is not delayed. A voter that is neither absent nor answers is given [`PATIENCE_MS`].
+//! Two empty voters of three are a majority, even if the third has the cluster's metadata. So an empty candidate counts
+//! no pre-vote until every other voter has answered or refuses connections. A voter with metadata answers as a member,
+//! and the candidate then joins (`joining`). Both take one round trip, so a new cluster is not delayed. A voter that
+//! accepts connections but does not answer is given [`PATIENCE_MS`].
 //!
 //! The voter with the metadata is not elected by the empty ones: they may have committed more without it. The operator
 //! decides that (`raft/survivor.rs`).
@@ -14,16 +14,16 @@ use ottla_base::clock::Now;
 use raft::StateRole;
 use std::collections::BTreeMap;
 
-/// How long a quorum that could begin waits for a voter that takes connections and is silent. It may be reading its
-/// metadata, or be a proxy with nothing behind it.
+/// How long a bootstrap waits for a voter that accepts connections but is silent. It may be loading its metadata, or be
+/// a proxy with nothing behind it.
 const PATIENCE_MS: u64 = 30_000;
-/// How long it counts that a voter was empty or absent: it may start with its metadata at any moment.
+/// How long the finding that a voter is empty or absent stays valid: it may start with its metadata at any moment.
 const FRESH_MS: u64 = 400;
-/// How long a wait lasts before the log tells of it.
+/// The delay before a wait is first logged.
 const FIRST_WARNING_MS: u64 = 2_000;
 const WARNING_INTERVAL_MS: u64 = 30_000;
 
-/// What a voter that cannot take part yet knows of the others. Times are of the monotonic clock.
+/// An empty or joining voter's view of the others. Times are on the monotonic clock.
 #[derive(Debug, Default)]
 pub(super) struct Founding {
     /// When each voter was last found empty or absent, by node id.
@@ -38,8 +38,7 @@ pub(super) struct Founding {
 }
 
 impl RaftNode {
-    /// A quorum that has had no leader yet misses none: instead of waiting for an election timeout, its voters try in
-    /// turn.
+    /// Campaigns in turn with the other voters in term 0: without a previous leader, no election timeout is needed.
     pub(super) fn maybe_found(&mut self) -> Result<(), RaftError> {
         let turn = self.control.voters.iter().position(|voter| voter.id == self.identity.node_id);
         let ticks = self.raw.raft.election_elapsed;
@@ -52,7 +51,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Nothing takes connections at the address of a node. To be followed by [`RaftNode::tick`].
+    /// Notes that a node refuses connections. Call [`RaftNode::tick`] next.
     pub fn absent(&mut self, node_id: i32, now: Now) {
         self.clear(node_id, now);
     }
@@ -117,7 +116,7 @@ impl RaftNode {
         true
     }
 
-    /// Asks for the pre-votes that were left uncounted, as soon as nobody is awaited any more.
+    /// Repeats the uncounted pre-votes once no voter is awaited any more.
     pub(super) fn resume_founding(&mut self, now: Now) -> Result<(), RaftError> {
         if self.founding.asks_again && self.awaited(now).is_empty() {
             self.founding.asks_again = false;
@@ -128,7 +127,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Tells the operator of a joining voter that finds no leader.
+    /// Warns the operator if this joining voter finds no leader.
     pub(super) fn warn_without_leader(&mut self, now: Now) {
         let raft = &self.raw.raft;
         if raft.leader_id != 0 && raft.election_elapsed < self.params.election_ticks {

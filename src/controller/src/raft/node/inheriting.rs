@@ -1,8 +1,9 @@
 //! A voter whose metadata log is Apache Kafka's, until a batch behind it is committed (`raft/inheritance.rs`).
 //!
-//! raft-rs takes the beginning of its log for committed. Here it is not: the leader's log may end earlier, or with other records. So:
+//! raft-rs takes the start of its log as committed. An inherited log is not: the leader's may end earlier, or with
+//! other records. So:
 //!
-//! - Nothing of it is shown, and no message calls it committed.
+//! - None of it is published, and no message calls it committed.
 //! - A voter whose log is not the leader's asks for the leader's snapshot, whatever the indexes say. That replaces everything.
 //! - The leader's whole log counts once an entry of its term is committed, as in Kafka.
 
@@ -25,7 +26,7 @@ impl RaftNode {
         inheritance::end_offset_of(marker.index, marker.term).is_some() && self.log.end_offset() == marker.end_offset
     }
 
-    /// What raft-rs is to be given for a message that fits, if anything.
+    /// Adapts a valid message to inherited logs. Returns what to pass to raft-rs, if anything.
     pub(super) fn mind_inheritance(
         &mut self,
         from: u64,
@@ -34,7 +35,7 @@ impl RaftNode {
     ) -> Result<Option<PeerMessage>, RaftError> {
         let log = &self.raw.raft.raft_log;
         if matches!(message.kind, MessageKind::RequestVote | MessageKind::RequestPreVote) {
-            // Within one term, the index that stands for a log is above those of entries, even if they reach further.
+            // Within one term, an inherited log's index is above those of entries, even if they reach further.
             let end = inheritance::end_offset_of(message.index, message.log_term);
             if message.log_term == log.last_term() && end.is_some() && end < self.end_offset_at(log.last_index()) {
                 message.index = 0;
@@ -44,7 +45,7 @@ impl RaftNode {
             }
             return Ok(Some(message));
         }
-        // Behind such a snapshot any voter is inheriting, and must not take another message as if it were not.
+        // Such a snapshot makes any voter an inheriting one, so it must be handled as one already.
         let brings_inheritance = message.snapshot.as_ref().is_some_and(|snapshot| {
             inheritance::end_offset_of(snapshot.index, snapshot.term).is_some() && snapshot.index > log.committed
         });
@@ -58,7 +59,7 @@ impl RaftNode {
         match (message.kind, &message.snapshot) {
             (MessageKind::Append, _) if !has(message.index, message.log_term) => {
                 self.ask_for_snapshot(from, &message);
-                // It still says who leads.
+                // The message still identifies the leader.
                 return Ok(Some(PeerMessage {
                     kind: MessageKind::Heartbeat,
                     commit: 0,
@@ -67,7 +68,7 @@ impl RaftNode {
                 }));
             }
             (MessageKind::Snapshot, Some(snapshot)) if !has(snapshot.index, snapshot.term) => {
-                // The end of that sync would be taken for one of the new log. The leader sends its snapshot again.
+                // The running sync would be mistaken for one of the new log. The leader resends its snapshot.
                 if self.unsynced.is_under_way() {
                     return Ok(None);
                 }
@@ -78,8 +79,9 @@ impl RaftNode {
         Ok(Some(message))
     }
 
-    /// Has a request for a vote name this log by its end, if the other voter's is inherited and ends in the same term: that of a Kafka which
-    /// has followed raft's leader. It would take any entry's index for a shorter log.
+    /// Rewrites a vote request to name this log by its end offset, if the receiver's log is inherited and ends in the
+    /// same term (a Kafka node that followed raft's leader). The receiver would take any entry's index for a shorter
+    /// log.
     pub(super) fn ask_by_end_offset(&self, request: &mut Message) {
         let epoch = self.replicas.get(&request.to).and_then(|replica| replica.inherited_epoch);
         if epoch == Some(request.log_term)
@@ -108,7 +110,8 @@ impl RaftNode {
         }
     }
 
-    /// Replaces everything by the snapshot of the leader of `term`. raft-rs cannot go back behind what it began with, so it begins anew.
+    /// Replaces all state with the snapshot of the leader of `term`. raft-rs cannot rewind past its start, so it is
+    /// recreated.
     fn inherit(&mut self, snapshot: &PeerSnapshot, term: u64, now: Now) -> Result<(), RaftError> {
         let received = snapshot::unpack(&snapshot.data)?;
         tracing::info!(
@@ -126,7 +129,7 @@ impl RaftNode {
         inheritance::begin(&*self.storage, &self.dir, snapshot)?;
         inheritance::finish(&*self.storage, &self.dir, (&mut *self.log, &mut self.entry_log), &received, &marker, now)?;
 
-        // Kafka's last change of the voters may be among what is gone.
+        // Kafka's last voter change may have been discarded.
         self.control = recovery::quorum_of(&received.replayed.control, &self.static_voters);
         self.applied = marker.index;
         let conf = conf_state(&self.control.voters, (self.identity.node_id, self.identity.directory_id));

@@ -1,26 +1,25 @@
 //! Voters with an empty disk.
 //!
-//! Raft counts on what a voter has promised and acknowledged. One that starts without a disk may have done both before and does
-//! not know of it: with its vote, a leader could be elected that lacks what was committed. So:
+//! Raft relies on a voter's past votes and acknowledgements. A voter with an empty disk may have given both and
+//! forgotten them, so its vote could elect a leader that lacks committed entries. Therefore:
 //!
-//! - A voter is `New` while it knows of nothing that was ever committed. New voters found a quorum as raft has it, but one
-//!   without any entry votes only for others without any, or for whom it has voted already.
-//! - When a `Member` speaks to it before it has entries, the quorum is older than its disk and it is `Joining`: it follows the
-//!   leader, gives no vote, and acknowledges only what is committed without it.
-//! - The leader proposes an entry that names its incarnation. Once that is committed, a majority without it has everything that it
-//!   can have acknowledged before, and nobody who counts on a vote from before can win that majority. So whoever has applied
-//!   the entry that names it is a Member, and votes from the next term on.
+//! - A voter is `New` while it knows of nothing that was ever committed. New voters bootstrap a quorum by raft's rules,
+//!   but one without entries votes only for others without entries, or for a candidate that it has already voted for.
+//! - If a `Member` contacts it before it has entries, the quorum is older than its disk and it is `Joining`: it follows
+//!   the leader, gives no vote, and acknowledges only what is committed without it.
+//! - The leader proposes an entry that names the voter's incarnation. Once that is committed, a majority without the
+//!   voter has all that it may have acknowledged, and no candidate that relies on one of its old votes can win that
+//!   majority. A voter that has applied this entry is a `Member`, and votes from the next term on.
 //!
-//! Of two voters that always were the voters, both have what is committed, so the one that has its disk lacks nothing: the other votes
-//! for it and acknowledges what it says at once. Without that they could never begin again.
+//! In a static quorum of two, both voters have every committed entry, so the one that kept its disk lacks nothing. The
+//! other votes for it and acknowledges at once; otherwise the quorum could never restart.
 //!
-//! The same goes for the survivor that an operator has made a quorum from (`raft/survivor.rs`), until something behind
+//! The same goes for the survivor that an operator has made a quorum from (`raft/survivor.rs`), until something after
 //! its snapshot is committed: a joining voter votes for it, and is a Member as soon as it has that snapshot.
 //!
-//! That holds while fewer disks than a majority are lost, and none before its quorum has committed anything. A voter that has never
-//! followed anybody counts as one that has lost its disk: together with another one it founds a new quorum, unless a
-//! voter with metadata answers (`founding`). Those that have the former history then do not go on with the new one
-//! (`messages`).
+//! This holds while a minority of disks is lost, and none before the quorum's first commit. A voter that has never
+//! followed a leader counts as having lost its disk: with another such voter it bootstraps a new quorum, unless a voter
+//! with metadata answers (`founding`). Voters with the old history then refuse the new one (`messages`).
 
 use super::membership::{node_id, raft_id};
 use super::{Bug, RaftError, RaftNode};
@@ -30,7 +29,7 @@ use ottla_base::wire::{Reader, Source};
 use raft::eraftpb::Entry;
 
 impl RaftNode {
-    /// Whether this voter takes part, as others see it.
+    /// Returns this voter's status, as its messages report it.
     pub fn standing(&self) -> Standing {
         if self.joining {
             Standing::Joining
@@ -56,13 +55,12 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Whether there are two voters, and never were others: what a disk without a log says of the voters may be old, unless they are those
-    /// of a static quorum.
+    /// Whether this is a static quorum of two. In a dynamic quorum, an empty disk's voter set may be outdated.
     pub(super) fn is_of_two(&self) -> bool {
         self.control.kraft_version < 1 && self.control.voters.len() == 2
     }
 
-    /// Whether a message is one that this voter may act on, as far as its disk is concerned.
+    /// Whether this voter may act on a message, given that its disk may be new.
     pub(super) fn may_act_on(&self, from: u64, message: &PeerMessage) -> bool {
         match message.kind {
             MessageKind::Append | MessageKind::Heartbeat | MessageKind::Snapshot => true,
@@ -86,8 +84,7 @@ impl RaftNode {
         index > 0 && self.raw.raft.raft_log.committed == index
     }
 
-    /// Lets this voter in once its log goes on from the survivor's snapshot: nothing that it has promised before counts
-    /// any more.
+    /// Admits this voter once its log continues the survivor's snapshot, which voids its earlier promises.
     pub(super) fn follow_survivor(&mut self, message: &PeerMessage) {
         self.admitted |= self.joining
             && message.kind == MessageKind::Append
@@ -97,7 +94,7 @@ impl RaftNode {
             && self.raw.raft.raft_log.match_term(message.index, message.log_term);
     }
 
-    /// Proposes that a voter which is joining is let in. Again if it has passed that entry with a snapshot.
+    /// Proposes to admit a joining voter, and again if a snapshot has skipped that entry.
     pub(super) fn admit(&mut self, from: u64) -> Result<(), RaftError> {
         let matched = self.raw.raft.prs().get(from).map_or(0, |progress| progress.matched);
         let Some(replica) = self.replicas.get_mut(&from) else { return Ok(()) };
@@ -114,14 +111,14 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Notes it when a committed entry lets this voter in.
+    /// Notes a committed entry that admits this voter.
     pub(super) fn follow_admission(&mut self, entry: &Entry) {
         let marker = self.raw.store().marker();
         let own = Admission { raft_id: marker.self_id, incarnation: marker.incarnation };
         self.admitted |= self.joining && Admission::decode(&entry.context) == Some(own);
     }
 
-    /// Takes part from now on. Not to be called while raft-rs waits for an `advance`.
+    /// Becomes a full member. Must not be called while raft-rs waits for an `advance`.
     pub(super) fn become_member(&mut self) -> Result<(), RaftError> {
         if !std::mem::take(&mut self.admitted) {
             return Ok(());
@@ -129,10 +126,10 @@ impl RaftNode {
         tracing::info!("This voter has everything that is committed, and votes.");
         (self.joining, self.has_new_incarnation) = (false, false);
         self.entry_log.joining(false)?;
-        // Others are told next.
+        // Sync before the other voters are told.
         self.entry_log.write()?;
         self.entry_log.sync()?;
-        // It may have voted in this term with its former disk: as if it had voted for itself.
+        // The lost disk may have voted in this term, so act as if it had voted for itself.
         let raft = &mut self.raw.raft;
         if raft.vote == 0 {
             raft.vote = raft.id;
@@ -141,7 +138,7 @@ impl RaftNode {
     }
 }
 
-/// What an entry without a batch says in its context: this incarnation of a voter takes part.
+/// The context of an entry without a batch: it admits one incarnation of a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Admission {
     raft_id: u64,

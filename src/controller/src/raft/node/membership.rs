@@ -1,13 +1,13 @@
-//! Who votes, who follows without a vote, and how that changes (KIP-853).
+//! Voters, observers, and changes of the voter set (KIP-853).
 //!
-//! - The voters are those of the last VotersRecord that is committed. Where it adds or removes one, the record travels in the entry
-//!   of a configuration change, and whoever applies that goes over to the new voters.
-//! - One voter at a time, and only after everything before it was applied: any majority then has a node in common with any of the
-//!   voters before.
-//! - An observer is a learner of the leader's alone. It counts nowhere, so no entry has to say it, and the next leader gets to know
-//!   it when it says who it is ([`RaftNode::observe`]).
-//! - A change is settled once a majority of the new voters know that it is committed. Before, they might need the vote of one who has
-//!   left. A leader that was removed leads until then.
+//! - The voters are those of the last VotersRecord that is committed. Where it adds or removes one, the record travels
+//!   in the entry of a configuration change, and a node that applies it switches to the new voters.
+//! - Voters change one at a time, and only after all earlier entries are applied, so that old and new majorities
+//!   overlap.
+//! - An observer is a learner on the leader only. It counts for no majority, so no entry records it; the next leader
+//!   learns of it when it introduces itself ([`RaftNode::observe`]).
+//! - A change is settled once a majority of the new voters know that it is committed. Until then they might need the
+//!   vote of a removed voter. A removed leader keeps leading that long.
 
 use super::{RaftError, RaftNode, ReplicaState};
 use crate::raft::batches;
@@ -22,30 +22,29 @@ use std::collections::BTreeSet;
 const OBSERVER_SESSION_MS: u64 = 300_000;
 /// Controllers that may follow without a vote. Kafka has no bound.
 const OBSERVERS_MAX: usize = 64;
-/// How long ago an observer may have had everything to be let in. Kafka is content if it fetched within the last hour, and may then wait
-/// long for a majority.
+/// How recently an observer must have been caught up to become a voter. Kafka accepts a fetch within the last hour, and
+/// may then wait long for a majority.
 const LAG_MS_MAX: i64 = 2_000;
-/// Whoever leaves so many heartbeats unanswered is not there.
+/// A voter that misses this many heartbeats counts as down.
 const HEARTBEATS_MAX: u64 = 40;
-/// In raft's id of a node whose vote belongs to another directory.
+/// A flag in the raft id of a node whose directory differs from that of the voter with its node id.
 const OTHER_DIRECTORY: u64 = 1 << 40;
 
-/// raft's id of a node. Node ids begin at 0, which raft-rs takes for nobody.
+/// Returns a node's raft id. Node ids begin at 0, which raft-rs reserves for "none".
 pub(in crate::raft) fn raft_id(node_id: i32) -> u64 {
     u64::try_from(node_id).unwrap_or(0) + 1
 }
 
-/// The node of raft's id.
 pub(super) fn node_id(raft_id: u64) -> Option<i32> {
     i32::try_from((raft_id & !OTHER_DIRECTORY).checked_sub(1)?).ok()
 }
 
-/// The voters as raft knows them on the node `own`. With another directory than the voter of its id, that node follows, and leaves
-/// out its namesake.
+/// Returns raft's configuration on the node `own`. If its directory differs from that of the voter with its id, the
+/// node is a learner and leaves that voter out.
 pub(in crate::raft) fn conf_state(voters: &VoterSet, (own, directory_id): (i32, Uuid)) -> ConfState {
     let is_namesake = |id| id == own && !voters.is_voter(own, directory_id);
     let ids: Vec<u64> = voters.iter().filter(|v| !is_namesake(v.id)).map(|v| raft_id(v.id)).collect();
-    // raft-rs has no configuration without voters, but that of a node that knows of nobody.
+    // raft-rs accepts a configuration without voters only if it is entirely empty.
     let learns = !ids.is_empty() && !ids.contains(&raft_id(own));
     ConfState { voters: ids, learners: if learns { vec![raft_id(own)] } else { Vec::new() }, ..ConfState::default() }
 }
@@ -53,9 +52,9 @@ pub(in crate::raft) fn conf_state(voters: &VoterSet, (own, directory_id): (i32, 
 /// A committed change of the voters.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Change {
-    /// raft's entry.
+    /// The index of raft's entry.
     index: u64,
-    /// The VotersRecord.
+    /// The offset of the VotersRecord.
     offset: i64,
 }
 
@@ -65,7 +64,7 @@ impl RaftNode {
         self.control.voters.is_voter(self.identity.node_id, self.identity.directory_id)
     }
 
-    /// Whether it can change the voters: it leads for certain, and no change is under way.
+    /// Whether this node is an established leader with no voter change in progress.
     pub fn may_change_voters(&self) -> bool {
         let is_idle = self.change.is_none()
             && !self.raw.raft.has_pending_conf()
@@ -78,13 +77,13 @@ impl RaftNode {
         self.proposed_control.voters_offset
     }
 
-    /// Whether it leads, and has everything that was committed before its term.
+    /// Whether this node leads, and has everything that was committed before its term.
     pub fn leads_for_certain(&self) -> bool {
         self.is_leader() && self.leading.is_some_and(|leading| leading.is_reported)
     }
 
-    /// Proposes `voters`, which differ from the present ones in one voter at most. The offset of their record; `None` when they cannot
-    /// be changed now.
+    /// Proposes `voters`, which may differ from the current set by one voter. Returns the offset of the record, or
+    /// `None` if no change is possible now.
     pub fn change_voters(&mut self, voters: &VoterSet, now: Now) -> Result<Option<i64>, RaftError> {
         self.check()?;
         let ids = |voters: &VoterSet| voters.iter().map(|voter| voter.id).collect::<BTreeSet<i32>>();
@@ -125,7 +124,7 @@ impl RaftNode {
         self.settled_voters_offset
     }
 
-    /// A controller that has no vote says that it follows. Has an effect on the leader only.
+    /// Registers a controller as an observer. Only the leader acts on it.
     pub fn observe(&mut self, node_id: i32, directory_id: Uuid, now: Now) -> Result<(), RaftError> {
         self.check()?;
         let is_voter = self.control.voters.is_voter(node_id, directory_id);
@@ -134,7 +133,7 @@ impl RaftNode {
         }
         let id = self.raft_id_of(node_id, directory_id);
         if self.replicas.get(&id).is_some_and(|replica| replica.directory_id != directory_id) {
-            // What is sent to its former directory does not count for this one.
+            // The progress of its previous directory does not count for this one.
             self.forget(id)?;
         }
         let prs = self.raw.raft.prs();
@@ -147,7 +146,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Whether a voter takes part, as far as the leader knows: it has answered lately.
+    /// Whether a voter has answered this leader recently.
     pub fn answers(&self, voter: &Voter, now: Now) -> bool {
         let replica = self.replicas.get(&self.raft_id_of(voter.id, voter.directory_id));
         let silence_ms_max = HEARTBEATS_MAX * self.params.heartbeat_ms;
@@ -164,18 +163,18 @@ impl RaftNode {
         })
     }
 
-    /// Goes over to the voters of a record that was applied.
+    /// Switches to the voters of an applied record.
     pub(super) fn follow_voters(&mut self, index: u64) -> Result<(), RaftError> {
         let wanted = conf_state(&self.control.voters, (self.identity.node_id, self.identity.directory_id));
         let is_wanted = |id: &u64| wanted.voters.contains(id);
         let mut current: Vec<u64> = self.raw.raft.prs().conf().voters().ids().iter().collect();
         current.sort_unstable();
-        // raft-rs has no configuration without voters. This node has no vote then, whoever it believes to have one.
+        // raft-rs has no configuration without voters. This node has no vote then, whatever raft-rs believes.
         if !wanted.voters.is_empty() {
             for id in wanted.voters.iter().filter(|id| !current.contains(id)) {
                 self.configure(*id, ConfChangeType::AddNode)?;
             }
-            // Who has left follows on: so it learns that it has.
+            // A removed voter stays a learner, so that it learns of its removal.
             for id in current.iter().filter(|id| !is_wanted(id)) {
                 self.configure(*id, ConfChangeType::AddLearnerNode)?;
             }
@@ -183,7 +182,7 @@ impl RaftNode {
                 self.configure(id, ConfChangeType::AddLearnerNode)?;
             }
         }
-        // A directory that had a namesake among the voters may have none now: it says again who it is.
+        // Forget observers that no longer share a voter's node id. They introduce themselves again.
         for id in self.learners() {
             if id & OTHER_DIRECTORY != 0 && node_id(id).is_none_or(|node| self.control.voters.get(node).is_none()) {
                 self.forget(id)?;
@@ -207,7 +206,7 @@ impl RaftNode {
         self.configure(id, ConfChangeType::RemoveNode)
     }
 
-    /// Ids of those who follow without a vote, in order.
+    /// Returns the raft ids of the observers, sorted.
     pub(super) fn learners(&self) -> Vec<u64> {
         let own = self.raw.raft.id;
         let learners = self.raw.raft.prs().conf().learners();
@@ -228,7 +227,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Notes when a change is settled. A leader without a vote leads no more then.
+    /// Notes when a change is settled. A leader that it removed then steps down.
     pub(super) fn settle_change(&mut self) {
         if !self.is_leader() {
             self.change = None;
@@ -253,7 +252,6 @@ impl RaftNode {
         }
     }
 
-    /// raft's id of a node with a directory.
     pub(super) fn raft_id_of(&self, node_id: i32, directory_id: Uuid) -> u64 {
         let has_namesake =
             self.control.voters.get(node_id).is_some() && !self.control.voters.is_voter(node_id, directory_id);

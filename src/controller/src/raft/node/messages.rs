@@ -78,7 +78,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// What was sent to a node lately may not have arrived.
+    /// Notes that recent messages to a node may have been lost.
     pub fn unreachable(&mut self, node_id: i32) {
         for id in self.raft_ids(node_id) {
             self.raw.report_unreachable(id);
@@ -109,7 +109,7 @@ impl RaftNode {
         }
     }
 
-    /// Those of a node that raft knows: of each directory that it speaks for.
+    /// Returns raft's ids for a node: one per directory that it has used.
     fn raft_ids(&self, node: i32) -> Vec<u64> {
         let ids = self.raw.raft.prs().iter().map(|(id, _)| *id);
         ids.filter(|id| node_id(*id) == Some(node)).collect()
@@ -184,13 +184,13 @@ impl RaftNode {
         true
     }
 
-    /// Those that have shown it.
+    /// Returns the nodes whose committed log has diverged from this one.
     #[cfg(test)]
     pub(crate) fn parted_from(&self) -> Vec<i32> {
         self.replicas.iter().filter(|(_, replica)| replica.has_parted).filter_map(|(id, _)| node_id(*id)).collect()
     }
 
-    /// An entry that is committed here, and is another one for whoever sent this.
+    /// Returns the index of an entry that is committed here and differs at the message's sender.
     fn parting(&self, message: &PeerMessage) -> Option<u64> {
         if self.is_inheriting() {
             return None;

@@ -1,4 +1,4 @@
-//! What a voter knows of another: who it says that it is, and how far it has answered that it is.
+//! A voter's view of another node: its identity and its replication progress.
 
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
@@ -6,31 +6,31 @@ use ottla_base::ids::Uuid;
 /// Another voter (`LeaderState.ReplicaState`). Offsets and times are those of the current term's leader, -1 while not known.
 #[derive(Clone, Debug)]
 pub struct ReplicaState {
-    /// The directory that it spoke for last.
+    /// The directory id in the node's last message.
     pub directory_id: Uuid,
-    /// The disk that it had then.
+    /// The disk incarnation in that message.
     pub incarnation: u64,
-    /// Monotonic clock at its last message.
+    /// The monotonic time of the last message.
     pub heard_ms: u64,
-    /// It takes part, or would as a voter.
+    /// The node is a full member, or would be as a voter.
     pub is_member: bool,
-    /// It has committed something else than this node.
+    /// The node's committed log has diverged from this one.
     pub has_parted: bool,
-    /// The last epoch of its log, if it has asked for votes with one that it has inherited.
+    /// The last epoch of the node's log, if it has requested votes with an inherited one.
     pub inherited_epoch: Option<u64>,
-    /// Index of the entry that lets it in, once this leader has proposed one.
+    /// The index of the entry that admits the node, once this leader has proposed one.
     pub admission: Option<u64>,
     pub log_end_offset: i64,
-    /// Wall clock at its last answer.
+    /// The wall-clock time of the last response.
     pub last_fetch_ms: i64,
-    /// When it last had everything that the leader had.
+    /// When the node was last caught up with the leader.
     pub last_caught_up_ms: i64,
-    /// End of the leader's log at its last answer.
+    /// The leader's log end offset at the last response.
     leader_end_offset: i64,
 }
 
 impl ReplicaState {
-    /// Nothing is known of it but that it is there.
+    /// Creates the state of a node whose progress is unknown.
     pub fn new(directory_id: Uuid, incarnation: u64, now: Now) -> ReplicaState {
         ReplicaState {
             directory_id,
@@ -47,7 +47,7 @@ impl ReplicaState {
         }
     }
 
-    /// It has answered the leader, whose log ends at `leader_end`. `end` is where its own does, if that can be told
+    /// Records a response. `end` is the node's log end offset, if known, and `leader_end` the leader's
     /// (`updateFollowerState`).
     pub fn answered(&mut self, end: Option<i64>, leader_end: i64, now: Now) {
         if let Some(end) = end {

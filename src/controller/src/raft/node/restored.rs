@@ -1,9 +1,9 @@
-//! A voter whose disk was put back from an earlier snapshot: it has forgotten entries that it had acknowledged, and
+//! A voter whose disk was restored from an earlier snapshot: it has forgotten entries that it had acknowledged, and
 //! maybe votes.
 //!
-//! Nothing on the disk tells. The leader does: each heartbeat names the last entry that the voter has acknowledged in
-//! this term. A voter that lacks this entry becomes another incarnation and joins, as after the loss of its disk
-//! (`joining`). Leaders of every release then forget what the former incarnation had, and send it again.
+//! The disk shows no sign of this, but each heartbeat names the last entry that the voter has acknowledged in this
+//! term. A voter that lacks this entry takes a new incarnation and joins, as after the loss of its disk (`joining`).
+//! Leaders of every release then forget the old incarnation's progress, and resend the entries.
 //!
 //! A leader that was elected after the voter stopped has no acknowledgement of it, so the voter catches up as one that
 //! was away.
@@ -15,7 +15,7 @@ use ottla_base::rng::Rng;
 use raft::eraftpb::{Entry, Message};
 
 impl RaftNode {
-    /// Has a heartbeat name what its receiver has acknowledged, in fields that raft-rs does not read.
+    /// Adds the receiver's last acknowledged entry to a heartbeat, in fields that raft-rs ignores.
     pub(super) fn show_acknowledged(&self, heartbeat: &mut Message) {
         let raft = &self.raw.raft;
         if let Some(progress) = raft.prs().get(heartbeat.to).filter(|_| self.is_leader() && heartbeat.term == raft.term)
@@ -27,7 +27,7 @@ impl RaftNode {
 
     /// Joins as another incarnation if the leader counts on an entry that this voter lacks.
     pub(super) fn join_if_restored(&mut self, message: &PeerMessage) -> Result<(), RaftError> {
-        // A joining voter that is restored needs a new incarnation too: an entry that lets the old one in may be
+        // A joining voter that is restored needs a new incarnation too: an entry that admits the old one may be
         // committed.
         if self.has_new_incarnation {
             return Ok(());
@@ -53,7 +53,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// The entry that a heartbeat takes this voter to have, if it does not.
+    /// Returns the entry that a heartbeat says this voter acknowledged, if the voter lacks it.
     fn forgotten_entry(&self, message: &PeerMessage) -> Option<u64> {
         let is_of_leader = message.kind == MessageKind::Heartbeat
             && message.standing == Standing::Member
@@ -69,11 +69,11 @@ impl RaftNode {
         (acknowledged > log.last_index() || is_other).then_some(acknowledged)
     }
 
-    /// How far a heartbeat may commit this log. raft-rs would commit whatever is at that index, and panic if nothing
-    /// is.
+    /// Returns the commit index that is safe to take from a heartbeat. raft-rs would commit whatever is at that index,
+    /// and panic if nothing is.
     pub(super) fn commit_of_heartbeat(&self, heartbeat: &Message) -> u64 {
         let log = &self.raw.raft.raft_log;
-        // A log that ends with an entry of the leader's term is a beginning of the leader's.
+        // A log that ends with an entry of the leader's term is a prefix of the leader's.
         let is_leaders = log.last_term() == heartbeat.term && heartbeat.commit <= log.last_index();
         if is_leaders { heartbeat.commit } else { 0 }
     }

@@ -1,4 +1,4 @@
-//! Snapshots between voters: the leader's state in place of entries that it has no more.
+//! Snapshots between voters: the leader sends its state in place of entries that it has compacted.
 
 use super::{RaftError, RaftNode};
 use crate::raft::checkpoint::{self, SnapshotId, Sync};
@@ -14,7 +14,7 @@ impl RaftNode {
     /// If a voter needs a snapshot: the index of the state at the metadata log's end, for [`Self::offer_snapshot`].
     pub fn wanted_snapshot(&self) -> Option<u64> {
         let store = self.raw.store();
-        // Whoever takes it has to know that it is inherited.
+        // The receiver must be able to tell that the snapshot is inherited.
         store.wants_snapshot().then(|| if self.is_inheriting() { store.marker().index } else { self.applied })
     }
 
@@ -28,10 +28,10 @@ impl RaftNode {
         self.is_leader() && self.raw.raft.prs().iter().any(|(_, progress)| needs(progress))
     }
 
-    /// The state at `index`, as a checkpoint. It leaves with one of the next heartbeats.
+    /// Offers the state at `index` as a checkpoint, to be sent with one of the next heartbeats.
     pub fn offer_snapshot(&mut self, index: u64, id: SnapshotId, checkpoint: &[u8]) {
         let store = self.raw.mut_store();
-        // If entries behind it have been cut meanwhile, a newer one is wanted.
+        // If later entries have been compacted meanwhile, a newer snapshot is needed.
         let Ok(term) = raft::Storage::term(store, index) else { return };
         let mut out = Snapshot { data: snapshot::pack(id, checkpoint), ..Snapshot::default() };
         let metadata = out.mut_metadata();
@@ -45,8 +45,8 @@ impl RaftNode {
         snapshot.index.saturating_sub(self.applied) > INDEX_MARGIN / 2
     }
 
-    /// Replaces everything by what the leader has sent. Raft's file decides which of the two counts after a stop, so it comes
-    /// after the checkpoint and before the metadata log (`recovery::finish_install`).
+    /// Installs the leader's snapshot. After a crash, raft's file decides whether the old or the new state counts, so
+    /// it is written after the checkpoint and before the metadata log (`recovery::finish_install`).
     pub(super) fn install(&mut self, snapshot: &Snapshot, now: Now) -> Result<Received, RaftError> {
         let received = snapshot::unpack(&snapshot.data)?;
         let (id, metadata) = (received.id, snapshot.get_metadata());
@@ -67,7 +67,7 @@ impl RaftNode {
         };
         self.entry_log.replace(&marker, &[])?;
         store.restore(marker);
-        // What it holds is committed, so it is the same as far as it goes.
+        // The metadata log holds only committed batches, so it agrees with the snapshot as far as it goes.
         if self.log.end_offset() < id.end_offset {
             self.log.start_at(id.end_offset, now)?;
         }

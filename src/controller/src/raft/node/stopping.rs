@@ -1,9 +1,10 @@
-//! The last moments of a voter that stops in order, so that Apache Kafka can take the quorum back.
+//! A voter's graceful shutdown, which lets Apache Kafka take the quorum back.
 //!
-//! Kafka reads the metadata log alone. A committed batch is in raft's file on a majority, but may not be in their metadata logs yet, and
-//! Kafka could elect a voter without it. It cannot if no voter stops with a batch in raft's file alone that may have been committed with its
-//! help. So a leader decides nothing more and tells the others what is committed; a follower takes nothing more, and waits to be told.
-//! Both take one round trip. Whoever runs the node limits the wait.
+//! Kafka reads the metadata log alone. A committed batch is in raft's file on a majority, but may not be in their
+//! metadata logs yet, and Kafka could elect a voter without it. It cannot if no voter stops with a batch in raft's file
+//! alone that may have been committed with its help. So a leader decides nothing more and tells the others what is
+//! committed; a follower takes nothing more, and waits to be told. Both take one round trip. The caller limits the
+//! wait.
 
 use super::{Bug, RaftNode};
 use crate::raft::store::batch_of;
@@ -43,7 +44,7 @@ impl RaftNode {
     pub fn is_ready_for_kafka(&self) -> bool {
         // Kafka takes a snapshot for committed.
         let has_doubtful_snapshot = self.is_inheriting() && self.log.start_offset() == self.log.end_offset();
-        // Who is joining may lack what its former disk had acknowledged.
+        // A joining voter may lack what its lost disk had acknowledged.
         self.has(Bug::AlwaysReady) || (!self.joining && !has_doubtful_snapshot && self.has_no_batch_in_doubt())
     }
 
@@ -51,7 +52,8 @@ impl RaftNode {
     fn has_no_batch_in_doubt(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let unapplied = || log.store().after(self.applied).chain(log.unstable_entries());
-        // Nobody else has counted this voter for an entry of a term that it led, and it knows what it has committed itself.
+        // No other leader has counted this voter for entries of a term that it led, and it knows what it committed
+        // itself.
         let is_own = log.committed == self.applied && unapplied().all(|entry| self.led_terms.contains(&entry.term));
         is_own || unapplied().all(|entry| batch_of(entry).is_none())
     }
@@ -63,7 +65,7 @@ impl RaftNode {
         self.led_terms.push(self.raw.raft.term);
     }
 
-    /// Leaves of an Append what a voter that stops still takes: how far entries are committed.
+    /// Strips new entries from an Append while this voter stops. The commit index still applies.
     pub(super) fn refuse_new_entries(&self, message: &mut PeerMessage) {
         if self.is_stopping && message.kind == MessageKind::Append {
             let last = self.raw.raft.raft_log.last_index();

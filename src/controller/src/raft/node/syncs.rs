@@ -1,13 +1,13 @@
-//! What waits for the disk while raft goes on.
+//! Syncs of raft's file, and the messages that wait for them.
 //!
-//! A sync may take longer than an election timeout. So where there are other voters, whoever runs the node carries it out on another
+//! A sync may take longer than an election timeout. So where there are other voters, the caller runs it on another
 //! thread ([`RaftNode::begin_sync`], [`RaftNode::synced`]), and heartbeats and their answers do not wait for it.
 //!
 //! Invariants
-//! - What promises something (a vote, an acknowledgement) leaves after everything written before it is on the medium.
+//! - A vote or an acknowledgement is sent only after everything written before it is synced.
 //! - One sync runs at a time; what is written meanwhile is covered by the next.
 //! - A sole voter syncs at once: raft-rs has it lead as soon as it campaigns, and relies on all its entries then.
-//! - Who leads and waits for its disk much longer than usual, while the others have gone on, leaves it to them.
+//! - A leader steps down if its sync takes much longer than usual while the others have committed without it.
 
 use super::{RaftError, RaftNode};
 use crate::raft::entry_log::EntrySync;
@@ -16,21 +16,21 @@ use raft::eraftpb::{Message, MessageType};
 use std::collections::VecDeque;
 use std::io;
 
-/// So many times as long as the last sync the next one may take.
+/// A sync counts as hung after this multiple of the previous one's duration.
 const TIMES_MAX: u64 = 3;
 
-/// Counts what raft-rs has had written by the numbers of its `Ready`s.
+/// Tracks unsynced writes by the numbers of raft-rs's `Ready`s.
 #[derive(Debug, Default)]
 pub(super) struct Unsynced {
-    /// The last that has to be on the medium.
+    /// The last `Ready` that must be synced.
     pub(super) written: u64,
-    /// The last that is.
+    /// The last `Ready` that is synced.
     pub(super) synced: u64,
-    /// When the sync that is under way has begun.
+    /// When the running sync began.
     begun_ms: Option<u64>,
-    /// How long the last one has taken.
+    /// The duration of the last sync.
     taken_ms: u64,
-    /// Messages, with what has to be on the medium before each of them.
+    /// Held messages, each with the `Ready` that must be synced before it is sent.
     held: VecDeque<(u64, Message)>,
 }
 
@@ -42,32 +42,31 @@ pub struct NodeSync {
 }
 
 impl NodeSync {
-    /// Carries it out, on any thread. An error is final: the node cannot go on.
+    /// Runs the sync, on any thread. An error is fatal to the node.
     pub fn run(&self) -> io::Result<()> {
         self.file.run()
     }
 }
 
 impl Unsynced {
-    /// Notes that this `Ready` was written, and has to be on the medium.
+    /// Notes that this `Ready` was written and must be synced.
     pub(super) fn wrote(&mut self, number: u64) {
         self.written = number;
     }
 
-    /// Whether something that was written is not known to be on the medium.
+    /// Whether any write is unsynced.
     pub(super) fn is_any(&self) -> bool {
         self.written > self.synced
     }
 
-    /// Whether a sync has begun and was not told to have run.
     pub(super) fn is_under_way(&self) -> bool {
         self.begun_ms.is_some()
     }
 
-    /// Takes messages that raft-rs wants to have sent after what was written before them is on the medium.
+    /// Holds back messages that may be sent only after the preceding writes are synced.
     pub(super) fn hold(&mut self, messages: Vec<Message>, out: &mut Vec<Message>) {
         for message in messages {
-            // These say that somebody is there, or would vote; nobody counts on it after a power cut.
+            // Heartbeat responses and pre-votes promise nothing that must survive a power cut.
             let is_promise = !matches!(
                 message.get_msg_type(),
                 MessageType::MsgHeartbeatResponse
@@ -82,7 +81,7 @@ impl Unsynced {
         }
     }
 
-    /// Hands out what need not wait any more.
+    /// Releases the messages whose writes are synced.
     pub(super) fn release(&mut self, out: &mut Vec<Message>) {
         while let Some((_, message)) = self.held.pop_front_if(|(after, _)| *after <= self.synced) {
             out.push(message);
@@ -91,7 +90,7 @@ impl Unsynced {
 }
 
 impl RaftNode {
-    /// The sync that is due, if none is under way. To be run, and told to [`RaftNode::synced`].
+    /// Returns the next sync, unless one is running. Run it, then report it to [`RaftNode::synced`].
     pub fn begin_sync(&mut self, now: Now) -> Option<NodeSync> {
         if self.unsynced.is_under_way() || !self.unsynced.is_any() {
             return None;
@@ -100,7 +99,7 @@ impl RaftNode {
         Some(NodeSync { file: self.entry_log.begin_sync(), through: self.unsynced.written })
     }
 
-    /// A sync has run. [`RaftNode::process`] goes on with what waited for it.
+    /// Completes a sync. [`RaftNode::process`] then sends the messages that waited for it.
     pub fn synced(&mut self, sync: &NodeSync, now: Now) -> Result<(), RaftError> {
         self.check()?;
         let begun_ms = self.unsynced.begun_ms.take().unwrap_or(now.mono_ms);
@@ -115,7 +114,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Has a leader whose disk hangs lead no more. The others hear of it as of one that has fallen silent.
+    /// Steps down if this leader's disk hangs. To the others it looks like a leader that fell silent.
     pub(super) fn maybe_give_way(&mut self, now: Now) {
         let log = &self.raw.raft.raft_log;
         let Some(begun_ms) = self.unsynced.begun_ms.filter(|_| self.is_leader() && log.committed > log.persisted)
@@ -131,14 +130,14 @@ impl RaftNode {
         }
     }
 
-    /// Waits until everything written is on the medium. raft-rs is to be told.
+    /// Syncs all writes, blocking. The caller must tell raft-rs.
     pub(super) fn sync_now(&mut self) -> Result<(), RaftError> {
         self.entry_log.sync()?;
         self.unsynced.synced = self.unsynced.written;
         Ok(())
     }
 
-    /// Whoever has become the sole voter waits for what it has written.
+    /// Syncs at once if this node has become the sole voter.
     pub(super) fn sync_alone(&mut self) -> Result<(), RaftError> {
         if self.unsynced.is_any() && self.is_sole_voter() {
             self.sync_now()?;

@@ -211,7 +211,7 @@ impl ClassicGroup {
         self.members.values().map(|member| member.rebalance_timeout_ms.max(0).unsigned_abs()).max().unwrap_or(0).into()
     }
 
-    /// A member id that nobody has.
+    /// Generates a unique member id.
     pub fn generate_member_id(client_id: &str, group_instance_id: Option<&str>, rng: &mut Rng) -> Arc<str> {
         Arc::from(format!("{}-{}", group_instance_id.unwrap_or(client_id), random_uuid(rng)))
     }
@@ -319,7 +319,7 @@ impl ClassicGroup {
     }
 
     /// The protocol with the most votes among those that all members support; `None` without members. A tie goes to the
-    /// first in Java's hash map, so that the result does not depend on who joined first.
+    /// first in Java's hash map, so that the result does not depend on the order of joins.
     pub fn select_protocol(&self) -> Option<String> {
         let mut votes: IndexMap<&str, usize> = IndexMap::new();
         for member in self.members.values() {
@@ -376,7 +376,7 @@ impl ClassicGroup {
         self.current_state_timestamp_ms = Some(wall_ms);
     }
 
-    /// What the leader is told of the members.
+    /// Returns the member list for the leader's JoinGroup response.
     pub fn members_for_leader(&self) -> Vec<JoinGroupMember> {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let members = self.members.values().map(|member| JoinGroupMember {

@@ -252,7 +252,7 @@ impl ClassicGroup {
             awaiting_sync: None,
             is_new: true,
         });
-        // A new member cannot send heartbeats before it has its response, and nobody sees its connection break while
+        // A new member cannot send heartbeats before it has its response, and a broken connection goes unnoticed while
         // its request is parked. So its first timeout is a long one.
         self.schedule_heartbeat(&member_id, env.config.new_member_join_timeout_ms, env.cx);
         self.maybe_prepare_rebalance_or_complete_join(&reason, env);

@@ -16,10 +16,10 @@ use bytes::Bytes;
 use ottla_base::errors::KafkaError;
 use std::sync::Arc;
 
-/// The least duration of a join phase that is repeated because nobody joined. A client's rebalance timeout may be 0.
+/// The least duration of a join phase that is repeated because no member joined. A client's rebalance timeout may be 0.
 const RETRY_JOIN_MS_MIN: u64 = 100;
 
-/// What an operation on a group works with beside the group.
+/// The context of an operation on a group.
 #[derive(Debug)]
 pub struct Env<'a, 'b> {
     pub cx: &'a mut GroupCx<'b>,

@@ -17,7 +17,7 @@ pub struct Heartbeat {
     pub rebalance_timeout_ms: i32,
     pub topic_names: Option<Vec<String>>,
     pub topic_regex: Option<String>,
-    /// What is wrong with `topic_regex`, in the words of RE2J.
+    /// The syntax error in `topic_regex`, in RE2J's words.
     pub regex_fault: Option<&'static str>,
     pub assignor: Option<String>,
     /// The partitions that the member owns now.

@@ -10,7 +10,7 @@ use crate::group::modern::{Change, Env, Existing, Joined, Protocol, TopicPartiti
 use ottla_base::errors::ApiError;
 use std::sync::Arc;
 
-/// What follows from a member's new metadata.
+/// The consequences of a member's changed subscription.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SubscriptionUpdate {
     /// The target assignment has to be computed again.

@@ -1,12 +1,12 @@
 //! The way of a consumer from the partitions that it holds to its target assignment.
 //!
 //! Invariant: a member's epoch moves on only when it has given up what is not in its target, and it gets a partition
-//! only when nobody else holds that.
+//! only when no other member holds it.
 
 use crate::group::modern::{Assigned, Assignment, CurrentAssignment, MemberState, Partitions, TopicPartitions};
 
 impl CurrentAssignment<Partitions> {
-    /// The partitions that nobody else may get.
+    /// Returns the partitions that no other member may get yet.
     pub fn held(&self) -> impl Iterator<Item = &Assigned> {
         self.assigned.all().iter().chain(self.pending_revocation.all())
     }

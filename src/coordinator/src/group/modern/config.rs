@@ -24,7 +24,7 @@ impl Bounded {
     }
 }
 
-/// What a group has set for itself, trimmed.
+/// Returns the trimmed value of a group config.
 pub fn group_setting<'a>(image: &'a MetadataImage, group_id: &str, key: &str) -> Option<&'a str> {
     Some(configs_of(image, group_id)?.get(key)?.trim())
 }

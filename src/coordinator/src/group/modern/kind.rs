@@ -21,7 +21,7 @@ pub trait GroupKind: Clone + Debug + Default + PartialEq {
     type MemberMetadata: Clone + Debug + PartialEq;
     /// Partitions or tasks.
     type Assignment: Assignment;
-    /// What the group metadata record has beside the epoch and the metadata hash.
+    /// The fields of the group metadata record other than the epoch and the metadata hash.
     type Details: Clone + Debug + Default + PartialEq;
     /// The records that only this kind has.
     type OwnChange: Debug;

@@ -26,7 +26,7 @@ pub struct CurrentAssignment<A> {
     pub previous_epoch: i32,
     pub state: MemberState,
     pub assigned: A,
-    /// What the member was told to give up, and has not given up yet.
+    /// Revoked from the member, but not yet given up by it.
     pub pending_revocation: A,
 }
 

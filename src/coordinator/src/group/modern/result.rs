@@ -17,7 +17,7 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_record::generated::group::CoordinatorRecordValue as Value;
 use std::sync::Arc;
 
-/// What an operation works with beside its group.
+/// The context of an operation on a group.
 #[derive(Debug)]
 pub struct Env<'a, 'b> {
     pub cx: &'a mut GroupCx<'b>,
@@ -38,7 +38,7 @@ impl<'b> Env<'_, 'b> {
     }
 }
 
-/// What the shard has under the group id of a request for the kind `K`.
+/// The result of looking up a group id for a request of the kind `K`.
 #[derive(Debug)]
 pub enum Existing<'a, K: GroupKind> {
     Own(&'a mut ModernGroup<K>),
@@ -65,7 +65,7 @@ pub enum Protocol {
     Heartbeat,
 }
 
-/// What a join has found in the group.
+/// How a joining member relates to the group.
 #[derive(Debug)]
 pub enum Joined {
     New,
@@ -361,7 +361,7 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
 /// regular expression.
 ///
 /// A log may end at any of these places. Targets without their metadata count as out of date, and are computed again;
-/// until then a member gets only what nobody holds. A resolved regular expression without the group's next epoch
+/// until then a member gets only what no other holds. A resolved regular expression without the group's next epoch
 /// changes the metadata hash, which leads to that epoch.
 fn cuts(records: &[CoordinatorRecord]) -> Vec<usize> {
     let mut cuts: Vec<usize> = match records.iter().rposition(is_target_assignment_metadata) {

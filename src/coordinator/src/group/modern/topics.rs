@@ -47,7 +47,7 @@ impl Topics {
         if bytes.is_empty() { 0 } else { xxh3_64(&bytes).cast_signed() }
     }
 
-    /// The steps of a look at topics: one for each of `names`, and one for each of their partitions.
+    /// Estimates the steps to visit topics: one for each of `names`, and one for each of their partitions.
     pub fn steps<'a>(&self, names: impl Iterator<Item = &'a str>) -> usize {
         names.take(STEPS_LARGE).map(|name| 1 + self.image.topic(name).map_or(0, |it| it.partition_count())).sum()
     }

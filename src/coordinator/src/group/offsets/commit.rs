@@ -87,7 +87,7 @@ impl OffsetMetadataManager<'_> {
             Some(Group::Streams(group)) => group.validate_offset_commit(request, is_transactional, context.api_version),
             Some(Group::Classic(group)) => {
                 group.validate_offset_commit(request, is_transactional)?;
-                // A commit shows that its member lives.
+                // A commit counts as a heartbeat.
                 if !is_transactional
                     && matches!(group.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance)
                 {

@@ -15,7 +15,7 @@ pub use store::{OffsetAndMetadata, OffsetStore, View};
 use super::GroupConfig;
 use super::registry::GroupRegistry;
 
-/// What the operations on offsets read. They change nothing but by the records that they write.
+/// The state that offset operations read. They change it only through the records that they write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OffsetMetadataManager<'a> {
     pub offsets: &'a OffsetStore,

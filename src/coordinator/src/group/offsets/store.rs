@@ -3,7 +3,7 @@
 //! The store changes only by replaying records. Operations see the latest values, and OffsetFetch those at the high
 //! watermark. A transactional offset moves to the others when its commit marker is replayed.
 //!
-//! Not here: who may commit (`commit.rs`).
+//! Not here: the validation of commits (`commit.rs`).
 
 use super::versioned::Versioned;
 use crate::runtime::TransactionResult;
@@ -12,7 +12,7 @@ use ottla_record::generated::group::OffsetCommitValue;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// What is known of one committed offset (`OffsetAndMetadata`).
+/// One committed offset (`OffsetAndMetadata`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetAndMetadata {
     /// The next offset to be consumed.

@@ -73,7 +73,7 @@ impl GroupCoordinator {
         )
     }
 
-    /// What an operation of the kind `K` finds under `group_id`, and what it works with.
+    /// Looks up `group_id` for an operation of the kind `K`, and returns the operation's context too.
     fn modern<'a, 'b, K: Registered>(
         &'a mut self,
         group_id: &str,

@@ -83,7 +83,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// The steps of a look at each group and offset of the shard.
+    /// Estimates the steps to visit every group and offset of the shard.
     pub fn steps_of_all(&self) -> usize {
         self.steps_of_groups(&mut self.group_ids().map(|group_id| &**group_id))
     }

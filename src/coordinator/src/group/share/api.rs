@@ -12,8 +12,7 @@ pub struct Request {
     pub operation: Operation,
 }
 
-/// What is to be done with a share group. Work that involves the share coordinator has two operations: one before that
-/// is asked, and one after.
+/// An operation on a share group. Work that involves the share coordinator has two: one before the call, and one after.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// ShareGroupHeartbeat, answered with [`OperationResult::Heartbeat`].

@@ -105,7 +105,7 @@ impl Lot<'_> {
         quotas
     }
 
-    /// What each member had of these partitions, as Java walks its last target.
+    /// Returns each member's previous share of these partitions, in the order in which Java walks its last target.
     fn had(&self) -> Vec<Vec<usize>> {
         let mut places = BTreeMap::new();
         places.extend(self.partitions.iter().zip(0..));

@@ -2,8 +2,8 @@
 //!
 //! Invariants
 //! - A member's epoch reaches the assignment epoch only when it has given up what is not in its target.
-//! - A member gets an active task only when nobody runs that, and any task only when no other thread of its process
-//!   holds it, for they share the task's directory.
+//! - A member gets an active task only when no other member runs it, and any task only when no other thread of its
+//!   process holds it, for they share the task's directory.
 
 use super::group::{StreamsGroup, StreamsGroupMember};
 use super::tasks::{Role, Task, TaskLists, Tasks};

@@ -9,8 +9,8 @@ use crate::memory::{Held, Memory};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-/// What each member served when somebody last asked. In a rebalance each heartbeat begins an endpoint epoch and asks
-/// for all members, of which only one has changed. A copy is cheap.
+/// Caches the partitions that each member serves. In a rebalance each heartbeat begins an endpoint epoch and asks for
+/// all members, of which only one has changed. A copy is cheap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Endpoints {
     /// The metadata hash of the group's topics at that time.

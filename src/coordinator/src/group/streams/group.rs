@@ -36,7 +36,7 @@ struct StreamsTopology {
     memory: Held,
 }
 
-/// What a streams group records with each group epoch.
+/// The metadata that a streams group records with each group epoch.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StreamsGroupMetadata {
     /// The epoch of the topology if all its topics exist, else −1.
@@ -205,7 +205,7 @@ impl StreamsGroup {
         self.transient.kind.task_offsets.get(member_id).map(|reported| &**reported)
     }
 
-    /// The steps of a look at the topology, the members and their tasks.
+    /// Estimates the steps to visit the topology, the members and their tasks.
     pub fn steps_to_describe(&self) -> usize {
         let tasks = |member: &Arc<StreamsGroupMember>| {
             let reported = self.task_offsets(&member.id).map_or(0, |reported| reported.offsets.len());

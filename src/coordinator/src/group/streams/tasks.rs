@@ -9,7 +9,7 @@ pub type TaskList = Vec<(String, Vec<i32>)>;
 /// One list for each of [`Role::ALL`].
 pub type TaskLists = [TaskList; 3];
 
-/// What a member does with a task.
+/// The role in which a member holds a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// The member runs the task.

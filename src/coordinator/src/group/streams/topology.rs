@@ -1,6 +1,6 @@
 //! What an application reads and writes, as its first member has said: subtopologies, joined by repartition topics.
 //!
-//! A group keeps its topology for life. Kafka takes no update either.
+//! A group's topology never changes. Kafka accepts no update either.
 
 use ottla_base::errors::{ApiError, KafkaError};
 pub use ottla_record::generated::group::{

@@ -23,7 +23,7 @@ pub(crate) struct LastRecord {
     pub producer_epoch: i16,
 }
 
-/// What a round of cleaning knows.
+/// Decides which records a round of cleaning keeps.
 #[derive(Debug)]
 pub(super) struct Filter<'a> {
     pub map: &'a OffsetMap,
@@ -34,7 +34,7 @@ pub(super) struct Filter<'a> {
     pub delete_retention_ms: i64,
 }
 
-/// What became of a batch.
+/// The result of filtering a batch.
 #[derive(Debug)]
 pub(super) enum Kept<'a> {
     Nothing,
@@ -65,7 +65,7 @@ pub(super) fn payload<'a>(header: &BatchHeader, batch: &'a [u8]) -> Result<Cow<'
     }
 }
 
-/// What a control batch says.
+/// Reads the marker of a control batch.
 pub(super) fn marker(header: &BatchHeader, batch: &[u8]) -> Result<Marker, String> {
     if header.record_count == 0 {
         return Ok(Marker::Empty);
@@ -134,7 +134,7 @@ impl Filter<'_> {
         builder.build().map(|bytes| Kept::Part(bytes, count)).map_err(|e| e.to_string())
     }
 
-    /// It holds the producer's last sequence, or the epoch that fences older ones.
+    /// Whether the batch holds the producer's last sequence, or the epoch that fences older ones.
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
         let last = self.last_records.get(&header.producer_id).filter(|_| header.has_producer_id());
         last.is_some_and(|last| {

@@ -1,7 +1,7 @@
 //! Which offset is the newest of each key (`SkimpyOffsetMap`): hashes of keys in a table of fixed size.
 //!
-//! Owned by one cleaning. Memory is bounded by its number of slots, and taken when they are written to. Two keys are told
-//! apart by 128 bits of a hash that is seeded per cleaning, so nobody who chooses keys can make two of them collide.
+//! Owned by one cleaning. Memory is bounded by its number of slots, and taken when they are written to. Two keys are
+//! told apart by 128 bits of a hash that is seeded per cleaning, so a client cannot craft keys that collide.
 //!
 //! Invariant: an entry is a hash and an offset plus one, so a slot of zeros is free.
 
@@ -13,7 +13,7 @@ pub const BYTES_PER_ENTRY: u64 = 24;
 /// Places of a hash that are tried before slots are tried one after the other.
 const HASH_PROBES: usize = 12;
 
-/// See the module.
+/// Maps the hash of each key to its latest offset.
 #[derive(Debug)]
 pub struct OffsetMap {
     slots: Vec<[u64; 3]>,

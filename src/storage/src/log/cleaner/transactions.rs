@@ -7,7 +7,7 @@ use super::super::txn_index::AbortedTxn;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-/// What ended a transaction.
+/// The kind of a control batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Marker {
     Abort,

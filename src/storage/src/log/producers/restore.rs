@@ -27,7 +27,7 @@ impl ProducerStateManager {
         self.snapshots.contains(&offset)
     }
 
-    /// Takes note of a snapshot that somebody else has written.
+    /// Registers a snapshot file that was written elsewhere.
     pub fn add_snapshot(&mut self, offset: i64) {
         self.snapshots.insert(offset);
     }

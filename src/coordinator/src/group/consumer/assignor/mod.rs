@@ -73,7 +73,7 @@ impl Assignor {
     }
 }
 
-/// A topic that exists, and that somebody subscribes to. Members are known by their place.
+/// An existing topic with subscribers. Members are identified by their index.
 struct Topic {
     id: Uuid,
     /// The subscribers in ascending order; `None` if all members subscribe.
