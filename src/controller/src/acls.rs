@@ -79,7 +79,9 @@ pub(super) fn delete(ctx: &Context<'_>, filters: &[Filter]) -> Result<Decision, 
         return Err(invalid(format!("{} filters are too many for so many ACLs: send fewer at a time.", filters.len())));
     }
     let all: Vec<_> = ctx.image.acls().map(|record| (record.id, Acl::of(record))).collect();
-    let (mut ids, mut results, mut count) = (BTreeSet::new(), Vec::new(), 0);
+    let mut ids = BTreeSet::new();
+    let mut results = Vec::new();
+    let mut count = 0;
     for filter in filters {
         if filter.has_unknown() {
             let is_pattern =

@@ -413,7 +413,8 @@ pub(crate) fn clear_elr_records_as_needed(ctx: &Context<'_>, records: &[Versione
 /// Keeps the ELR of leaderless partitions. They commit nothing whatever the minimum ISR is, so a complete replica stays
 /// complete. Without these records such a partition could never get a leader again (as in Kafka).
 fn still_eligible(ctx: &Context<'_>, topic: &TopicImage) -> impl Iterator<Item = VersionedRecord> {
-    let (topic_id, version) = (topic.id, ctx.version.partition_record_version());
+    let topic_id = topic.id;
+    let version = ctx.version.partition_record_version();
     let waiting = topic
         .partitions
         .iter()

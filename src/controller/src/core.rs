@@ -535,7 +535,8 @@ impl ControllerCore {
     fn propose(&mut self, records: &[VersionedRecord], now: Now) -> Result<Result<(), ApiError>, ControllerError> {
         let leader = self.node.leader_id();
         let Some(active) = &mut self.active else { return Ok(Err(not_controller(leader))) };
-        let (base_offset, epoch) = (self.node.next_offset(), self.node.epoch());
+        let base_offset = self.node.next_offset();
+        let epoch = self.node.epoch();
         let bytes = batches::data_batch(base_offset, epoch, now.wall_ms, records).map_err(RaftError::from)?;
         if bytes.len() > BATCH_SIZE_MAX {
             // Kafka's controller stumbles over it, and gives up its leadership.

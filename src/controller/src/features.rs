@@ -173,7 +173,8 @@ fn update_metadata_version(
         Err(ApiError::new(KafkaError::InvalidUpdateVersion, text))
     };
     let Some(new) = MetadataVersion::from_feature_level(level) else {
-        let (min, max) = (MetadataVersion::MINIMUM.0, MetadataVersion::LATEST_TESTING.0);
+        let min = MetadataVersion::MINIMUM.0;
+        let max = MetadataVersion::LATEST_TESTING.0;
         return refused(format!("Invalid metadata.version {level}. Valid versions are from {min} to {max}."));
     };
     if new < current {

@@ -33,7 +33,8 @@ pub(crate) struct ReportedLogs {
 impl ReportedLogs {
     /// Stores the reports of a heartbeat, if it has the registered broker epoch.
     pub fn take(&mut self, image: &MetadataImage, heartbeat: &BrokerHeartbeat) {
-        let (id, epoch) = (heartbeat.broker_id, heartbeat.broker_epoch);
+        let id = heartbeat.broker_id;
+        let epoch = heartbeat.broker_epoch;
         if image.broker(id).is_none_or(|broker| broker.epoch != epoch) {
             return;
         }
@@ -90,7 +91,9 @@ impl ReportedLogs {
 
 /// Logs which brokers the leaderless partitions reported by broker `id` wait for.
 pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
-    let (mut count, mut first, mut brokers) = (0, None, BTreeSet::new());
+    let mut count = 0;
+    let mut first = None;
+    let mut brokers = BTreeSet::new();
     for (topic, index, partition, _) in current_reports(ctx, id).filter(|(_, _, partition, _)| !partition.has_leader())
     {
         let mut awaited = Vec::new();
@@ -136,7 +139,9 @@ fn act_on_report(
     partition: &PartitionRegistration,
     report: &LogReport,
 ) -> Option<VersionedRecord> {
-    let (name, leader, is_active) = (&topic.name, partition.leader, |broker| ctx.is_active(broker));
+    let name = &topic.name;
+    let leader = partition.leader;
+    let is_active = |broker| ctx.is_active(broker);
     if !partition.has_leader() {
         return change(ctx, topic, index, partition, &is_active, |_| {});
     }

@@ -176,7 +176,8 @@ impl<'a> PartitionChange<'a> {
             return None;
         }
         if self.partition.has_last_epoch() {
-            let (topic_id, index) = (ottla_base::ids::uuid_to_text(self.topic_id), self.partition_id);
+            let topic_id = ottla_base::ids::uuid_to_text(self.topic_id);
+            let index = self.partition_id;
             tracing::error!("Partition {index} of topic {topic_id} cannot change: it has used up its epochs.");
             return None;
         }

@@ -217,7 +217,8 @@ impl VoterChanges {
         }
         self.next_ticket += 1;
         let ticket = self.next_ticket;
-        let (host, port) = (host.clone(), *port);
+        let host = host.clone();
+        let port = *port;
         let asked = AddVoter { endpoints, ..asked.clone() };
         self.pending = Some(Pending::Asking { ticket, asked, deadline_ms: now.mono_ms.saturating_add(timeout_ms) });
         Ok(AskVoter { ticket, host, port, timeout_ms })

@@ -513,7 +513,8 @@ impl<S: StateMachine> Shard<S> {
         now: Now,
         append: &mut impl FnMut(&Entries<S::Record>) -> Result<Appended, KafkaError>,
     ) -> Outcome<S> {
-        let (mut later, mut high_watermark) = (Vec::new(), self.high_watermark);
+        let mut later = Vec::new();
+        let mut high_watermark = self.high_watermark;
         loop {
             match append(&write.entries) {
                 Ok(appended) => {

@@ -114,7 +114,8 @@ impl MetadataImage {
             MetadataRecord::UnregisterBroker(r) => {
                 let broker = self.brokers.get(&r.broker_id).ok_or(ApplyError::UnknownBroker(r.broker_id))?;
                 if broker.epoch != r.broker_epoch {
-                    let (current, given) = (broker.epoch, r.broker_epoch);
+                    let current = broker.epoch;
+                    let given = r.broker_epoch;
                     return Err(ApplyError::BrokerEpochMismatch { id: r.broker_id, current, given });
                 }
                 self.brokers.remove(&r.broker_id);

@@ -121,7 +121,8 @@ pub fn encode(new: &NewCheckpoint<'_>) -> Result<Bytes, CheckpointError> {
 /// Reads the bytes of a snapshot; every batch's CRC is checked.
 pub fn decode(mut bytes: &[u8]) -> Result<Checkpoint, CheckpointError> {
     let mut out = Checkpoint::default();
-    let (mut header, mut footer) = (false, false);
+    let mut header = false;
+    let mut footer = false;
     while !bytes.is_empty() {
         let (batch, size) = batches::decode_batch(bytes)?;
         verify_crc(bytes).map_err(BatchCodecError::from)?;

@@ -419,7 +419,8 @@ fn decode(bytes: &[u8]) -> Option<(Recovered, u64)> {
     while let Some(body) = take_record(&mut rest) {
         match (decode_record(body), &mut recovered) {
             (Ok(Record::Marker(marker)), None) => {
-                let (vote, joining) = (marker.vote, marker.joining);
+                let vote = marker.vote;
+                let joining = marker.joining;
                 recovered = Some(Recovered { marker, vote, joining, entries: Vec::new(), is_named: false });
             }
             (Ok(Record::Named), Some(recovered)) => recovered.is_named = true,
@@ -446,7 +447,8 @@ fn decode(bytes: &[u8]) -> Option<(Recovered, u64)> {
 
 fn take_record<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let mut head = rest.get(..8)?;
-    let (len, crc) = (head.get_u32() as usize, head.get_u32());
+    let len = head.get_u32() as usize;
+    let crc = head.get_u32();
     let body = rest.get(8..)?.get(..len)?;
     if len == 0 || crc32c::crc32c(body) != crc {
         return None;

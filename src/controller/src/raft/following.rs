@@ -179,7 +179,8 @@ impl Following {
         let Some(address) = self.address().filter(|_| pause_ms == 0) else {
             return Step::Wait { ms: pause_ms.max(1) };
         };
-        let (leader_epoch, within_ms) = (self.leader.epoch, self.limits.answer_ms);
+        let leader_epoch = self.leader.epoch;
+        let within_ms = self.limits.answer_ms;
         if let Some(id) = self.snapshot {
             return Step::ReadSnapshot { address, id, leader_epoch, within_ms };
         }
@@ -232,7 +233,8 @@ impl Following {
 
     /// Damage that lasts is final: a broker that learns nothing would go on leading what others have taken over.
     fn got_damage(&mut self, now: Now) -> Result<(), ObserverError> {
-        let (id, (offset, _)) = (self.leader.id, self.observer.position());
+        let id = self.leader.id;
+        let (offset, _) = self.observer.position();
         match self.damaged_at.filter(|(at, _)| *at == offset) {
             Some((_, since_ms)) if now.mono_ms.saturating_sub(since_ms) > self.limits.deposed_ms => {
                 return Err(ObserverError::Damaged { controller: id, offset });

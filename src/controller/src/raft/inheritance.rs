@@ -57,7 +57,8 @@ pub fn begin(storage: &dyn Storage, dir: &Path, snapshot: &PeerSnapshot) -> io::
 /// Returns the marker that starts raft's file after the leader's snapshot. `own` supplies this voter's identity and
 /// vote.
 pub fn marker_behind(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker) -> Marker {
-    let (index, term) = (snapshot.index, snapshot.term);
+    let index = snapshot.index;
+    let term = snapshot.term;
     let vote = Vote { commit: index, ..own.vote };
     Marker { index, term, end_offset: id.end_offset, end_epoch: id.epoch, vote, ..own }
 }
@@ -104,7 +105,8 @@ pub fn resume(
         return Ok(storage.sync_dir(dir)?);
     };
     let mut data = Bytes::from(storage.read(&path)?);
-    let (index, term) = (data.try_get_u64().unwrap_or(0), data.try_get_u64().unwrap_or(0));
+    let index = data.try_get_u64().unwrap_or(0);
+    let term = data.try_get_u64().unwrap_or(0);
     let received = snapshot::unpack(&data)?;
     let own = Marker { vote: found.vote, joining: found.joining, ..found.marker };
     let marker = marker_behind(&PeerSnapshot { index, term, data }, received.id, own);

@@ -111,7 +111,9 @@ impl Inspection {
 
     /// A batch that is cut ends the segment: it is being written.
     fn replay_segment(&mut self, file: &dyn File) -> Result<(), RecoveryError> {
-        let (size, mut position, mut wanted) = (file.len()?, 0, READ_BYTES);
+        let size = file.len()?;
+        let mut position = 0;
+        let mut wanted = READ_BYTES;
         loop {
             let mut bytes = vec![0; usize::try_from(wanted.min(size - position)).map_err(io::Error::other)?];
             file.read_exact_at(&mut bytes, position)?;

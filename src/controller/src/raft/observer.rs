@@ -155,7 +155,8 @@ impl Observer {
 
     /// Finds the voters and the last batch in what is not replayed yet.
     fn look_at_end(&mut self) -> Result<(), ObserverError> {
-        (self.control, self.last_batch) = (self.replayed.control.clone(), None);
+        self.control = self.replayed.control.clone();
+        self.last_batch = None;
         // The last batch may have been replayed, or be in the snapshot too.
         let mut next = self.replayed_end().min(self.log.end_offset() - 1).max(self.log.start_offset());
         while next < self.log.end_offset() {
@@ -167,7 +168,8 @@ impl Observer {
 
     /// Notes what the last batches of the log say, and returns where they end.
     fn look_at(&mut self, bytes: &Bytes) -> Result<Option<i64>, RecoveryError> {
-        let (mut end, log_end) = (None, self.log.end_offset());
+        let mut end = None;
+        let log_end = self.log.end_offset();
         for (header, batch) in whole_batches(bytes).take_while(|(header, _)| header.base_offset < log_end) {
             let offset = header.base_offset;
             self.control.replay_batch(batch).map_err(|error| RecoveryError::Batch { offset, error })?;
@@ -330,9 +332,12 @@ impl Observer {
         for old in checkpoint::list(&*self.storage, &self.dir)?.into_iter().filter(|old| *old != id) {
             self.storage.remove_file(&self.dir.join(old.file_name()))?;
         }
-        (self.high_watermark, self.committed_end) = (id.end_offset, id.end_offset);
-        (self.snapshot, self.bytes_since_snapshot) = (Some(id), 0);
-        (self.replayed, self.is_new) = (replayed, true);
+        self.high_watermark = id.end_offset;
+        self.committed_end = id.end_offset;
+        self.snapshot = Some(id);
+        self.bytes_since_snapshot = 0;
+        self.replayed = replayed;
+        self.is_new = true;
         self.look_at_end()
     }
 

@@ -39,7 +39,9 @@ impl QuorumState {
 
     /// One line of JSON as Kafka writes it. data_version 1 when the voters are in the log (kraft.version 1).
     pub fn to_json(&self, data_version: i16) -> String {
-        let (leader, epoch, voted) = (self.leader_id, self.leader_epoch, self.voted_id);
+        let leader = self.leader_id;
+        let epoch = self.leader_epoch;
+        let voted = self.voted_id;
         let mut out = String::new();
         // Writing to a String cannot fail.
         let _ = if data_version == 0 {

@@ -194,13 +194,15 @@ pub fn replay(
     dir: &Path,
     log: &mut dyn MetadataLog,
 ) -> Result<(Replayed, Option<SnapshotId>), RecoveryError> {
-    let (mut replayed, mut snapshot) = (Replayed::default(), None);
+    let mut replayed = Replayed::default();
+    let mut snapshot = None;
     let mut ids = checkpoint::list(storage, dir)?;
     while let Some(id) = ids.pop() {
         let name = id.file_name();
         match checkpoint::read(storage, dir, &name) {
             Ok(content) => {
-                (replayed, snapshot) = (Replayed::of_checkpoint(id, &content)?, Some(id));
+                replayed = Replayed::of_checkpoint(id, &content)?;
+                snapshot = Some(id);
                 break;
             }
             // The log says the same, if it goes back to the one before. (Nothing else says what is in the first.)
@@ -380,7 +382,8 @@ pub fn recover(
         }
         None => EntryLog::create(storage, dir, &marker)?,
     };
-    let (applied, vote) = (marker.index, marker.vote);
+    let applied = marker.index;
+    let vote = marker.vote;
     let store = Store::new(marker, vote, Vec::new(), conf);
     Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining: false, control, static_voters })
 }
@@ -479,7 +482,8 @@ fn applied_index(found: &Recovered, end: SnapshotId) -> Result<Option<u64>, Reco
         // What lies below the marker had been flushed.
         return Err(RecoveryError::LostTail { end, needed: marker.end_offset });
     }
-    let (mut at, mut at_epoch) = (marker.end_offset, marker.end_epoch);
+    let mut at = marker.end_offset;
+    let mut at_epoch = marker.end_epoch;
     if at == end {
         return Ok((at_epoch == epoch).then_some(marker.index));
     }

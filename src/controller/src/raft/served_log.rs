@@ -117,7 +117,8 @@ impl ServedLog {
     /// The snapshot or diverging epoch for an observer that cannot go on from its fetch offset
     /// (`ReplicatedLog.validateOffsetAndEpoch`).
     fn redirect(&self, asked: &ObserverFetch) -> Option<ObserverFetchResult> {
-        let (offset, epoch) = (asked.offset, asked.last_epoch);
+        let offset = asked.offset;
+        let epoch = asked.last_epoch;
         let snapshot = self.snapshot.filter(|id| id.end_offset > 0);
         let start = self.log.log_start_offset;
         if let Some(id) = snapshot.filter(|id| epoch > id.epoch && (1..start).contains(&offset)) {

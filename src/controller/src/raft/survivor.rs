@@ -116,7 +116,8 @@ impl Survivor {
 
     /// Backs up the metadata partition's directory beside it, as a stray. Returns the copy's path.
     pub fn keep_copy(&self, storage: &dyn Storage, rng: &mut Rng) -> io::Result<PathBuf> {
-        let (dir, partial) = (metadata_partition_dir(&self.log_dir), self.log_dir.join(PARTIAL_COPY));
+        let dir = metadata_partition_dir(&self.log_dir);
+        let partial = self.log_dir.join(PARTIAL_COPY);
         if storage.exists(&partial) {
             storage.remove_dir_all(&partial)?;
         }
@@ -144,7 +145,8 @@ impl Survivor {
         let dir = metadata_partition_dir(&self.log_dir);
         let end_offset = end_of(&self.replayed).end_offset.saturating_add(OFFSET_MARGIN);
         let id = SnapshotId { end_offset, epoch: self.seen_epoch.saturating_add(TERM_MARGIN) };
-        let (name, term) = (id.file_name(), id.epoch.unsigned_abs().into());
+        let name = id.file_name();
+        let term = id.epoch.unsigned_abs().into();
         let failed = |error| ControllerError::Checkpoint { name: name.clone(), error };
         let bytes = checkpoint::encode(&NewCheckpoint {
             epoch: id.epoch,
@@ -192,7 +194,8 @@ fn abort_open_transaction(replayed: &mut Replayed) -> Result<(), RecoveryError> 
         return Ok(());
     }
     let last = replayed.loader.image().provenance();
-    let (offset, abort) = (last.last_contained_offset, AbortTransactionRecord { reason: None });
+    let offset = last.last_contained_offset;
+    let abort = AbortTransactionRecord { reason: None };
     let abort = MetadataRecord::AbortTransaction(abort);
     let aborted = replayed.loader.replay(&abort, offset, last.last_contained_epoch, last.last_contained_log_time_ms);
     aborted.map_err(|error| RecoveryError::Apply { offset, error })
@@ -237,8 +240,10 @@ fn leaderless(partition: &PartitionRegistration, image: &MetadataImage) -> Parti
 }
 
 fn copy_file(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
-    let (from, to) = (storage.open(from, OpenMode::Read)?, storage.open(to, OpenMode::CreateNew)?);
-    let (len, mut position) = (from.len()?, 0);
+    let from = storage.open(from, OpenMode::Read)?;
+    let to = storage.open(to, OpenMode::CreateNew)?;
+    let len = from.len()?;
+    let mut position = 0;
     while position < len {
         let mut bytes = vec![0; usize::try_from(COPY_BYTES.min(len - position)).map_err(io::Error::other)?];
         from.read_exact_at(&mut bytes, position)?;

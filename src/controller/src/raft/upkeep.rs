@@ -136,7 +136,8 @@ impl Upkeep {
     }
 
     fn is_snapshot_due(&self, observer: &Observer, now: Now) -> bool {
-        let (loader, bytes) = (&observer.replayed.loader, observer.bytes_since_snapshot);
+        let loader = &observer.replayed.loader;
+        let bytes = observer.bytes_since_snapshot;
         let is_time = self.config.snapshots.interval_ms > 0 && now.mono_ms >= self.next_snapshot_ms;
         (bytes > self.config.snapshots.bytes_max || is_time && bytes > 0)
             && loader.image().metadata_version().is_some()
@@ -144,7 +145,8 @@ impl Upkeep {
     }
 
     fn write_snapshot(&mut self, observer: &mut Observer, now: Now) -> Result<(), CheckpointError> {
-        let (image, control) = (observer.replayed.loader.image(), &observer.replayed.control);
+        let image = observer.replayed.loader.image();
+        let control = &observer.replayed.control;
         let last = image.provenance();
         let id = SnapshotId { end_offset: last.last_contained_offset + 1, epoch: last.last_contained_epoch };
         let bytes = checkpoint::encode(&NewCheckpoint {
@@ -156,7 +158,8 @@ impl Upkeep {
         })?;
         checkpoint::write(&*self.disk, &self.dir, &id.file_name(), &bytes, Sync::FileAndName)?;
         tracing::info!("Generated the snapshot {} of {} bytes.", id.file_name(), bytes.len());
-        (observer.snapshot, observer.bytes_since_snapshot) = (Some(id), 0);
+        observer.snapshot = Some(id);
+        observer.bytes_since_snapshot = 0;
         self.next_snapshot_ms = now.mono_ms.saturating_add(self.config.snapshots.interval_ms);
         Ok(())
     }

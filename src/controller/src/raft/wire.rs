@@ -235,7 +235,8 @@ impl PeerMessage {
             message.entries.push(entry);
         }
         if r.get_bool()? {
-            let (index, term) = (r.get_uvarlong()?, r.get_uvarlong()?);
+            let index = r.get_uvarlong()?;
+            let term = r.get_uvarlong()?;
             message.snapshot = Some(PeerSnapshot { index, term, data: blob(bytes, r)? });
         }
         match r.remaining() {

@@ -58,7 +58,8 @@ fn record(argument: &str, rng: &mut Rng) -> Result<MetadataRecord, Refused> {
             Err(_) => return refused(format!("Failed to parse iterations count: {text}")),
         },
     };
-    let (password, salted) = (components.remove("password"), components.remove("saltedpassword"));
+    let password = components.remove("password");
+    let salted = components.remove("saltedpassword");
     let salted = match (&password, salted) {
         (Some(_), _) => None,
         (None, None) => return refused("You must supply one of 'password' or 'saltedpassword' to add-scram"),

@@ -62,7 +62,8 @@ pub fn feature_dependencies(arguments: &[String], out: &mut String) -> Result<()
                 "Invalid feature format: {argument}. Expected format: 'feature=version' (e.g. 'group.version=1')"
             ));
         };
-        let (name, text) = (name.trim(), level.trim());
+        let name = name.trim();
+        let text = level.trim();
         let Ok(level) = text.parse::<i16>() else {
             return refused(format!("Invalid version format: {text} for feature {name}"));
         };

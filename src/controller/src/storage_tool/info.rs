@@ -10,7 +10,9 @@ pub fn info(storage: &dyn Storage, directories: &[PathBuf], out: &mut String) ->
     let mut directories: Vec<&PathBuf> = directories.iter().collect();
     directories.sort();
     directories.dedup();
-    let (mut found, mut problems, mut first) = (Vec::new(), Vec::new(), None::<MetaProperties>);
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
+    let mut first = None::<MetaProperties>;
     for dir in directories {
         let name = dir.display();
         if storage.read_dir(dir).is_err() {

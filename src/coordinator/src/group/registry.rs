@@ -201,7 +201,8 @@ impl GroupRegistry {
         // What was there before is the latest again: nothing, or a removal that is not committed yet.
         slot.changed_at = -1;
         if let Some((changed_at, earlier)) = slot.before.pop() {
-            (slot.changed_at, slot.latest) = (changed_at, earlier);
+            slot.changed_at = changed_at;
+            slot.latest = earlier;
         }
         if slot.latest.is_none() && slot.before.is_empty() {
             self.slots.remove(group_id);

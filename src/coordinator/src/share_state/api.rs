@@ -24,7 +24,8 @@ impl SharePartitionKey {
         // Java's `split` leaves out what is empty at the end.
         let (rest, partition) = text.trim_end_matches(':').rsplit_once(':')?;
         let (group, topic_id) = rest.rsplit_once(':').filter(|(group, _)| group.chars().any(|c| c > ' '))?;
-        let (topic_id, partition) = (uuid_from_text(topic_id)?, partition.parse().ok()?);
+        let topic_id = uuid_from_text(topic_id)?;
+        let partition = partition.parse().ok()?;
         Some(SharePartitionKey { group_id: group.into(), topic_id, partition })
     }
 }

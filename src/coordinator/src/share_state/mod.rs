@@ -125,7 +125,8 @@ impl ShareCoordinator {
                 if kept.updates >= self.config.updates_per_snapshot {
                     kept.updates = 0;
                 }
-                (kept.state, kept.snapshot_offset) = (snapshot, offset);
+                kept.state = snapshot;
+                kept.snapshot_offset = offset;
                 kept
             }
             Change::Update(update) => {
@@ -153,7 +154,8 @@ impl ShareCoordinator {
         if self.partitions().all(|(_, state)| state.create_timestamp != state.write_timestamp) {
             return;
         }
-        let (interval_ms, now_ms) = (self.config.cold_snapshot_interval_ms, cx.now.wall_ms);
+        let interval_ms = self.config.cold_snapshot_interval_ms;
+        let now_ms = cx.now.wall_ms;
         for (key, state) in self.partitions() {
             if now_ms.saturating_sub(state.write_timestamp) >= interval_ms.into() {
                 let mut again = Snapshot { write_timestamp: now_ms, ..state.clone() };

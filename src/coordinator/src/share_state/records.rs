@@ -18,8 +18,10 @@ macro_rules! state_batches {
             .iter()
             .map(|batch| {
                 let mut to = <$to>::default();
-                (to.first_offset, to.last_offset) = (batch.first_offset, batch.last_offset);
-                (to.delivery_state, to.delivery_count) = (batch.delivery_state, batch.delivery_count);
+                to.first_offset = batch.first_offset;
+                to.last_offset = batch.last_offset;
+                to.delivery_state = batch.delivery_state;
+                to.delivery_count = batch.delivery_count;
                 to
             })
             .collect()
@@ -80,8 +82,9 @@ impl Record for ShareStateRecord {
     }
 
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
-        let (group_id, topic_id, partition) =
-            (String::from(&*self.key.group_id), self.key.topic_id, self.key.partition);
+        let group_id = String::from(&*self.key.group_id);
+        let topic_id = self.key.topic_id;
+        let partition = self.key.partition;
         let key: CoordinatorRecordKey = match self.change {
             Change::Update(_) => ShareUpdateKey { group_id, topic_id, partition }.into(),
             Change::Snapshot(_) | Change::Tombstone => ShareSnapshotKey { group_id, topic_id, partition }.into(),

@@ -42,7 +42,8 @@ impl ShareCoordinator {
                 let kept = led(kept, leader_epoch, "Read")?;
                 exists()?;
                 let Snapshot { progress, state_epoch, .. } = &kept.state;
-                let (state_epoch, start_offset) = (*state_epoch, progress.start_offset);
+                let state_epoch = *state_epoch;
+                let start_offset = progress.start_offset;
                 let fence = (kept.leader_epoch != leader_epoch)
                     .then(|| self.change(kept, Progress { leader_epoch, batches: Vec::new(), ..*progress }, wall_ms));
                 Ok((Answer::State(ShareState { state_epoch, start_offset, batches: progress.batches.clone() }), fence))

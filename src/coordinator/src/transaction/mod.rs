@@ -186,7 +186,8 @@ impl TransactionCoordinator {
     }
 
     fn has_room_for(&self, asked: &Parked) -> bool {
-        let (used, limit) = (self.config.memory.used(), self.config.memory.limit());
+        let used = self.config.memory.used();
+        let limit = self.config.memory.limit();
         match asked.operation {
             Operation::InitProducerId { .. } => used < limit / 4 * 3 || self.ids.contains_key(&asked.id),
             Operation::AddPartitions { .. } => used < limit,
@@ -352,7 +353,8 @@ impl StateMachine for TransactionCoordinator {
     }
 
     fn replay(&mut self, offset: i64, _: i64, record: TransactionRecord, env: &mut ReplayEnv<'_, Self>) {
-        let (id, now_ms) = (record.transactional_id, env.now.mono_ms);
+        let id = record.transactional_id;
+        let now_ms = env.now.mono_ms;
         let timer = TimerKey::Transaction(Arc::clone(&id));
         let before = self.ids.remove(&id);
         if let Some(before) = &before {

@@ -193,7 +193,8 @@ impl Rules<'_> {
 
     /// All markers are written.
     pub fn complete(&self, known: &Transaction, result: TransactionResult) -> Transaction {
-        let (producer, next_producer_id) = (producer_after(known), NO_PRODUCER_ID);
+        let producer = producer_after(known);
+        let next_producer_id = NO_PRODUCER_ID;
         Transaction { producer, next_producer_id, partitions: Vec::new(), ..self.moved(known, Complete(result)) }
     }
 

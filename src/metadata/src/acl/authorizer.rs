@@ -156,11 +156,14 @@ impl Authorizer {
         if self.is_super_user(principal) {
             return all;
         }
-        let (mut has_entries, mut allowed, mut denied) = (false, 0, 0);
+        let mut has_entries = false;
+        let mut allowed = 0;
+        let mut denied = 0;
         for entries in self.patterns[kind as usize].matching(name) {
             has_entries = true;
             for record in entries.of(principal, address) {
-                let (own, allows) = (Operation::from_code(record.operation), Rule::Matching(record).allows());
+                let own = Operation::from_code(record.operation);
+                let allows = Rule::Matching(record).allows();
                 let named =
                     kind.operation_bits(|asked| own == Operation::All || own == asked || allows && implies(own, asked));
                 *(if allows { &mut allowed } else { &mut denied }) |= named;

@@ -146,8 +146,10 @@ pub type Filter = Acl<Option<String>>;
 impl<Text> Acl<Text> {
     /// From the codes of resource type, pattern type, operation and permission.
     pub fn coded(codes: [i8; 4], [name, principal, host]: [Text; 3]) -> Acl<Text> {
-        let (resource_type, pattern_type) = (ResourceType::from_code(codes[0]), PatternType::from_code(codes[1]));
-        let (operation, permission) = (Operation::from_code(codes[2]), Permission::from_code(codes[3]));
+        let resource_type = ResourceType::from_code(codes[0]);
+        let pattern_type = PatternType::from_code(codes[1]);
+        let operation = Operation::from_code(codes[2]);
+        let permission = Permission::from_code(codes[3]);
         Acl { resource_type, name, pattern_type, principal, host, operation, permission }
     }
 
@@ -160,7 +162,9 @@ impl<Text> Acl<Text> {
     /// With its texts in another form.
     pub fn map<'a, Other>(&'a self, convert: impl Fn(&'a Text) -> Other) -> Acl<Other> {
         let Acl { resource_type, pattern_type, operation, permission, .. } = *self;
-        let (name, principal, host) = (convert(&self.name), convert(&self.principal), convert(&self.host));
+        let name = convert(&self.name);
+        let principal = convert(&self.principal);
+        let host = convert(&self.host);
         Acl { resource_type, name, pattern_type, principal, host, operation, permission }
     }
 }

@@ -85,7 +85,8 @@ pub struct ClientQuotas {
 impl ClientQuotas {
     /// Without limits.
     pub fn new(kind: Kind, windows: Windows) -> ClientQuotas {
-        let (limits, sensors) = (BTreeMap::new(), BTreeMap::new());
+        let limits = BTreeMap::new();
+        let sensors = BTreeMap::new();
         ClientQuotas {
             kind,
             windows,
@@ -104,7 +105,9 @@ impl ClientQuotas {
 
     /// Takes over what is set: (user, client id) → limit. What was counted stays.
     pub fn set_limits(&mut self, limits: BTreeMap<(Entity, Entity), f64>) {
-        let (mut users, mut clients, mut both) = (false, false, false);
+        let mut users = false;
+        let mut clients = false;
+        let mut both = false;
         for entity in limits.keys() {
             match entity {
                 (Entity::Any, _) => clients = true,
@@ -143,7 +146,8 @@ impl ClientQuotas {
         if !self.is_enabled() {
             return 0;
         }
-        let (kind, windows) = (self.kind, self.windows);
+        let kind = self.kind;
+        let windows = self.windows;
         let sensor = self.sensor(user, client_id, now_ms);
         match &mut sensor.stat {
             Stat::Rate(rate) => {
@@ -210,7 +214,8 @@ impl ClientQuotas {
             _ => {}
         }
         let has = |user: Entity, client: Entity| self.limits.contains_key(&(user, client));
-        let (user_name, client_name) = (Entity::name(user), client_id.map(Entity::name));
+        let user_name = Entity::name(user);
+        let client_name = client_id.map(Entity::name);
         let own = |user: Entity| client_name.clone().is_some_and(|client| has(user, client));
         if own(user_name.clone()) || has(user_name.clone(), Entity::Default) {
             of_both()
@@ -231,7 +236,8 @@ impl ClientQuotas {
             self.make_room(now_ms);
             self.name_bytes += size_of_names(&tags);
         }
-        let (kind, limits) = (self.kind, &self.limits);
+        let kind = self.kind;
+        let limits = &self.limits;
         let sensor = self.sensors.entry(tags).or_insert_with_key(|tags| Sensor {
             limit: limit_of(limits, tags),
             stat: match kind {
@@ -280,7 +286,8 @@ fn size_of_names((user, client): &Tags) -> usize {
 /// `DefaultQuotaCallback.quotaLimit`.
 fn limit_of(limits: &BTreeMap<(Entity, Entity), f64>, (user, client): &Tags) -> f64 {
     let Some(client) = client else { return NO_LIMIT };
-    let (user_name, client_name) = (|| Entity::name(user), || Entity::name(client));
+    let user_name = || Entity::name(user);
+    let client_name = || Entity::name(client);
     let first_of = |candidates: &[(Entity, Entity)]| candidates.iter().find_map(|c| limits.get(c)).copied();
     let found = match (user.is_empty(), client.is_empty()) {
         (false, false) => first_of(&[

@@ -107,7 +107,8 @@ impl Rate {
     fn window_size_ms(&self, now_ms: u64, windows: Windows) -> u64 {
         let oldest = self.samples.iter().map(|sample| sample.start_ms).min().unwrap_or(now_ms);
         let elapsed = now_ms.saturating_sub(oldest);
-        let (full, full_min) = (elapsed / windows.window_ms, windows.samples as u64 - 1);
+        let full = elapsed / windows.window_ms;
+        let full_min = windows.samples as u64 - 1;
         elapsed.saturating_add(full_min.saturating_sub(full) * windows.window_ms).max(1)
     }
 }

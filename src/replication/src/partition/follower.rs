@@ -86,7 +86,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         if leader < 0 || self.log.is_offline() || self.repair.is_replacing {
             return None;
         }
-        let (repair_offset, end) = (self.repair_offset(), self.log.log_end_offset());
+        let repair_offset = self.repair_offset();
+        let end = self.log.log_end_offset();
         // The epoch of a lost offset may not be known here.
         let is_settled =
             repair_offset.is_some() || self.repair.is_end_confirmed && self.log.lost().overlaps(end - 1..end);
@@ -116,8 +117,10 @@ impl<P, F: FetchWait> Partition<P, F> {
         if let Some(follow) = self.doubt(asked, fetched) {
             return Ok(follow);
         }
-        (self.repair.is_end_confirmed, self.refuses_truncation) = (true, false);
-        let (before, misfit) = (self.log.log_end_offset(), self.repair.misfit);
+        self.repair.is_end_confirmed = true;
+        self.refuses_truncation = false;
+        let before = self.log.log_end_offset();
+        let misfit = self.repair.misfit;
         let records = self.fitting(asked, fetched, self.log.latest_epoch());
         if !records.is_empty() {
             let appended = self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now);
@@ -145,7 +148,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// previous epoch runs too far here. This is safe: a replica that ends below the leader's high watermark cannot be
     /// elected.
     fn doubt(&self, asked: &FetchPosition, fetched: &Fetched) -> Option<Follow> {
-        let (committed, end) = (self.log.high_watermark(), asked.fetch_offset);
+        let committed = self.log.high_watermark();
+        let end = asked.fetch_offset;
         if !self.log.config().compact || committed == end || fetched.high_watermark <= end {
             return None;
         }
@@ -159,7 +163,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Returns the records before the first suspect batch ([`super::misfit`]). `epoch` is that of the record before
     /// them.
     pub(super) fn fitting(&mut self, asked: &FetchPosition, fetched: &Fetched, epoch: Option<i32>) -> Bytes {
-        let (records, start) = (&fetched.records, self.log.log_start_offset().max(fetched.log_start_offset));
+        let records = &fetched.records;
+        let start = self.log.log_start_offset().max(fetched.log_start_offset);
         let end = LogEnd {
             offset: asked.fetch_offset,
             epoch: epoch.filter(|_| start < asked.fetch_offset),
@@ -175,7 +180,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     fn append_fetched(&mut self, fetched: &Fetched, leader_epoch: i32, now: Now) -> Result<(), FollowError> {
-        let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
+        let start = self.log.log_start_offset();
+        let end = self.log.log_end_offset();
         // Records below the leader's log start offset are of no use here either.
         let has_nothing = start == end || end <= fetched.log_start_offset;
         match self.log.append_as_follower(&fetched.records, leader_epoch, now) {

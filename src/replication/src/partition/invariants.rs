@@ -40,7 +40,9 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// The check that also runs in a release.
     fn check_high_watermark(&self) -> Result<(), Violation> {
-        let (start, mark, end) = (self.log.log_start_offset(), self.log.high_watermark(), self.log.log_end_offset());
+        let start = self.log.log_start_offset();
+        let mark = self.log.high_watermark();
+        let end = self.log.log_end_offset();
         require!(start <= mark && mark <= end, "the high watermark {mark} is outside the log, {start} to {end}");
         if let Role::Leader(LeaderState { epoch, start_offset, .. }) = &self.role {
             let before = self.epoch_high_watermark;
@@ -51,7 +53,9 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     fn check_leader(&self, leader: &LeaderState) -> Result<(), Violation> {
-        let (epoch, latest, end) = (leader.epoch, self.log.latest_epoch(), self.log.log_end_offset());
+        let epoch = leader.epoch;
+        let latest = self.log.latest_epoch();
+        let end = self.log.log_end_offset();
         require!(epoch < 0 || latest == Some(epoch), "the leader has epoch {epoch}, but its log has {latest:?}");
         for (id, follower) in &leader.followers {
             let offset = follower.log_end_offset;

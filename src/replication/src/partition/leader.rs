@@ -202,7 +202,8 @@ impl LeaderState {
             Some(follower) if fetch.broker_epoch != -1 && Some(fetch.broker_epoch) < follower.broker_epoch => false,
             Some(follower) => {
                 follower.fetched(fetch, leader_end, now);
-                (self.followed_ms, self.is_handover_refused) = (now.mono_ms, false);
+                self.followed_ms = now.mono_ms;
+                self.is_handover_refused = false;
                 true
             }
             None => false,
@@ -243,7 +244,8 @@ impl LeaderState {
 
     /// Proposes to remove lagging followers from the ISR, or the leader itself if no in-sync follower reaches it.
     pub fn shrink(&mut self, own: Own, peers: &Peers, now: Now) -> Option<IsrProposal> {
-        let (local_id, leader_end) = (own.id, own.end);
+        let local_id = own.id;
+        let leader_end = own.end;
         if self.proposed.is_some() {
             return None;
         }
@@ -280,7 +282,8 @@ impl LeaderState {
 
     /// Notes that the controller keeps this leader: it is Kafka's or an older release's, or no follower can lead.
     pub fn handover_refused(&mut self) {
-        (self.proposed, self.is_handover_refused) = (None, true);
+        self.proposed = None;
+        self.is_handover_refused = true;
     }
 
     fn propose(&mut self, mut isr: Vec<i32>, local_id: i32) -> IsrProposal {

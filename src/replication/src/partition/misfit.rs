@@ -41,7 +41,8 @@ pub(super) fn first_misfit(records: &[u8], mut end: LogEnd, earlier: Option<Misf
     let earlier = earlier.filter(|it| it.offset == end.offset);
     let mut may_follow_gap = end.has_gaps && !earlier.is_some_and(|it| it.is_too_low);
     let header_at = |position: usize| BatchHeader::parse_stored(records.get(position..)?).ok();
-    let (mut position, mut next) = (0, header_at(0));
+    let mut position = 0;
+    let mut next = header_at(0);
     while let Some(header) = next.filter(|header| position + header.size_in_bytes() <= records.len()) {
         next = header_at(position + header.size_in_bytes());
         let refused = (position == 0).then_some((header.base_offset, header.partition_leader_epoch));

@@ -341,7 +341,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         if known.as_ref().is_none_or(|leader| !leader.knows(leadership)) {
             self.proposal = None;
         }
-        (self.led_from, self.refuses_truncation) = (Some(start_offset), false);
+        self.led_from = Some(start_offset);
+        self.refuses_truncation = false;
         self.repair = RepairState::default();
         self.role = Role::Leader(LeaderState::new(leadership, self.local_id, known, start_offset, now));
         Ok(self.advance_high_watermark(now))
@@ -415,7 +416,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         let Role::Leader(leader) = &self.role else {
             return works.into_iter().map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
         };
-        let (epoch, is_handing_over) = (leader.epoch, leader.is_handing_over(self.local_id));
+        let epoch = leader.epoch;
+        let is_handing_over = leader.is_handing_over(self.local_id);
         let mut accepted: SmallVec<[PartitionAppend<P>; 1]> = SmallVec::new();
         for work in works {
             match if work.acks == Acks::All { self.check_min_isr() } else { Ok(()) } {
@@ -473,7 +475,8 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Records a follower's fetch, which may advance the high watermark and propose to expand the ISR.
     pub fn on_follower_fetch(&mut self, fetch: FollowerFetch, now: Now) -> Vec<(P, AppendResult)> {
-        let (end, high_watermark) = (self.log.log_end_offset(), self.log.high_watermark());
+        let end = self.log.log_end_offset();
+        let high_watermark = self.log.high_watermark();
         let Role::Leader(leader) = &mut self.role else { return Vec::new() };
         if !leader.fetched(fetch, end, now) {
             return Vec::new();
@@ -575,7 +578,8 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Returns the offset up to which the local log counts for the high watermark, given `flush.messages`.
     fn local_end(&mut self) -> i64 {
-        let (end, flushed) = (self.log.log_end_offset(), self.log.flushed_end_offset());
+        let end = self.log.log_end_offset();
+        let flushed = self.log.flushed_end_offset();
         self.counted_end = if end.saturating_sub(flushed) < self.log.config().flush_messages {
             end
         } else {
@@ -599,7 +603,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         let stable_before = self.log.last_stable_offset();
         if high_watermark > before {
             self.epoch_high_watermark = self.log.set_high_watermark(high_watermark);
-            let (mut bytes, mut counted_to) = (0, before);
+            let mut bytes = 0;
+            let mut counted_to = before;
             while let Some((end, n)) = self.unreadable.pop_front_if(|(end, _)| *end <= high_watermark) {
                 bytes += n;
                 counted_to = end;

@@ -51,7 +51,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     fn log_end(&self) -> LogEnd {
-        let (offset, committed) = (self.log.log_end_offset(), self.log.high_watermark());
+        let offset = self.log.log_end_offset();
+        let committed = self.log.high_watermark();
         let entries = self.log.epochs().entries();
         let with_records = &entries[..entries.partition_point(|entry| entry.start_offset < offset)];
         let last = &with_records[with_records.len().saturating_sub(EPOCHS_MAX)..];

@@ -10,7 +10,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Moves the start of the log to `offset`. Returns false unless this replica leads and its log is empty.
     pub fn begin_restore(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
         let Role::Leader(leader) = &self.role else { return Ok(false) };
-        let (epoch, is_empty) = (leader.epoch, self.log.log_end_offset() == 0);
+        let epoch = leader.epoch;
+        let is_empty = self.log.log_end_offset() == 0;
         if is_empty && offset > 0 {
             self.log.truncate_fully_and_start_at(offset, None, now)?;
             self.log.assign_epoch_start_offset(epoch, offset)?;
@@ -22,7 +23,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Appends whole batches, stamped with this leader's epoch.
     pub fn restore(&mut self, batches: &[u8], now: Now) -> Result<(), AppendFailure> {
         let Role::Leader(leader) = &self.role else { return Err(AppendFailure::NotLeader) };
-        let (epoch, mut stamped) = (leader.epoch, BytesMut::from(batches));
+        let epoch = leader.epoch;
+        let mut stamped = BytesMut::from(batches);
         for batch in stored_batches(batches) {
             let (header, range) = batch.map_err(|error| AppendError::Corrupt(error.to_string()))?;
             if !header.is_legacy() {

@@ -39,7 +39,8 @@ impl Acknowledgement {
 /// Whether the acknowledgements are in order and have a known type for each offset. `may_renew` is `IsRenewAck` of the
 /// request.
 pub fn are_well_formed(all: &[Acknowledgement], may_renew: bool) -> bool {
-    let (known, mut before) = (GAP..=if may_renew { RENEW } else { REJECT }, -1);
+    let known = GAP..=if may_renew { RENEW } else { REJECT };
+    let mut before = -1;
     all.iter().all(|Acknowledgement { offsets: Span { first, last }, types }| {
         (std::mem::replace(&mut before, *last)..=*last).contains(first)
             && (types.len() == 1 || last.checked_sub(*first) == Some(types.len() as i64 - 1))
@@ -57,7 +58,8 @@ impl SharePartition {
         settings: &Settings,
         now: Now,
     ) -> Result<Option<WriteId>, ApiError> {
-        let (mut before, mut runs) = (i64::MIN, self.in_flight.run_count());
+        let mut before = i64::MIN;
+        let mut runs = self.in_flight.run_count();
         for one in all.iter().filter(|one| one.offsets.last >= self.in_flight.start()) {
             self.check(member_id, one, settings)?;
             if std::mem::replace(&mut before, one.offsets.last) == one.offsets.first {

@@ -99,7 +99,8 @@ impl SharePartition {
     ) -> Vec<Acquired> {
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Vec::new() };
         let (left, bound) = self.allowance(next_offset, wanted, settings);
-        let (mut next, last) = (next_offset.max(first.offsets.first), last.offsets.last.min(bound));
+        let mut next = next_offset.max(first.offsets.first);
+        let last = last.offsets.last.min(bound);
         self.pass_over(Span { first: next_offset, last: next - 1 });
         let lock = RecordState::Acquired(Arc::clone(&wanted.member_id), settings.lock_until_ms(now));
         let mut taking = Acquisition { wanted, batches, lock, left, taken: Vec::new() };
@@ -170,7 +171,8 @@ impl SharePartition {
         let available: Vec<_> = available.map(|run| (run.offsets, run.batch, run.delivery_count)).collect();
         let is_throttled = available.iter().any(|(.., delivery_count)| *delivery_count >= often);
         let earlier = taking.taken.len();
-        let (mut count, mut portion) = (0, None);
+        let mut count = 0;
+        let mut portion = None;
         for (run, batch, before) in available.into_iter().filter(|_| !is_throttled || earlier == 0) {
             let is_last_chance = limit > 2 && before == limit - 1;
             if is_last_chance && count > 0 {
@@ -189,7 +191,8 @@ impl SharePartition {
             let offsets = Span { first, last: run.last.min(offsets.last).min(first.saturating_add(most - 1)) };
             let delivery_count = before.saturating_add(1);
             for run in self.in_flight.carve(offsets) {
-                (run.state, run.delivery_count) = (taking.lock.clone(), delivery_count);
+                run.state = taking.lock.clone();
+                run.delivery_count = delivery_count;
             }
             match taking.taken[earlier..].last_mut() {
                 Some(last) if (last.offsets.last + 1, last.delivery_count) == (first, delivery_count) => {

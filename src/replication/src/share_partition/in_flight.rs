@@ -175,7 +175,8 @@ impl InFlightRecords {
 
     /// The offsets in `offsets` that have no run.
     pub fn holes(&self, offsets: Span) -> Vec<Span> {
-        let (mut holes, mut first) = (Vec::new(), offsets.first);
+        let mut holes = Vec::new();
+        let mut first = offsets.first;
         for run in self.touching(offsets) {
             holes.push(Span { first, last: run.offsets.first - 1 });
             first = run.offsets.last + 1;

@@ -43,7 +43,8 @@ impl SharePartition {
 
     /// The check that also runs in a release.
     fn check_start_offset(&self) -> Result<(), Violation> {
-        let (start, recorded) = (self.start_offset(), self.recorded.start_offset());
+        let start = self.start_offset();
+        let recorded = self.recorded.start_offset();
         require!(start >= recorded, "the start offset went back from {recorded} to {start}");
         let first = self.in_flight.runs().next().map_or(start, |run| run.offsets.first);
         require!(first >= start, "offset {first} is in flight below the start offset {start}");

@@ -79,7 +79,8 @@ impl SharePartition {
             if offsets.first > offsets.last || offsets.last == i64::MAX {
                 continue;
             }
-            let (state, delivery_count) = (RecordState::of_id(batch.delivery_state), batch.delivery_count);
+            let state = RecordState::of_id(batch.delivery_state);
+            let delivery_count = batch.delivery_count;
             if state == RecordState::Archiving {
                 let is_rejected = delivery_count < settings.delivery_limit;
                 partition.dead_letters.push(DlqRange { offsets, delivery_count, is_rejected });
@@ -167,12 +168,15 @@ impl SharePartition {
         if self.is_writing || self.violation.is_some() || !std::mem::take(&mut self.needs_write) {
             return None;
         }
-        (self.is_writing, self.next_write) = (true, self.next_write + 1);
-        let (mut batches, mut complete) = (Vec::new(), 0);
+        self.is_writing = true;
+        self.next_write = self.next_write + 1;
+        let mut batches = Vec::new();
+        let mut complete = 0;
         for run in self.in_flight.runs() {
             let Span { first, last } = run.offsets;
             if let Some(change) = &run.change {
-                let (delivery_state, delivery_count) = (change.to.id(), run.delivery_count);
+                let delivery_state = change.to.id();
+                let delivery_count = run.delivery_count;
                 batches.push(StateBatch { first_offset: first, last_offset: last, delivery_state, delivery_count });
             }
             if run.change.as_ref().map_or(&run.state, |change| &change.to).is_final() {

@@ -75,8 +75,8 @@ impl LogSnapshot {
     pub(super) fn unchecked_aborts(&self, offsets: Range<i64>) -> impl Iterator<Item = (SegmentCheck<'_>, Range<i64>)> {
         self.segment_checks(offsets.clone()).filter_map(move |check| {
             let checked = check.segment.checked();
-            let (start, end) =
-                (offsets.start.max(checked.transactional.start), offsets.end.min(checked.transactional.end));
+            let start = offsets.start.max(checked.transactional.start);
+            let end = offsets.end.min(checked.transactional.end);
             let start =
                 checked.aborts.first_from(start).filter(|known| known.start <= start).map_or(start, |it| it.end);
             (start < end).then_some((check, start..end))
@@ -128,7 +128,8 @@ impl Log {
     pub(super) fn check_newest_aborts(&mut self) -> Result<(), LogError> {
         let Some(index) = self.segments.iter().rposition(|s| s.size() > 0) else { return Ok(()) };
         let segment = Arc::clone(&self.segments[index]);
-        let (last, end) = (segment.aborted()?.last().copied(), self.log_end_offset);
+        let last = segment.aborted()?.last().copied();
+        let end = self.log_end_offset;
         if last.is_none() && self.producers().all(|producer| producer.coordinator_epoch < 0) {
             return Ok(());
         }
@@ -177,7 +178,8 @@ pub(super) fn compare<E: From<ReadError>>(
     until: i64,
     mut on_batch: impl FnMut(usize) -> Result<(), E>,
 ) -> Result<Compared, E> {
-    let (mut compared, mut met) = (Compared::default(), Met::default());
+    let mut compared = Compared::default();
+    let mut met = Met::default();
     for check in (first..log.segments.len()).map(|index| log.segment_check(index)) {
         let position = std::mem::take(&mut position);
         let end_offset = if check.size == 0 && log.lost.overlaps(check.segment.base_offset..check.bound) {
@@ -209,7 +211,9 @@ fn compare_segment<E: From<ReadError>>(
     let mut scan = segment.scan(position, check.size)?;
     let mut possible = segment.base_offset..check.bound;
     // The batches since the start, or since the last damage.
-    let (mut start, mut entries, mut is_in_order) = ((position == 0).then_some(i64::MIN), Vec::new(), true);
+    let mut start = (position == 0).then_some(i64::MIN);
+    let mut entries = Vec::new();
+    let mut is_in_order = true;
     let mut judge = |start: Option<i64>, end: i64, entries: Vec<AbortedTxn>| {
         let offsets = start.unwrap_or(end)..end;
         if !indexed.iter().filter(|txn| offsets.contains(&txn.last_offset)).eq(&entries) {
@@ -221,7 +225,8 @@ fn compare_segment<E: From<ReadError>>(
             Ok(Some(found)) => found,
             Ok(None) => break None,
             Err(ReadError::Corrupt { .. }) => {
-                let (start, entries) = (start.take(), std::mem::take(&mut entries));
+                let start = start.take();
+                let entries = std::mem::take(&mut entries);
                 if is_in_order {
                     judge(start, possible.start, entries);
                 }
@@ -274,8 +279,10 @@ impl Met {
         marker: EndTxnMarker,
         indexed: Option<&AbortedTxn>,
     ) -> Option<AbortedTxn> {
-        let (producer_id, last_offset) = (header.producer_id, header.base_offset);
-        let (first, previous) = (self.open.remove(&producer_id), self.ended.get(&producer_id).copied());
+        let producer_id = header.producer_id;
+        let last_offset = header.base_offset;
+        let first = self.open.remove(&producer_id);
+        let previous = self.ended.get(&producer_id).copied();
         if let Some(first) = first {
             self.firsts.remove(&first);
             self.ended.insert(producer_id, last_offset);

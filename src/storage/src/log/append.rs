@@ -154,7 +154,8 @@ impl Log {
         self.check_online()?;
         let batches = self.whole_batches(bytes, leader_epoch)?;
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(None) };
-        let (first_offset, last_offset) = (first.header.base_offset, last.header.last_offset());
+        let first_offset = first.header.base_offset;
+        let last_offset = last.header.last_offset();
         if first_offset < self.log_end_offset {
             return Err(AppendError::UnexpectedAppendOffset {
                 dir: self.label.clone(),
@@ -230,7 +231,8 @@ impl Log {
     /// Writes batches that a leader has given offsets, all into one segment.
     fn append_followed(&mut self, mut stage: Stage, now: Now) -> Result<(), AppendError> {
         let (Some(first), Some(last)) = (stage.batches.first(), stage.batches.last()) else { return Ok(()) };
-        let (first_offset, last_offset) = (first.header.base_offset, last.header.last_offset());
+        let first_offset = first.header.base_offset;
+        let last_offset = last.header.last_offset();
         let max_timestamp = stage.batches.iter().map(|b| b.header.max_timestamp).fold(-1, i64::max);
         if self.should_roll(stage.bytes, &Stage::default(), max_timestamp, last_offset, now)? == Some(true) {
             // A hole that the leader's cleaner left comes to lie within the new segment: between two it would look like a loss.

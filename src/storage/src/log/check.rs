@@ -218,7 +218,8 @@ impl SegmentCheck<'_> {
                 }
                 Err(_) if doubt == Doubt::GiveUp => return Ok(None),
                 Err(reason) => {
-                    let (bytes, offsets) = (position..position, walk.next_offset..walk.next_offset);
+                    let bytes = position..position;
+                    let offsets = walk.next_offset..walk.next_offset;
                     damage.get_or_insert(DamagedBytes { bytes, offsets, reason });
                     if !walk.step_over()? {
                         walk.reader.go_to(self.size);
@@ -226,9 +227,11 @@ impl SegmentCheck<'_> {
                 }
             }
         }
-        (walked.end.position, walked.end.next_offset) = (walk.reader.position(), walk.next_offset);
+        walked.end.position = walk.reader.position();
+        walked.end.next_offset = walk.next_offset;
         if damage.is_none() && walk.reader.is_at_end() && self.is_short(walk.next_offset) {
-            let (bytes, offsets) = (self.size..self.size, walk.next_offset..walk.next_offset);
+            let bytes = self.size..self.size;
+            let offsets = walk.next_offset..walk.next_offset;
             damage = Some(DamagedBytes { bytes, offsets, reason: "the file is shorter than its index".to_owned() });
         }
         walked.damage.extend(damage.map(|it| it.ending_at(self.size, self.bound)));

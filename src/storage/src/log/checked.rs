@@ -99,7 +99,8 @@ impl Checked {
     }
 
     pub fn add_span(&mut self, mut start: u64, mut end: Cursor) {
-        let (from, to) = (start, end.position);
+        let from = start;
+        let to = end.position;
         for (other_start, other_end) in self.spans.extract_if(.., |(start, end)| *start <= to && from <= end.position) {
             start = start.min(other_start);
             if other_end.position > end.position {
@@ -122,7 +123,8 @@ impl Checked {
                 let bytes = known.bytes.start.min(new.bytes.start)..known.bytes.end.max(new.bytes.end);
                 let offsets = known.offsets.start.min(new.offsets.start)..known.offsets.end.max(new.offsets.end);
                 let is_news = bytes != known.bytes || offsets != known.offsets;
-                (known.bytes, known.offsets) = (bytes, offsets);
+                known.bytes = bytes;
+                known.offsets = offsets;
                 is_news
             }
             _ => {
@@ -147,7 +149,9 @@ impl Checked {
     pub fn cut(&mut self, position: u64, generation: u64) {
         self.old_end = self.old_end.min(position);
         self.damage.retain(|damage| damage.bytes.start < position);
-        (self.cut_in, self.shrunk_to, self.rebuilt) = (generation, None, None);
+        self.cut_in = generation;
+        self.shrunk_to = None;
+        self.rebuilt = None;
         (self.transactional, self.aborts) = (0..0, LostOffsets::default());
         // A check of the bytes is what tells of transactions.
         self.spans.clear();

@@ -521,7 +521,8 @@ impl Cleaning {
 
     /// `buildOffsetMap`.
     fn build_map(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
-        let (start, end) = (self.candidate.first_dirty_offset, self.candidate.first_uncleanable_offset);
+        let start = self.candidate.first_dirty_offset;
+        let end = self.candidate.first_uncleanable_offset;
         let log = self.log.clone();
         let dirty = between(&log, start, end);
         let mut transactions = Transactions::default();
@@ -540,7 +541,8 @@ impl Cleaning {
     /// Returns corrections for the transaction index entries that this cleaning relies on. A missing entry would let an
     /// aborted record replace a committed one; a wrong one would remove committed records.
     fn compare_aborts(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<Vec<Correction>, CleanError> {
-        let (start, end) = (self.candidate.first_dirty_offset, self.candidate.first_uncleanable_offset);
+        let start = self.candidate.first_dirty_offset;
+        let end = self.candidate.first_uncleanable_offset;
         let indexed = self.log.indexed_aborts(0, end)?;
         if std::mem::replace(&mut self.has_compared_aborts, true) || (indexed.is_empty() && !self.has_met_transaction) {
             return Ok(Vec::new());
@@ -797,7 +799,8 @@ impl<'a> Batches<'a> {
                         return Err(error.into());
                     }
                 }
-                (self.possible.start, self.epoch) = (header.next_offset(), header.partition_leader_epoch);
+                self.possible.start = header.next_offset();
+                self.epoch = header.partition_leader_epoch;
                 self.since_pace += found.header.size_in_bytes();
                 Ok(Some((found.header, self.reader.batch())))
             }
@@ -835,7 +838,8 @@ impl Writer {
         bytes: &[u8],
         pace: &mut dyn FnMut(usize) -> bool,
     ) -> Result<(), CleanError> {
-        let (base, position) = (self.segment.base_offset, self.size);
+        let base = self.segment.base_offset;
+        let position = self.size;
         if !self.segment.can_hold(header.last_offset()) {
             return Err(uncleanable(&self.segment, header, "too far from the segment's start"));
         }

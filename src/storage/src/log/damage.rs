@@ -160,7 +160,8 @@ pub(super) fn copy_aside(
 
 /// Takes a whole segment's file out of the log. The caller syncs the directory.
 pub(super) fn rename_aside(files: &LogFiles, base_offset: i64) -> Result<(), StorageError> {
-    let (from, name) = (file_name(base_offset, LOG_SUFFIX), free_name(files, base_offset));
+    let from = file_name(base_offset, LOG_SUFFIX);
+    let name = free_name(files, base_offset);
     files.storage.rename(&files.path(&from), &files.path(&name)).map_err(|e| files.error(&from, e))?;
     tracing::error!(
         "Segment {from}, which the log does not reach any more, is kept as {}",

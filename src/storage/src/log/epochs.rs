@@ -45,7 +45,8 @@ impl EpochCache {
         let mut seen = 0;
         for line in lines {
             let (epoch, offset) = line.split_once(char::is_whitespace)?;
-            let (epoch, offset) = (epoch.parse().ok()?, offset.trim().parse().ok()?);
+            let epoch = epoch.parse().ok()?;
+            let offset = offset.trim().parse().ok()?;
             if epoch < 0 || offset < 0 {
                 return None;
             }

@@ -155,7 +155,8 @@ impl Log {
         let entries = self.files.storage.read_dir(&self.files.dir()).map_err(|e| self.files.error("", e))?;
         let log = self.snapshot();
         for check in (0..log.segments.len()).map(|index| log.segment_check(index)) {
-            let (segment, name) = (check.segment, check.segment.log_name());
+            let segment = check.segment;
+            let name = check.segment.log_name();
             let len = entries.binary_search_by(|entry| entry.name.cmp(&name)).map_or(0, |at| entries[at].len);
             if len >= check.size {
                 continue;
@@ -192,7 +193,8 @@ impl Log {
 
     fn write_corrected_indexes(&mut self, segment: &Segment) -> Result<(), StorageError> {
         let mut checked = segment.checked();
-        let (rebuilt, has_aborts) = (checked.rebuilt.take(), std::mem::take(&mut checked.has_corrected_aborts));
+        let rebuilt = checked.rebuilt.take();
+        let has_aborts = std::mem::take(&mut checked.has_corrected_aborts);
         drop(checked);
         let base = segment.base_offset;
         if has_aborts {

@@ -176,7 +176,8 @@ impl<const N: usize> IndexFile<N> {
         if self.on_disk > 0 {
             self.open(files)?;
         }
-        let (mut low, mut high) = (0, self.entries());
+        let mut low = 0;
+        let mut high = self.entries();
         while low < high {
             let middle = low + (high - low) / 2;
             if before(&self.entry(files, middle)?) {
@@ -225,7 +226,9 @@ impl<const N: usize> Search<N> {
             Search::Nothing => return Ok(None),
             Search::InFile(file, entries) => (file, entries),
         };
-        let (mut low, mut high, mut best) = (0, entries, None);
+        let mut low = 0;
+        let mut high = entries;
+        let mut best = None;
         while (high - low) as usize * N > PAGE_BYTES {
             let middle = low + (high - low) / 2;
             let mut entry = [0; N];

@@ -11,7 +11,8 @@ const MAX_UNINDEXED_BYTES: u64 = 4 << 20;
 /// Whether a segment's indexes can be used as they are. `next` is where the next segment begins; offsets and times
 /// are looked at only in the last one.
 pub(super) fn index_is_sane(segment: &Segment, next: Option<i64>) -> Result<bool, LogError> {
-    let (size, thorough) = (segment.size(), next.is_none());
+    let size = segment.size();
+    let thorough = next.is_none();
     let sane = segment.with_indexes(|indexes, files| {
         if indexes.offset.is_ragged() || indexes.time.is_ragged() {
             return Ok(false);

@@ -63,10 +63,12 @@ impl Log {
     }
 
     fn check_segments(&self) -> Result<(), Violation> {
-        let (size, written) = (self.segments.last().map(|segment| segment.size()), self.active.size);
+        let size = self.segments.last().map(|segment| segment.size());
+        let written = self.active.size;
         require!(size == Some(written), "the active segment has {size:?} bytes, but {written} were written");
         for pair in self.segments.windows(2).rev().take(NEWEST) {
-            let (earlier, later) = (pair[0].base_offset, pair[1].base_offset);
+            let earlier = pair[0].base_offset;
+            let later = pair[1].base_offset;
             require!(earlier < later, "segment {later} follows segment {earlier}");
         }
         Ok(())
@@ -74,11 +76,13 @@ impl Log {
 
     fn check_epochs(&self) -> Result<(), Violation> {
         for pair in self.epochs.entries().windows(2).rev().take(NEWEST) {
-            let (earlier, later) = (pair[0], pair[1]);
+            let earlier = pair[0];
+            let later = pair[1];
             let increases = earlier.epoch < later.epoch && earlier.start_offset < later.start_offset;
             require!(increases, "{later:?} follows {earlier:?}");
         }
-        let (latest, end) = (self.epochs.latest(), self.log_end_offset);
+        let latest = self.epochs.latest();
+        let end = self.log_end_offset;
         require!(latest.is_none_or(|it| it.start_offset <= end), "{latest:?} begins above the log end offset {end}");
         Ok(())
     }

@@ -36,7 +36,8 @@ pub(super) fn refill(producers: &mut ProducerStateManager, segments: &[Arc<Segme
             let Some(left) = budget.checked_sub(end - start) else { return Ok(()) };
             let chunk = Chunk::read(segment, start, end, BatchHeader::has_producer_id).map_err(log_error_of_read)?;
             chunk.headers.iter().rev().for_each(|header| producers.add_older(header));
-            (budget, end) = (left, start);
+            budget = left;
+            end = start;
         }
     }
     Ok(())
@@ -70,7 +71,8 @@ impl Log {
                 let chunk = Chunk::read(segment, start, end, |header| header.producer_id == id)?;
                 chunk.headers.iter().rev().for_each(|header| self.producers.add_older(header));
                 self.producers.note_read_from(id, chunk.first_offset.unwrap_or(below).max(segment.base_offset));
-                (budget, end) = (budget.saturating_sub(chunk.bytes_read), start);
+                budget = budget.saturating_sub(chunk.bytes_read);
+                end = start;
             }
             if end == 0 {
                 self.producers.note_read_from(id, segment.base_offset);

@@ -101,7 +101,8 @@ impl Log {
             suspicion: Suspicion::default(),
         };
         let loaded = loader.load()?;
-        let (removed, unsynced) = (std::mem::take(&mut loader.removed), std::mem::take(&mut loader.unsynced));
+        let removed = std::mem::take(&mut loader.removed);
+        let unsynced = std::mem::take(&mut loader.unsynced);
         let files = loader.files.clone();
         let log_start_offset = loaded.log_start_offset;
         let mut log = Log {
@@ -385,7 +386,8 @@ impl Loader<'_> {
 
     /// Cuts a segment to nothing, and keeps its bytes aside.
     fn empty_segment(&self, segment: &Segment) -> Result<(), StorageError> {
-        let (base, file) = (segment.base_offset, segment.log_file().map_err(|e| segment.error(e))?);
+        let base = segment.base_offset;
+        let file = segment.log_file().map_err(|e| segment.error(e))?;
         copy_aside(&self.files, file.as_ref(), 0, segment.size(), base)?;
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, base, base))?;
         file.set_len(0).and_then(|()| file.sync()).map_err(|e| segment.error(e))?;
@@ -408,7 +410,8 @@ impl Loader<'_> {
             }
         }
         // Swap files at or above a .cleaned file belong to an operation that had not finished.
-        let (mut valid, mut range) = (Vec::new(), (i64::MAX, i64::MIN));
+        let mut valid = Vec::new();
+        let mut range = (i64::MAX, i64::MIN);
         let sync = || self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.io("", e));
         let mut has_dropped_swap = false;
         for entry in entries.iter().filter(|e| e.name.ends_with(SWAP_SUFFIX)) {
@@ -473,7 +476,8 @@ impl Loader<'_> {
                 found.entry(offset).or_insert_with(slot).1.index_len = Some(entry.len);
             }
         }
-        let (mut segments, mut orphans) = (Vec::new(), Vec::new());
+        let mut segments = Vec::new();
+        let mut orphans = Vec::new();
         for (offset, (log, mut files)) in found {
             match log {
                 Some((len, modified_ms)) => {
@@ -529,7 +533,8 @@ impl Loader<'_> {
 /// The offset after the last whole batch of a file.
 fn next_offset_of(file: &dyn File, base_offset: i64) -> io::Result<i64> {
     let size = file.len()?;
-    let (mut position, mut next) = (0, base_offset);
+    let mut position = 0;
+    let mut next = base_offset;
     let mut head = [0; RECORD_BATCH_OVERHEAD];
     while position < size {
         let there = RECORD_BATCH_OVERHEAD.min(usize::try_from(size - position).unwrap_or(usize::MAX));

@@ -88,7 +88,9 @@ impl Log {
         if !self.change_lost(|lost| lost.add(offsets.clone())) {
             return false;
         }
-        let (label, first, last) = (&self.label, offsets.start, offsets.end - 1);
+        let label = &self.label;
+        let first = offsets.start;
+        let last = offsets.end - 1;
         tracing::error!("[UnifiedLog partition={label}] Offsets {first} to {last} are lost on this replica: {cause}");
         self.files.findings.count_loss();
         // Compaction would turn the loss into a legal gap.

@@ -232,12 +232,14 @@ impl Log {
             gaps.add(suspect.start..first_base);
         }
         for check in log.segment_checks(suspect.clone()) {
-            let (segment, last_byte) = (check.segment, check.size.saturating_sub(1));
+            let segment = check.segment;
+            let last_byte = check.size.saturating_sub(1);
             let position_of = |offset: i64| match offset < check.bound {
                 true => segment.position_of(offset.max(segment.base_offset), check.size),
                 false => Ok(None),
             };
-            let (from, to) = (position_of(suspect.start)?, position_of(suspect.end)?);
+            let from = position_of(suspect.start)?;
+            let to = position_of(suspect.end)?;
             check.check(from.unwrap_or(last_byte)..to.map_or(check.size, |to| to + 1))?;
             if check.is_closed() {
                 gaps.add(segment.read_next_offset()?.max(suspect.start)..check.bound.min(suspect.end));

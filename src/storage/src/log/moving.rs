@@ -116,7 +116,8 @@ impl FutureLog {
     /// this view.
     pub fn copy(&mut self, current: &LogSnapshot, now: Now) -> Result<u64, MoveError> {
         self.align(current, now)?;
-        let (start, local_start) = (current.log_start_offset, current.local_start_offset);
+        let start = current.log_start_offset;
+        let local_start = current.local_start_offset;
         if start < local_start && (self.log.log_end_offset < local_start || self.log.log_start_offset > start) {
             // A transaction that began in remote storage may be aborted in what is copied.
             let producers = current.producers_at(local_start).map_err(MoveError::Source)?;

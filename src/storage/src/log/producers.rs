@@ -700,7 +700,9 @@ pub(crate) fn decode_snapshot(bytes: &[u8]) -> Option<Vec<ProducerStateEntry>> {
         let mut read = || -> Result<ProducerStateEntry, ottla_base::wire::WireError> {
             let mut entry = ProducerStateEntry::empty(r.get_i64()?);
             entry.producer_epoch = r.get_i16()?;
-            let (last_seq, last_offset, offset_delta) = (r.get_i32()?, r.get_i64()?, r.get_i32()?);
+            let last_seq = r.get_i32()?;
+            let last_offset = r.get_i64()?;
+            let offset_delta = r.get_i32()?;
             entry.last_timestamp = r.get_i64()?;
             entry.coordinator_epoch = r.get_i32()?;
             entry.current_txn_first_offset = Some(r.get_i64()?).filter(|first| *first >= 0);

@@ -112,7 +112,8 @@ impl BatchReader {
 
     /// The header of what follows the current batch, if it is one. Nobody has looked at the rest of that.
     pub(super) fn peek(&mut self) -> io::Result<Option<BatchHeader>> {
-        let (left, current) = (self.size - self.position, self.current);
+        let left = self.size - self.position;
+        let current = self.current;
         let len = usize::try_from((current + RECORD_BATCH_OVERHEAD as u64).min(left)).unwrap_or(usize::MAX);
         self.fill(len)?;
         Ok(self.peeked())

@@ -197,7 +197,9 @@ impl Loader<'_> {
         let log_end = self.params.clean_shutdown.then_some(self.params.recovery_point);
         let mut walk = Walk::new(segment, next_segment.or(log_end))?;
         let mut last_index_entry = 0;
-        let (mut overlap, mut is_damaged, mut is_doubted) = (false, false, false);
+        let mut overlap = false;
+        let mut is_damaged = false;
+        let mut is_doubted = false;
         let path = self.files.path(&segment.log_name());
         let next_epoch = |walk: &mut Walk<'_>| match walk.reader.end_of_current() == Some(segment.size()) {
             true => Ok(following_epoch),
@@ -335,7 +337,8 @@ impl Loader<'_> {
                 break Some(format!("the next segment starts below {}", walk.next_offset));
             }
         };
-        let (valid, next_offset) = (walk.reader.position(), walk.next_offset);
+        let valid = walk.reader.position();
+        let next_offset = walk.next_offset;
         producers.set_map_end_offset(next_offset);
         let behind = next_segment.unwrap_or(self.params.recovery_point).max(next_offset + 1);
         if is_damaged && bad.is_none() {
@@ -394,7 +397,8 @@ impl Loader<'_> {
             Err(error) if !error.is_disk_full() => return Err(error),
             _ => return Ok(()),
         }
-        let (file, path) = (segment.with_indexes(|indexes, files| indexes.txn.file_to_sync(files))?, self.files.dir());
+        let file = segment.with_indexes(|indexes, files| indexes.txn.file_to_sync(files))?;
+        let path = self.files.dir();
         let synced = file.map_or(Ok(()), |file| file.sync()).and_then(|()| self.files.storage.sync_dir(&path));
         synced.map_err(|source| StorageError::Io { path, source })
     }

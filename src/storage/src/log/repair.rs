@@ -152,7 +152,8 @@ impl Log {
         leader_epoch: i32,
         end: i64,
     ) -> Result<(), AppendError> {
-        let (mut size, mut next_offset) = (0, patch.next_offset);
+        let mut size = 0;
+        let mut next_offset = patch.next_offset;
         for batch in self.whole_batches(bytes, leader_epoch)? {
             let header = &batch.header;
             if header.last_offset() < next_offset {
@@ -215,7 +216,8 @@ impl Log {
         {
             return Ok(false);
         }
-        let (mut still_lost, fetched) = (self.lost().clone(), &replacement.patch.fetched);
+        let mut still_lost = self.lost().clone();
+        let fetched = &replacement.patch.fetched;
         fetched.ranges().iter().for_each(|range| still_lost.remove(range.clone()));
         if let Some((base_offset, last)) = replacement.new.last() {
             self.close_clean(now)?;

@@ -76,7 +76,8 @@ pub(super) fn replay_segment(
     segment: &Segment,
     end: i64,
 ) -> Result<(), ReadError> {
-    let (size, label) = (segment.size(), segment.files.label());
+    let size = segment.size();
+    let label = segment.files.label();
     let Some(first) = segment.position_of(producers.map_end_offset(), size)? else { return Ok(()) };
     let mut scan = segment.scan(first, size)?;
     let mut damage = Vec::new();
@@ -166,7 +167,8 @@ pub(super) fn epochs_of_batches(segments: &[Arc<Segment>], end: i64) -> EpochCac
         let possible = segment.base_offset..segments.get(index + 1).map_or(i64::MAX, |next| next.base_offset);
         let Ok(mut scan) = segment.scan(0, segment.size()) else { break };
         while let Ok(Some(batch)) = scan.next_whole() {
-            let (offset, epoch) = (batch.header.base_offset, batch.header.partition_leader_epoch);
+            let offset = batch.header.base_offset;
+            let epoch = batch.header.partition_leader_epoch;
             if !possible.contains(&offset) {
                 continue;
             }

@@ -85,7 +85,8 @@ impl Log {
             return Ok(false);
         };
         let rest_bytes: u64 = self.segments.iter().skip(1).map(|segment| segment.size()).sum();
-        let (bytes_max, ms_max) = (self.config.retention_bytes, self.config.retention_ms);
+        let bytes_max = self.config.retention_bytes;
+        let ms_max = self.config.retention_ms;
         let is_expired = u64::try_from(bytes_max).is_ok_and(|bytes_max| rest_bytes >= bytes_max)
             || (ms_max >= 0 && now.wall_ms.saturating_sub(first.ages_from_ms()?) > ms_max);
         if is_expired { self.increment_log_start_offset(self.high_watermark) } else { Ok(false) }
@@ -134,7 +135,8 @@ impl Log {
         now: Now,
         mut condition: impl FnMut(&Segment, Option<i64>) -> Result<bool, StorageError>,
     ) -> Result<usize, LogError> {
-        let (mut count, mut awaits_roll) = (0, false);
+        let mut count = 0;
+        let mut awaits_roll = false;
         let is_copied = self.config.copying().is_some();
         for (index, segment) in self.segments.iter().enumerate() {
             let next = self.segments.get(index + 1).map(|s| s.base_offset);

@@ -48,7 +48,8 @@ impl Log {
         if waited > self.config.max_segment_ms().saturating_sub(self.active.roll_jitter_ms) {
             return Ok(Some(true));
         }
-        let (offset_max, time_max) = (self.config.max_offset_index_entries(), self.config.max_time_index_entries());
+        let offset_max = self.config.max_offset_index_entries();
+        let time_max = self.config.max_time_index_entries();
         let (offsets, times) =
             segment.with_indexes(|indexes, _| Ok((indexes.offset.entries(), indexes.time.entries())))?;
         let is_full = |more: u32| {

@@ -151,7 +151,8 @@ impl Segment {
     /// Renames all files of the segment so that they end with `suffix`, and returns what they are called then. Readers
     /// that open them later find them.
     pub fn rename_files(&self, suffix: &'static str) -> Result<Vec<PathBuf>, StorageError> {
-        let (mut log, mut indexes) = (lock(&self.log), lock(&self.indexes));
+        let mut log = lock(&self.log);
+        let mut indexes = lock(&self.indexes);
         let mut paths = Vec::new();
         for kind in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
             let name = file_name(self.base_offset, kind);
@@ -418,7 +419,8 @@ impl Segment {
         });
         let from = |start: u64, first_up_to: i64| -> Result<(Option<BatchPosition>, bool), ReadError> {
             let mut scan = self.scan(start, size)?;
-            let (mut last, mut is_damaged) = (None, false);
+            let mut last = None;
+            let mut is_damaged = false;
             loop {
                 match scan.next() {
                     // Not where a batch begins, so nothing that follows is one.
@@ -524,7 +526,8 @@ impl Segment {
     /// The time from which retention and the lag of compaction count. Records that come with the machine's time while
     /// the node's clock is ahead count as new, and so do those that come with the node's.
     pub fn ages_from_ms(&self) -> Result<i64, StorageError> {
-        let (largest, written) = (self.largest_timestamp()?, self.written());
+        let largest = self.largest_timestamp()?;
+        let written = self.written();
         Ok(largest.saturating_add(written.ahead_ms).min(largest.max(written.wall_ms)))
     }
 
@@ -651,7 +654,8 @@ impl Indexes {
     pub fn seal_if_room(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
         match self.seal(files, base_offset) {
             Err(error) if matches!(Failure::of(&error), Failure::Room) => {
-                let (offsets, times) = (self.offset.all(files)?, self.time.all(files)?);
+                let offsets = self.offset.all(files)?;
+                let times = self.time.all(files)?;
                 self.offset.withdraw(files, &offsets)?;
                 self.time.withdraw(files, &times)
             }
@@ -749,7 +753,8 @@ impl HeaderScan<'_> {
         self.position = next.map_err(|e| self.segment.error(e))?.unwrap_or(self.limit);
         if self.position == position {
             // Whole, but with an offset that cannot be here.
-            (self.last, self.position) = (position, stated_end);
+            self.last = position;
+            self.position = stated_end;
         }
         Err(self.segment.corrupt(position, reason))
     }

@@ -87,8 +87,11 @@ impl FetchPlan {
                 PlanPart::Bytes(bytes) => bytes.len() as u64,
                 PlanPart::FileRange { len, .. } => *len,
             };
-            let (skipped, taken) = (from.min(whole), len.min(whole.saturating_sub(from)));
-            (from, len, slice.size) = (from - skipped, len - taken, slice.size + taken);
+            let skipped = from.min(whole);
+            let taken = len.min(whole.saturating_sub(from));
+            from = from - skipped;
+            len = len - taken;
+            slice.size = slice.size + taken;
             slice.parts.push(match part {
                 _ if taken == 0 => continue,
                 PlanPart::Bytes(bytes) => PlanPart::Bytes(bytes.slice(skipped as usize..(skipped + taken) as usize)),
@@ -257,7 +260,9 @@ impl LogSnapshot {
         wanted: Wanted,
         unchecked: Unchecked,
     ) -> Result<Planned, ReadError> {
-        let (segment, size, offset) = (check.segment, check.size, wanted.offset);
+        let segment = check.segment;
+        let size = check.size;
+        let offset = wanted.offset;
         let refuse_lost = |end: i64| {
             let lost = segment.checked().lost_in(offset..end.min(wanted.upper_bound));
             lost.map_or(Ok(()), |lost| Err(self.lost_error(lost)))
@@ -281,7 +286,8 @@ impl LogSnapshot {
                 Err(error) => return refuse_lost(check.bound).and(Err(error)),
             };
             let BatchPosition { header, position } = batch;
-            let (first_size, max_bytes) = (header.size_in_bytes() as u64, u64::from(wanted.max_bytes));
+            let first_size = header.size_in_bytes() as u64;
+            let max_bytes = u64::from(wanted.max_bytes);
             let allowed = if wanted.min_one_message { max_bytes.max(first_size) } else { max_bytes };
             let len =
                 allowed.min(self.position_of_bound(check.index(), wanted.upper_bound, size)?.saturating_sub(position));
@@ -317,14 +323,18 @@ impl LogSnapshot {
         let Some(segment) = self.segments.iter().rfind(|it| it.base_offset == plan.segment_base_offset) else {
             return Ok(Vec::new());
         };
-        let (mut headers, mut at) = (Vec::<BatchHeader>::new(), 0);
-        let (mut piece, mut piece_at, mut last_size) = (Bytes::new(), 0, 0);
+        let mut headers = Vec::<BatchHeader>::new();
+        let mut at = 0;
+        let mut piece = Bytes::new();
+        let mut piece_at = 0;
+        let mut last_size = 0;
         let end = from.max(plan.base_offset).saturating_add(count);
         while at < plan.size && headers.last().is_none_or(|last| last.next_offset() < end) {
             if at + HEADER_BYTES > piece_at + piece.len() as u64 {
                 // Small batches come many at a time.
                 let len = if last_size < HEADERS_BYTES / 4 { HEADERS_BYTES } else { HEADER_BYTES };
-                (piece, piece_at) = (plan.slice(at, len).read_all()?, at);
+                piece = plan.slice(at, len).read_all()?;
+                piece_at = at;
             }
             let next = headers.last().map_or(i64::MIN, BatchHeader::next_offset);
             let header = BatchHeader::parse_stored(&piece[(at - piece_at) as usize..]).ok().filter(|header| {
@@ -432,7 +442,8 @@ impl LogSnapshot {
         if from >= to {
             return Ok(Some(0));
         }
-        let (a, b) = (segment(from), if to >= self.log_end_offset { self.segments.len() - 1 } else { segment(to) });
+        let a = segment(from);
+        let b = if to >= self.log_end_offset { self.segments.len() - 1 } else { segment(to) };
         if a != b || self.is_remote(from) {
             return Ok(None);
         }
@@ -554,9 +565,11 @@ impl LogSnapshot {
 
     /// Fails if no record lies between a lost offset and `offset`: the record that a search wants may be a lost one.
     fn refuse_loss_before(&self, offset: i64) -> Result<(), ReadError> {
-        let (mut from, mut last) = (self.local_start_offset, None);
+        let mut from = self.local_start_offset;
+        let mut last = None;
         while let Some(lost) = self.first_lost(from..offset).filter(|_| from < offset) {
-            (from, last) = (lost.end, Some(lost));
+            from = lost.end;
+            last = Some(lost);
         }
         let Some(lost) = last else { return Ok(()) };
         let has_record = from < offset && self.read(from, 1, offset, true)?.size > 0;

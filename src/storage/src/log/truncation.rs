@@ -209,7 +209,8 @@ impl Log {
             let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
             cleared.map_err(|e| self.files.error("producer snapshot", e))?;
             self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.files.error("", e))?;
-            let (epochs, snapshot) = (epochs.encode(), file_name(offset, SNAPSHOT_SUFFIX));
+            let epochs = epochs.encode();
+            let snapshot = file_name(offset, SNAPSHOT_SUFFIX);
             for (name, content) in [(LEADER_EPOCH_CHECKPOINT, epochs.as_bytes()), (&snapshot, producers)] {
                 let written = self.files.storage.write_atomically(&self.files.path(name), content);
                 written.map_err(|e| self.files.error(name, e))?;

@@ -122,7 +122,8 @@ impl TxnIndex {
         }
         if self.exists {
             remove_if_exists(files.storage.as_ref(), &files.path(&self.name))?;
-            (self.exists, self.file) = (false, None);
+            self.exists = false;
+            self.file = None;
         }
         Ok(())
     }
@@ -200,7 +201,8 @@ impl TxnIndex {
     /// Removes a file that cannot be read, and goes on without entries.
     pub fn discard(&mut self, files: &LogFiles) -> io::Result<()> {
         self.keep(files, 0)?;
-        (self.loaded, self.is_unwritten) = (None, false);
+        self.loaded = None;
+        self.is_unwritten = false;
         Ok(())
     }
 
@@ -211,7 +213,8 @@ impl TxnIndex {
             return Ok(false);
         }
         let entries = self.entries(files)?;
-        let (found, wanted) = (self.read(files)?, entries.iter().flat_map(AbortedTxn::encode).collect::<Vec<u8>>());
+        let found = self.read(files)?;
+        let wanted = entries.iter().flat_map(AbortedTxn::encode).collect::<Vec<u8>>();
         let same = found.iter().zip(&wanted).take_while(|(found, wanted)| found == wanted).count();
         if same < wanted.len() {
             self.open(files)?.write_all_at(&wanted[same..], same as u64)?;

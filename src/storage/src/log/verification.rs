@@ -90,11 +90,14 @@ impl Verifications {
         if self.by_producer.len() as u64 >= 2 * KEPT {
             self.by_producer.retain(|_, entry| entry.guard.number + KEPT >= number);
         }
-        let (guard, epoch) = (VerificationGuard { number, log_end_offset }, producer.epoch);
+        let guard = VerificationGuard { number, log_end_offset };
+        let epoch = producer.epoch;
         let new = Verification { guard, lowest_sequence: sequence, bumps_epoch, epoch, wall_ms };
         let entry = self.by_producer.entry(producer.id).or_insert(new);
         if epoch > entry.epoch {
-            (entry.epoch, entry.lowest_sequence, entry.bumps_epoch) = (epoch, sequence, bumps_epoch);
+            entry.epoch = epoch;
+            entry.lowest_sequence = sequence;
+            entry.bumps_epoch = bumps_epoch;
         } else if epoch == entry.epoch {
             entry.lowest_sequence = entry.lowest_sequence.min(sequence);
         }

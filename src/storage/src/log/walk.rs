@@ -85,7 +85,8 @@ impl<'a> Walk<'a> {
     /// Why a whole batch does not belong here; `None` when it does. A damaged offset is either below what comes before the batch, or leaves
     /// a gap there and reaches into what comes behind, where the gap has room for it.
     pub fn misplaced(&self, found: &BatchPosition) -> Result<Option<String>, StorageError> {
-        let (header, next_offset) = (&found.header, self.next_offset);
+        let header = &found.header;
+        let next_offset = self.next_offset;
         if header.base_offset < next_offset || header.last_offset_delta < 0 {
             return Ok(Some(format!("offset {} where {next_offset} was expected", header.base_offset)));
         }
@@ -100,7 +101,9 @@ impl<'a> Walk<'a> {
         let mut is_misplaced = self.bound.is_some_and(reaches);
         if !is_misplaced {
             // One of them may be what is wrong.
-            let (mut at, mut against, mut asked) = (found.position + header.size_in_bytes() as u64, 0, 0);
+            let mut at = found.position + header.size_in_bytes() as u64;
+            let mut against = 0;
+            let mut asked = 0;
             let mut overlapped_end = None;
             while asked < WITNESSES
                 && let Some((position, witness)) = self.whole_from(at)?

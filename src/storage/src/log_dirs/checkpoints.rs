@@ -87,7 +87,8 @@ pub fn parse(text: &str, path: &Path) -> Result<Offsets, CheckpointError> {
     }
     let Some(count) = lines.next() else { return Ok(Offsets::new()) };
     let expected: usize = count.parse().map_err(|_| malformed(count))?;
-    let (mut out, mut found) = (Offsets::new(), 0);
+    let mut out = Offsets::new();
+    let mut found = 0;
     for line in lines {
         let parts: Vec<&str> = line.split_whitespace().collect();
         let [topic, partition, offset] = parts.as_slice() else { return Err(malformed(line)) };

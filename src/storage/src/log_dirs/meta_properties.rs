@@ -128,7 +128,9 @@ fn parse_properties(text: &str) -> BTreeMap<String, String> {
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
-        let (mut key, mut value, mut in_key) = (String::new(), String::new(), true);
+        let mut key = String::new();
+        let mut value = String::new();
+        let mut in_key = true;
         let mut chars = line.chars().peekable();
         while let Some(c) = chars.next() {
             let (c, escaped) = if c == '\\' { (unescaped(chars.next()), true) } else { (c, false) };
@@ -349,7 +351,8 @@ impl MetaPropertiesEnsemble {
             if let Some(found) = &properties.cluster_id {
                 let expected = expected_cluster.get_or_insert_with(|| found.clone());
                 if expected != found {
-                    let (expected, found) = (expected.clone(), found.clone());
+                    let expected = expected.clone();
+                    let found = found.clone();
                     return Err(MetaPropertiesError::ClusterId { path, expected, found });
                 }
             }
@@ -362,7 +365,8 @@ impl MetaPropertiesEnsemble {
                     return Err(MetaPropertiesError::ReservedId { id: text, dir: dir.display().to_string() });
                 }
                 if let Some(first) = seen.insert(id, dir) {
-                    let (first, second) = (first.display().to_string(), dir.display().to_string());
+                    let first = first.display().to_string();
+                    let second = dir.display().to_string();
                     return Err(MetaPropertiesError::DuplicateId { id: text, first, second });
                 }
             }

@@ -115,7 +115,8 @@ impl LogDirs {
     /// Takes over what the watchdog has found (`ottla_replication::progress::Verdict`). True when that is news.
     pub fn set_hung(&mut self, hung: &[usize], is_metadata_blocked: bool) -> bool {
         let is_news = self.hung != hung || self.is_metadata_blocked != is_metadata_blocked;
-        (self.hung, self.is_metadata_blocked) = (hung.to_vec(), is_metadata_blocked);
+        self.hung = hung.to_vec();
+        self.is_metadata_blocked = is_metadata_blocked;
         is_news
     }
 

@@ -58,7 +58,8 @@ impl KnownLog {
     /// count: controllers expect it of every broker that has crashed.
     pub fn is_cut_short(&self, log: &Log) -> bool {
         let committed = if self.clean { self.high_watermark } else { 0 };
-        let (end, known_end) = (log.log_end_offset(), committed.max(self.recovery_point));
+        let end = log.log_end_offset();
+        let known_end = committed.max(self.recovery_point);
         if end < known_end {
             tracing::warn!("{} has lost offsets {end} to {} at its end", log.dir().display(), known_end - 1);
         }
@@ -197,7 +198,8 @@ impl LogManager {
         storage: &dyn Storage,
         dirs: impl IntoIterator<Item = (&'a Path, Option<&'a LogDirScan>)>,
     ) -> Result<(LogManager, Found), StorageError> {
-        let (mut known, mut found) = (Vec::new(), Found::default());
+        let mut known = Vec::new();
+        let mut found = Found::default();
         let dirs: Vec<_> = dirs.into_iter().collect();
         for (dir, _) in dirs.iter().filter(|(_, scan)| scan.is_some()) {
             // What an earlier process has cut must not come back once something was appended.

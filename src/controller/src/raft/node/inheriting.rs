@@ -94,7 +94,8 @@ impl RaftNode {
 
     fn ask_for_snapshot(&mut self, leader: u64, append: &PeerMessage) {
         let mut answer = Message { to: leader, term: append.term, index: append.index, ..Message::default() };
-        (answer.reject, answer.commit_term) = (true, WANTS_SNAPSHOT);
+        answer.reject = true;
+        answer.commit_term = WANTS_SNAPSHOT;
         answer.reject_hint = self.raw.store().marker().index;
         answer.set_msg_type(MessageType::MsgAppendResponse);
         self.raw.raft.msgs.push(answer);

@@ -10,7 +10,8 @@ impl RaftNode {
     /// Checks all invariants. They need not hold after the voter has failed.
     pub fn check_invariants(&self) -> Result<(), Violation> {
         self.check_counters()?;
-        let (applied, end) = (self.applied, self.log.end_offset());
+        let applied = self.applied;
+        let end = self.log.end_offset();
         let expected = self.raw.store().end_offset_at(applied);
         require!(expected == Some(end), "entry {applied} ends at {expected:?}, but the metadata log ends at {end}");
         if self.is_leader() && self.leading.is_some_and(|leading| leading.term == self.term()) {
@@ -27,13 +28,17 @@ impl RaftNode {
 
     /// The check that also runs in a release.
     fn check_counters(&self) -> Result<(), Violation> {
-        let (store, applied, committed) = (self.raw.store(), self.applied, self.raw.raft.raft_log.committed);
+        let store = self.raw.store();
+        let applied = self.applied;
+        let committed = self.raw.raft.raft_log.committed;
         let cut = store.marker().index;
         require!(applied <= committed, "entry {applied} is applied, but only {committed} is committed");
         require!(cut <= applied, "the entry log is cut at {cut}, but only entry {applied} is applied");
-        let (term, known) = (self.term(), store.vote().term.max(self.led_term));
+        let term = self.term();
+        let known = store.vote().term.max(self.led_term);
         require!(term >= known, "the term went back from {known} to {term}");
-        let (synced, written) = (self.unsynced.synced, self.unsynced.written);
+        let synced = self.unsynced.synced;
+        let written = self.unsynced.written;
         require!(synced <= written, "write {synced} counts as synced, but the last one is {written}");
         Ok(())
     }

@@ -124,7 +124,8 @@ impl RaftNode {
             return Ok(());
         }
         tracing::info!("This voter has everything that is committed, and votes.");
-        (self.joining, self.has_new_incarnation) = (false, false);
+        self.joining = false;
+        self.has_new_incarnation = false;
         self.entry_log.joining(false)?;
         // Sync before the other voters are told.
         self.entry_log.write()?;

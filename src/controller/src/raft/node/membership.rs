@@ -87,7 +87,8 @@ impl RaftNode {
     pub fn change_voters(&mut self, voters: &VoterSet, now: Now) -> Result<Option<i64>, RaftError> {
         self.check()?;
         let ids = |voters: &VoterSet| voters.iter().map(|voter| voter.id).collect::<BTreeSet<i32>>();
-        let (before, after) = (ids(&self.proposed_control.voters), ids(voters));
+        let before = ids(&self.proposed_control.voters);
+        let after = ids(voters);
         let changed: Vec<i32> = before.symmetric_difference(&after).copied().collect();
         if !self.may_change_voters() || after.is_empty() || changed.len() > 1 {
             return Ok(None);

@@ -157,7 +157,8 @@ impl RaftNode {
         {
             // Raft would hold it to what its former disk had.
             progress.snapshot_failure();
-            (progress.matched, progress.committed_index) = (0, 0);
+            progress.matched = 0;
+            progress.committed_index = 0;
             progress.become_probe();
         }
     }
@@ -238,7 +239,8 @@ impl RaftNode {
             | MessageKind::RequestPreVoteResponse
                 if self.is_inheriting() =>
             {
-                (message.commit, message.commit_term) = (0, 0);
+                message.commit = 0;
+                message.commit_term = 0;
                 return;
             }
             MessageKind::RequestVote | MessageKind::RequestPreVote => message.commit,
@@ -297,7 +299,8 @@ impl RaftNode {
 
     /// Entries follow each other, and the batches in them follow what this log holds.
     fn is_acceptable_append(&self, message: &PeerMessage) -> bool {
-        let (mut index, mut term) = (message.index, message.log_term);
+        let mut index = message.index;
+        let mut term = message.log_term;
         // raft-rs takes any index that it does not have for one of term 0.
         if (index == 0) != (term == 0) || term > message.term {
             return false;
@@ -309,7 +312,8 @@ impl RaftNode {
                 && (term..=message.term).contains(&entry.term)
                 && entry.term > 0
                 && (entry.entry_type == EntryType::EntryNormal || batch_of(entry).is_some());
-            (index, term) = (entry.index, entry.term);
+            index = entry.index;
+            term = entry.term;
             follows
                 && batch_of(entry).is_none_or(|batch| match BatchHeader::parse(batch) {
                     Ok(header)
@@ -355,7 +359,8 @@ impl RaftNode {
         out.entries = message.entries.into();
         if let Some(snapshot) = message.snapshot {
             let metadata = out.mut_snapshot().mut_metadata();
-            (metadata.index, metadata.term) = (snapshot.index, snapshot.term);
+            metadata.index = snapshot.index;
+            metadata.term = snapshot.term;
             metadata.set_conf_state(self.conf_state_of(&snapshot.data, from));
             out.mut_snapshot().data = snapshot.data;
         }

@@ -49,7 +49,9 @@ impl RaftNode {
         self.entry_log.sync()?;
         self.entry_log.replace(&marker, &entries)?;
         self.raw.mut_store().compact(marker);
-        (self.joining, self.admitted, self.has_new_incarnation) = (joining, false, true);
+        self.joining = joining;
+        self.admitted = false;
+        self.has_new_incarnation = true;
         Ok(())
     }
 

@@ -35,7 +35,8 @@ impl RaftNode {
         let Ok(term) = raft::Storage::term(store, index) else { return };
         let mut out = Snapshot { data: snapshot::pack(id, checkpoint), ..Snapshot::default() };
         let metadata = out.mut_metadata();
-        (metadata.index, metadata.term) = (index, term);
+        metadata.index = index;
+        metadata.term = term;
         store.offer(out);
     }
 
@@ -49,7 +50,8 @@ impl RaftNode {
     /// it is written after the checkpoint and before the metadata log (`recovery::finish_install`).
     pub(super) fn install(&mut self, snapshot: &Snapshot, now: Now) -> Result<Received, RaftError> {
         let received = snapshot::unpack(&snapshot.data)?;
-        let (id, metadata) = (received.id, snapshot.get_metadata());
+        let id = received.id;
+        let metadata = snapshot.get_metadata();
         tracing::info!("Installing the snapshot {} of the leader.", id.file_name());
         // A snapshot of a higher epoch than raft's file knows would be taken for another program's.
         self.entry_log.write()?;

@@ -22,7 +22,9 @@ impl ClassicGroup {
 
     /// Starts the sessions of the members, and a rebalance if there are too many.
     pub(crate) fn on_loaded(&mut self, env: &mut Env<'_, '_>) {
-        let (group_id, size, max_size) = (&self.group_id, self.members.len(), env.config.max_size);
+        let group_id = &self.group_id;
+        let size = self.members.len();
+        let max_size = env.config.max_size;
         tracing::info!("Loaded classic group {group_id} with {size} members.");
         self.members.keys().for_each(|member_id| self.reschedule_heartbeat(member_id, env.cx));
         if size > max_size {

@@ -146,7 +146,8 @@ impl ClassicGroup {
         for index in 0..self.members.len() {
             let Some(member) = self.members.get_index_mut(index).map(|(_, member)| member) else { break };
             member.is_new = false;
-            let (member_id, parked) = (member.member_id.clone(), member.awaiting_join.take());
+            let member_id = member.member_id.clone();
+            let parked = member.awaiting_join.take();
             if let Some(token) = parked {
                 let response = self.joined(&member_id);
                 env.reply_join(token, response);
@@ -217,7 +218,8 @@ impl ClassicGroup {
     /// Answers what a member that is about to be removed waits for. A new member that is still there will join again.
     pub(crate) fn fail_parked_join(&mut self, member_id: &str, env: &mut Env<'_, '_>) {
         let Some(member) = self.members.get_mut(member_id) else { return };
-        let (join, sync) = (member.awaiting_join.take(), member.awaiting_sync.take());
+        let join = member.awaiting_join.take();
+        let sync = member.awaiting_sync.take();
         if let Some(token) = join {
             env.reply_join(token, JoinGroupResponse::error(KafkaError::UnknownMemberId, ""));
         }

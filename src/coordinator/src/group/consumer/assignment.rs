@@ -116,7 +116,8 @@ impl ConsumerResult<'_> {
     /// Whether the target assignment counts as up to date, and yet does not give the subscribed partitions to their
     /// subscribers. Kafka leaves such a group as it is.
     pub(super) fn has_unfit_targets(&self) -> bool {
-        let (group, image) = (&self.group, &self.topics.image);
+        let group = &self.group;
+        let image = &self.topics.image;
         if group.assignment_epoch < group.epoch {
             return false;
         }

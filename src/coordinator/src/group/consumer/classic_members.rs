@@ -107,7 +107,9 @@ impl ConsumerGroup {
 
     /// LeaveGroup, with which administrators also remove members of the consumer protocol.
     pub(crate) fn classic_leave(&mut self, request: LeaveGroupRequest, env: &mut Env<'_, '_>) -> LeaveGroupResponse {
-        let (mut leaving, mut seen, mut members) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut leaving = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut members = Vec::new();
         for asked in request.members {
             let instance_id = asked.group_instance_id.as_deref();
             let found = match self.static_member(instance_id) {
@@ -146,7 +148,9 @@ impl ConsumerResult<'_> {
         sender: &Requester,
         request: &JoinGroupRequest,
     ) -> Result<i32, KafkaError> {
-        let (group, config, instance_id) = (&self.group, &self.config.consumer, request.group_instance_id.as_deref());
+        let group = &self.group;
+        let config = &self.config.consumer;
+        let instance_id = request.group_instance_id.as_deref();
         if !config.upgrades && !config.downgrades {
             return Err(KafkaError::InconsistentGroupProtocol);
         }

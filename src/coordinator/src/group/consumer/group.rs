@@ -227,7 +227,8 @@ impl ConsumerGroup {
     /// A copy of the group for ConsumerGroupDescribe.
     pub(crate) fn describe(&self, config: &ConsumerConfig, topics: &Topics) -> Undescribed {
         let assignor = self.assignor(config);
-        let (group, image) = (self.clone(), Arc::clone(&topics.image));
+        let group = self.clone();
+        let image = Arc::clone(&topics.image);
         let describe = move || {
             let members = group.members.values().map(|member| group.describe_member(member, &image)).collect();
             Described::new(&group, group.state(), assignor.name(), members)

@@ -57,7 +57,9 @@ impl ConsumerGroup {
 
 impl ConsumerResult<'_> {
     fn stay(&mut self, sender: &Requester, request: &Heartbeat) -> Result<HeartbeatResult, ApiError> {
-        let (id, instance_id, owned) = (&request.member_id, request.instance_id.as_deref(), request.owned.as_ref());
+        let id = &request.member_id;
+        let instance_id = request.instance_id.as_deref();
+        let owned = request.owned.as_ref();
         let is_upgrade = !self.records.is_empty();
         self.check_size(id, instance_id)?;
         let member = match request.member_epoch {
@@ -100,7 +102,8 @@ impl ConsumerResult<'_> {
 }
 
 fn validate_member(member: &ConsumerGroupMember, request: &Heartbeat) -> Result<(), ApiError> {
-    let (known, owned) = (&member.current, request.owned.as_ref());
+    let known = &member.current;
+    let owned = request.owned.as_ref();
     let owns_only_assigned = || {
         owned.is_some_and(|owned| {
             owned.iter().all(|(topic_id, partitions)| {

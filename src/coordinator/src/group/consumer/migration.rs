@@ -39,7 +39,8 @@ impl<'a> ConsumerResult<'a> {
         } else if classic.members.len() > self.config.consumer.membership.max_size {
             return Err("the group size exceeds the consumer group maximum size.");
         }
-        let (epoch, mut members) = (classic.generation_id, Vec::new());
+        let epoch = classic.generation_id;
+        let mut members = Vec::new();
         for member in classic.members.values() {
             let (metadata, assigned) = self.converted(member, classic.protocol_name.as_deref())?;
             self.record(Change::MemberMetadata(Arc::clone(&member.member_id), Some(Arc::new(metadata))));

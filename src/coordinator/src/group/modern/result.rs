@@ -87,7 +87,8 @@ pub struct CoordinatorResult<'a, K: GroupKind> {
 
 impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
     pub(crate) fn new(group: ModernGroup<K>, env: &Env<'a, '_>) -> Self {
-        let (config, topics) = (env.config, env.topics);
+        let config = env.config;
+        let topics = env.topics;
         CoordinatorResult { group, records: Vec::new(), completion: None, config, topics, now: env.cx.now }
     }
 
@@ -137,7 +138,8 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         if memory.try_hold(bytes, before).is_some() {
             return Ok(());
         }
-        let (used, limit) = (memory.used(), memory.limit());
+        let used = memory.used();
+        let limit = memory.limit();
         let text = format!("The members of all groups keep {used} bytes in memory, and may keep {limit}.");
         tracing::warn!("Group {} takes no other member. {text}", self.group.id);
         Err(ApiError::new(KafkaError::GroupMaxSizeReached, text))

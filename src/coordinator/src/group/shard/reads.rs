@@ -17,7 +17,8 @@ impl GroupCoordinator {
     /// ListGroups at the high watermark. An empty filter lets everything pass; both ignore case.
     pub fn list_groups(&self, states: &[String], types: &[String]) -> Vec<ListedGroup> {
         let listed = |(group_id, group): (&Arc<str>, &Group)| {
-            let (state, group_type) = (group.state(), group.group_type().name());
+            let state = group.state();
+            let group_type = group.group_type().name();
             let passes = (states.is_empty() || states.iter().any(|filter| state.matches_filter(filter)))
                 && (types.is_empty() || types.iter().any(|filter| filter.eq_ignore_ascii_case(group_type)));
             let protocol_type = match group {

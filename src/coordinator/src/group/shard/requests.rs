@@ -113,7 +113,8 @@ impl GroupCoordinator {
         if join.context.api_version == 0 {
             join.request.rebalance_timeout_ms = join.request.session_timeout_ms;
         }
-        let (token, group_id) = (join.token, join.request.group_id.clone());
+        let token = join.token;
+        let group_id = join.request.group_id.clone();
         let refusal = |error, member_id: &str| GroupResponse::JoinGroup(JoinGroupResponse::error(error, member_id));
         let group = self.groups.latest(&group_id);
         let is_replaceable =

@@ -169,7 +169,8 @@ impl Turns {
     fn take(&mut self, but: &[usize]) -> Option<usize> {
         loop {
             if let Some(&member) = self.unfilled.range(self.next..).find(|member| !but.contains(member)) {
-                (self.next, self.has_given) = (member + 1, true);
+                self.next = member + 1;
+                self.has_given = true;
                 return Some(member);
             } else if !std::mem::take(&mut self.has_given) {
                 self.next = usize::MAX;

@@ -148,7 +148,8 @@ impl ShareGroup {
 
     /// A copy of the group for ShareGroupDescribe.
     pub(crate) fn describe(&self, topics: &Topics) -> Undescribed {
-        let (group, image) = (self.clone(), Arc::clone(&topics.image));
+        let group = self.clone();
+        let image = Arc::clone(&topics.image);
         let describe = move || {
             let members = group.members.values().map(|member| describe_member(member, &image)).collect();
             Described::new(&group, group.state(), assignor::NAME, members)

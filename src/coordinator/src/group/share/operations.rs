@@ -90,7 +90,8 @@ impl ShareResult<'_> {
     }
 
     fn heartbeat(&mut self, request: &Heartbeat) -> Result<HeartbeatResult, ApiError> {
-        let (member_id, config) = (request.member_id.clone(), &self.config.share.membership);
+        let member_id = request.member_id.clone();
+        let config = &self.config.share.membership;
         if request.member_epoch == LEAVE_GROUP_MEMBER_EPOCH {
             self.leave(&member_id, None, LEAVE_GROUP_MEMBER_EPOCH, "it has left the share group")?;
             return Ok(HeartbeatResult {
@@ -189,7 +190,8 @@ impl ShareResult<'_> {
     fn reconcile(&mut self, member_id: &str, has_new_epoch: bool) {
         let image = &self.topics.image;
         self.maybe_reconcile(member_id, |group, member| {
-            let (current, epoch) = (&member.current, group.assignment_epoch);
+            let current = &member.current;
+            let epoch = group.assignment_epoch;
             if current.epoch == epoch && !has_new_epoch {
                 return None;
             }
@@ -204,7 +206,8 @@ impl ShareResult<'_> {
 
     /// Returns the subscribed partitions that have no share state and are not being initialized, and records them.
     fn begin_to_initialize(&mut self) -> Vec<Start> {
-        let (states, mut starts) = (self.group.states(), Vec::new());
+        let states = self.group.states();
+        let mut starts = Vec::new();
         let waited_ms = self.now.mono_ms.saturating_sub(self.group.transient.kind.initializing_since_ms);
         let is_lost = waited_ms >= self.config.share.initialize_retry_interval_ms;
         for topic in self.group.kind.topic_names.iter().filter_map(|(name, _)| self.topics.image.topic(name)) {

@@ -57,7 +57,8 @@ impl StatePartitionMetadata {
     }
 
     pub fn with_initializing(&self, partitions: &Partitions) -> StatePartitionMetadata {
-        let (initializing, mut deleting) = (self.initializing.with(partitions.all()), self.deleting.clone());
+        let initializing = self.initializing.with(partitions.all());
+        let mut deleting = self.deleting.clone();
         deleting.retain(|topic_id| !initializing.has_topic(*topic_id));
         StatePartitionMetadata { initializing, initialized: self.initialized.clone(), deleting }
     }
@@ -78,7 +79,8 @@ impl StatePartitionMetadata {
         image: &MetadataImage,
     ) -> (StatePartitionMetadata, Partitions) {
         let split = |partitions: &Partitions| partitions.split(&|one| is_meant(one.topic_id));
-        let ((begun, initializing), (finished, initialized)) = (split(&self.initializing), split(&self.initialized));
+        let (begun, initializing) = split(&self.initializing);
+        let (finished, initialized) = split(&self.initialized);
         let mut all: Vec<Assigned> = [begun.all(), finished.all()].concat();
         for topic in self.deleting.iter().filter(|id| is_meant(**id)).filter_map(|id| image.topic_by_id(*id)) {
             all.extend(topic.partitions.keys().map(|&partition| Assigned { topic_id: topic.id, partition, epoch: 0 }));

@@ -36,7 +36,8 @@ pub struct Heartbeat {
 impl Heartbeat {
     /// The error for a request that is invalid whatever groups exist.
     pub(crate) fn refusal(&self) -> Option<ApiError> {
-        let (epoch, joins) = (self.member_epoch, self.member_epoch == 0);
+        let epoch = self.member_epoch;
+        let joins = self.member_epoch == 0;
         let claims = |role: usize| joins && self.owned[role].as_ref().is_none_or(|owned| !owned.is_empty());
         let mut parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let named_roles = self.owned.iter().flatten().count();

@@ -95,7 +95,8 @@ impl StreamsResult<'_> {
             bytes += list.iter().map(|one| 2 * size_of::<TaskOffset>() + one.subtopology.len()).sum::<usize>();
         }
         self.check_memory(bytes, &reported.memory)?;
-        let (memory, group) = (&self.config.memory, &mut self.group);
+        let memory = &self.config.memory;
+        let group = &mut self.group;
         // Forget the offsets of members whose records the log has refused.
         if group.transient.kind.task_offsets.len() > group.members.len() {
             for gone in group.transient.kind.task_offsets.clone().keys() {

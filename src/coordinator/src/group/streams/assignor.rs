@@ -210,7 +210,8 @@ impl LocalState {
     }
 
     fn is_idler(&self, one: usize, other: usize) -> bool {
-        let (one, other) = (&self.processes[one], &self.processes[other]);
+        let one = &self.processes[one];
+        let other = &self.processes[other];
         one.tasks * other.members.len() < other.tasks * one.members.len()
     }
 
@@ -241,7 +242,8 @@ impl LocalState {
 
     /// Assigns a task to the idlest member of the idlest process that does not have it. Says whether there is one.
     fn give_to_idlest(&mut self, task: usize, role: Role, processes: &mut Heap) -> bool {
-        let (mut taken, mut is_given) = (Vec::new(), false);
+        let mut taken = Vec::new();
+        let mut is_given = false;
         while !is_given && let Some(process) = processes.pop(&|a, b| self.is_idler(a, b)) {
             taken.push(process);
             is_given = !self.slots[task].hosts.contains(&process);
@@ -267,7 +269,8 @@ impl LocalState {
     }
 
     fn give(&mut self, task: usize, role: Role, member: usize) {
-        let (slot, process) = (&mut self.slots[task], self.process_of[member]);
+        let slot = &mut self.slots[task];
+        let process = self.process_of[member];
         slot.hosts.push(process);
         self.processes[process].tasks += 1;
         let given = &mut self.given[member];

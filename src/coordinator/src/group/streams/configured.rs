@@ -258,7 +258,8 @@ impl<'a> Counter<'a> {
         }
         let mut sizes: Vec<ConfiguredSubtopology> = Vec::new();
         for part in &self.parts {
-            let (id, is_stateful) = (part.subtopology_id.clone(), !part.state_changelog_topics.is_empty());
+            let id = part.subtopology_id.clone();
+            let is_stateful = !part.state_changelog_topics.is_empty();
             let at = sizes.partition_point(|other| other.id < id);
             sizes.insert(at, ConfiguredSubtopology { id, tasks: self.tasks_of(part)?, is_stateful });
         }

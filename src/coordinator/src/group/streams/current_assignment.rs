@@ -57,7 +57,8 @@ impl CurrentAssignmentBuilder<'_> {
             Role::Standby => converted.has_as(Role::Warmup, one),
             Role::Warmup => converted.has_as(Role::Standby, one),
         });
-        let (kept, previous_epoch) = (kept.with(&converted), self.member.current.epoch);
+        let kept = kept.with(&converted);
+        let previous_epoch = self.member.current.epoch;
         if !pending_revocation.is_empty() && self.owns_any(&pending_revocation) {
             return CurrentAssignment {
                 epoch,

@@ -36,7 +36,8 @@ impl Endpoints {
         partition_count: PartitionCount<'_>,
         memory: &Arc<Memory>,
     ) -> Vec<Arc<EndpointToPartitions>> {
-        let (mut all, mut by_member) = (Vec::new(), BTreeMap::new());
+        let mut all = Vec::new();
+        let mut by_member = BTreeMap::new();
         for member in group.members.values().filter(|member| member.id != asker.id).chain([asker]) {
             let is_valid = |known: &&Known| self.hash == hash && known.of.as_ptr() == Arc::as_ptr(member);
             if let Some(known) = self.by_member.get(&member.id).filter(is_valid) {

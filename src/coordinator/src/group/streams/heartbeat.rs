@@ -18,7 +18,8 @@ pub(crate) fn heartbeat(
     request: Heartbeat,
     env: &mut Env<'_, '_>,
 ) -> Result<HeartbeatResult, ApiError> {
-    let (group_id, member_epoch) = (request.group_id.as_str(), request.member_epoch);
+    let group_id = request.group_id.as_str();
+    let member_epoch = request.member_epoch;
     let mut result = match &existing {
         _ if member_epoch < 0 => return leave(existing, request, env),
         Existing::Classic(classic) if member_epoch == 0 && classic.state == ClassicGroupState::Empty => {
@@ -91,7 +92,9 @@ impl StreamsResult<'_> {
         mut request: Heartbeat,
         is_delayed: bool,
     ) -> Result<HeartbeatResult, ApiError> {
-        let (config, image, joins) = (&self.config.streams, &self.topics.image, request.member_epoch == 0);
+        let config = &self.config.streams;
+        let image = &self.topics.image;
+        let joins = request.member_epoch == 0;
         let owned = match std::mem::take(&mut request.owned) {
             [Some(active), Some(standby), Some(warmup)] => Some([active, standby, warmup]),
             _ => None,
@@ -138,7 +141,8 @@ impl StreamsResult<'_> {
             self.group.transient.kind.endpoints = known;
             all
         });
-        let (group, partition_count) = (&self.group, &|topic: &str| self.partition_count(topic));
+        let group = &self.group;
+        let partition_count = &|topic: &str| self.partition_count(topic);
         Ok(HeartbeatResult {
             member_id: request.member_id,
             member_epoch: after.current.epoch,
@@ -171,7 +175,9 @@ impl StreamsResult<'_> {
         is_delayed: bool,
         api_version: i16,
     ) -> Vec<Status> {
-        let (group, metadata, mut all) = (&self.group, &member.metadata, Vec::new());
+        let group = &self.group;
+        let metadata = &member.metadata;
+        let mut all = Vec::new();
         let mut tell = |code, detail| all.push(Status { code, detail });
         if let (own, Some(topology)) = (metadata.topology_epoch, group.topology())
             && own < topology.epoch

@@ -76,7 +76,8 @@ pub(super) fn copartitioned<'a>(part: &'a Subtopology, group: &CopartitionGroup)
 pub(super) fn measure(topology: &Topology) -> (usize, usize) {
     const ENTRY_BYTES: usize = 96;
     let names = topic_names(topology);
-    let (mut entries, mut bytes) = (names.len(), names.iter().map(|name| name.len()).sum::<usize>());
+    let mut entries = names.len();
+    let mut bytes = names.iter().map(|name| name.len()).sum::<usize>();
     for part in &topology.subtopologies {
         bytes += size_of::<Subtopology>() + part.subtopology_id.len();
         for config in internal_topics(part).flat_map(|topic| &topic.topic_configs) {

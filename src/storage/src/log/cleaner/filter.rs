@@ -101,7 +101,8 @@ impl Filter<'_> {
         }
         let payload = if discard { Cow::Borrowed(&[][..]) } else { payload(header, batch)? };
         let mut kept = Vec::new();
-        let (mut whole, mut tombstones) = (true, false);
+        let mut whole = true;
+        let mut tombstones = false;
         if !discard {
             for record in records(header, &payload) {
                 let record = record.map_err(|e| e.to_string())?;

@@ -31,7 +31,8 @@ impl OffsetMap {
     /// Makes it as it was at first.
     pub fn clear(&mut self) {
         self.slots.fill([0; 3]);
-        (self.entries, self.latest_offset) = (0, -1);
+        self.entries = 0;
+        self.latest_offset = -1;
     }
 
     /// How many entries fit.

@@ -12,7 +12,8 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
     topics.iter().flat_map(|topic| &topic.owners).flatten().for_each(|owner| loads[*owner] += 1);
     // Topics with the most partitions for each subscriber come first.
     let order = sorted((0..topics.len()).collect(), &|one, other| {
-        let (one, other) = (&topics[one], &topics[other]);
+        let one = &topics[one];
+        let other = &topics[other];
         let share = |of: &Topic, by: &Topic| of.owners.len() * subscribers(by).len();
         let signed = |topic: &Topic| (topic.id.as_u64_pair().0.cast_signed(), topic.id.as_u64_pair().1.cast_signed());
         let counts = subscribers(one).len().cmp(&subscribers(other).len());
@@ -94,8 +95,10 @@ struct Ranking {
 impl Ranking {
     fn new(topic: &Topic, loads: &[isize]) -> Ranking {
         let members = sorted(subscribers(topic).to_vec(), &|one, other| loads[one].cmp(&loads[other]));
-        let (load, count) = (|member: Option<&usize>| member.map_or(0, |member| loads[*member]), members.len());
-        let (light_load, heavy_load) = (load(members.first()) - 1, load(members.last()) + 1);
+        let load = |member: Option<&usize>| member.map_or(0, |member| loads[*member]);
+        let count = members.len();
+        let light_load = load(members.first()) - 1;
+        let heavy_load = load(members.last()) + 1;
         Ranking { members, light_end: 0, light_next: 0, light_load, heavy: count..count, heavy_next: count, heavy_load }
     }
 

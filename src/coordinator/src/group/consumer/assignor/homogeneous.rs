@@ -9,13 +9,16 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
     if members.is_empty() {
         return;
     }
-    let (mut free, mut total, mut places) = (Vec::new(), 0, HashMap::new());
+    let mut free = Vec::new();
+    let mut total = 0;
+    let mut places = HashMap::new();
     for (place, topic) in topics.iter().enumerate() {
         free.extend(topic.owners.iter().enumerate().filter(|(_, owner)| owner.is_none()).map(|(at, _)| (place, at)));
         total += topic.owners.len();
         places.insert(topic.id, place);
     }
-    let (least, mut extras) = (total / members.len(), total % members.len());
+    let least = total / members.len();
+    let mut extras = total % members.len();
     let mut wanted = Vec::with_capacity(members.len());
     for (member, subscriber) in members.iter().enumerate() {
         let mut room = least + usize::from(extras > 0);

@@ -89,7 +89,8 @@ impl Topic {
 }
 
 fn subscribed(members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'_>) -> Vec<Topic> {
-    let (mut topics, mut places) = (Vec::new(), HashMap::new());
+    let mut topics = Vec::new();
+    let mut places = HashMap::new();
     // The places of the topics of each subscription. Members with the same pattern share the list of its topics.
     let mut resolved: HashMap<(&[String], *const [String]), Vec<usize>> = HashMap::new();
     for (member, subscriber) in members.iter().enumerate().take(if is_homogeneous { 1 } else { usize::MAX }) {

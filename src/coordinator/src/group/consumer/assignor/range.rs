@@ -14,7 +14,8 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
     for topic in topics {
         let some = topic.subscribers.take().map(|some| sorted(some, &|one, other| ranks[one].cmp(&ranks[other])));
         let subscribers = some.as_ref().unwrap_or(&everybody);
-        let (least, extra) = (topic.owners.len() / subscribers.len(), topic.owners.len() % subscribers.len());
+        let least = topic.owners.len() / subscribers.len();
+        let extra = topic.owners.len() % subscribers.len();
         let runs = subscribers.iter().enumerate();
         let owners = runs.flat_map(|(rank, member)| std::iter::repeat_n(*member, least + usize::from(rank < extra)));
         topic.owners.iter_mut().zip(owners).for_each(|(owner, member)| *owner = Some(member));
