@@ -11,7 +11,7 @@ use ottla_broker::controller::peers::FromPeer;
 use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_controller::raft::snapshot;
 use ottla_controller::raft::voters::Voter;
-use ottla_controller::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, Standing};
+use ottla_controller::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, VoterStatus};
 use ottla_controller::voters::{AddVoter, RemoveVoter};
 use ottla_controller::wire::{
     Answer, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
@@ -309,7 +309,7 @@ fn raft_messages() -> Vec<(String, PeerMessage)> {
             to_directory: TOPIC_ID,
             directory_id: DIRECTORY,
             incarnation: 3,
-            standing: [Standing::Member, Standing::Joining, Standing::New][n % 3],
+            standing: [VoterStatus::Member, VoterStatus::Joining, VoterStatus::New][n % 3],
             kind,
             term: 4,
             log_term: 5,

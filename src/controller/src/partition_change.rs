@@ -113,19 +113,19 @@ impl<'a> PartitionChange<'a> {
         for list in [&mut self.target_isr, &mut self.target_elr, &mut self.target_last_known] {
             list.retain(|r| *r != replica);
         }
-        let or_itself = |heirs: Vec<i32>| if heirs.is_empty() { vec![replica] } else { heirs };
+        let or_itself = |successors: Vec<i32>| if successors.is_empty() { vec![replica] } else { successors };
         if !self.target_isr.is_empty() {
             return;
         }
         if !self.elr_enabled {
             // The ISR cannot be empty: its one member is the one to wait for.
-            let heir = others.iter().find(|r| (self.is_acceptable_leader)(**r)).or(others.first());
-            self.target_isr = or_itself(heir.copied().into_iter().collect());
+            let successor = others.iter().find(|r| (self.is_acceptable_leader)(**r)).or(others.first());
+            self.target_isr = or_itself(successor.copied().into_iter().collect());
             self.target_leader_recovery_state = LeaderRecoveryState::Recovering;
             self.is_isr_in_doubt = true;
         } else if self.target_last_known.is_empty() {
-            let heirs = if self.target_elr.is_empty() { others } else { &self.target_elr };
-            self.target_last_known = or_itself(heirs.to_vec());
+            let successors = if self.target_elr.is_empty() { others } else { &self.target_elr };
+            self.target_last_known = or_itself(successors.to_vec());
         }
     }
 

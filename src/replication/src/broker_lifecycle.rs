@@ -23,7 +23,7 @@ use ottla_metadata::requests::{BrokerHeartbeat, BrokerHeartbeatReply, Response};
 /// The delay before a rejected registration is retried. The previous incarnation's session may still be valid.
 const REGISTER_AGAIN_MS: u64 = 100;
 /// How long after a start a request of the previous incarnation may still arrive.
-const FORMER_LIFE_MS_MAX: u64 = 60_000;
+const STALE_REQUEST_MS_MAX: u64 = 60_000;
 /// Until the controller is asked again after the first answer that was of no use; each pause is twice the one before.
 const RETRY_MS: u64 = 10;
 /// How long a broker that is to stop waits for an answer before it stops anyway.
@@ -114,16 +114,16 @@ pub enum Step {
 
 /// The purpose of a request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wish {
+enum Purpose {
     Register,
-    Live,
-    Leave,
+    Heartbeat,
+    ShutDown,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     number: u64,
-    wish: Wish,
+    purpose: Purpose,
     since_ms: u64,
     until_ms: u64,
 }
@@ -299,34 +299,34 @@ impl BrokerLifecycle {
             }
             self.answered(asked.number, Err(ApiError::bare(KafkaError::RequestTimedOut)), -1, now);
         }
-        let (wish, until_ms) = match self.phase {
+        let (purpose, until_ms) = match self.phase {
             Phase::NotRunning | Phase::ShuttingDown => return Step::Nothing,
-            Phase::PendingControlledShutdown => (Wish::Leave, self.silent_until_ms),
-            Phase::Starting | Phase::Recovery if self.must_register => (Wish::Register, self.register_until_ms),
-            _ if self.must_register => (Wish::Register, now_ms + self.limits.heartbeat_ms),
-            _ => (Wish::Live, now_ms + self.limits.heartbeat_ms),
+            Phase::PendingControlledShutdown => (Purpose::ShutDown, self.silent_until_ms),
+            Phase::Starting | Phase::Recovery if self.must_register => (Purpose::Register, self.register_until_ms),
+            _ if self.must_register => (Purpose::Register, now_ms + self.limits.heartbeat_ms),
+            _ => (Purpose::Heartbeat, now_ms + self.limits.heartbeat_ms),
         };
-        let is_at_once = self.has_news && wish != Wish::Register;
+        let is_at_once = self.has_news && purpose != Purpose::Register;
         if now_ms < self.due_ms && !is_at_once {
             return Step::Wait { ms: self.due_ms - now_ms };
         }
         self.number += 1;
         self.has_news = false;
-        self.asked = Some(Asked { number: self.number, wish, since_ms: now_ms, until_ms });
-        let question = match wish {
-            Wish::Register => Question::Register,
-            Wish::Live | Wish::Leave => Question::Heartbeat(self.heartbeat(wish)),
+        self.asked = Some(Asked { number: self.number, purpose, since_ms: now_ms, until_ms });
+        let question = match purpose {
+            Purpose::Register => Question::Register,
+            Purpose::Heartbeat | Purpose::ShutDown => Question::Heartbeat(self.heartbeat(purpose)),
         };
         Step::Ask { number: self.number, question, within_ms: until_ms.saturating_sub(now_ms) }
     }
 
-    fn heartbeat(&self, wish: Wish) -> BrokerHeartbeat {
+    fn heartbeat(&self, purpose: Purpose) -> BrokerHeartbeat {
         BrokerHeartbeat {
             broker_id: self.id,
             broker_epoch: self.epoch,
             current_metadata_offset: self.applied,
             want_fence: self.phase == Phase::Starting,
-            want_shut_down: wish == Wish::Leave,
+            want_shut_down: purpose == Purpose::ShutDown,
             offline_log_dirs: self.directories.offline.clone(),
             full_log_dirs: self.directories.full.clone(),
             short_log_dirs: self.directories.short.clone(),
@@ -350,23 +350,29 @@ impl BrokerLifecycle {
             self.heard_ms = asked.since_ms;
         }
         let unexpected = ApiError::bare(KafkaError::UnknownServerError);
-        match (asked.wish, result) {
-            (Wish::Register, Ok(Response::BrokerRegistered { broker_epoch })) => self.registered(broker_epoch, now_ms),
-            (Wish::Register, result) => self.not_registered(result.err().unwrap_or(unexpected), now_ms),
-            (Wish::Live, Ok(Response::BrokerHeartbeat(reply))) => self.lives(reply, offset, now_ms),
-            (Wish::Live, result) => self.is_unheard(&result.err().unwrap_or(unexpected), now_ms),
-            (Wish::Leave, Ok(Response::BrokerHeartbeat(reply))) if reply.should_shut_down => {
+        match (asked.purpose, result) {
+            (Purpose::Register, Ok(Response::BrokerRegistered { broker_epoch })) => {
+                self.registered(broker_epoch, now_ms)
+            }
+            (Purpose::Register, result) => self.not_registered(result.err().unwrap_or(unexpected), now_ms),
+            (Purpose::Heartbeat, Ok(Response::BrokerHeartbeat(reply))) => {
+                self.on_heartbeat_reply(reply, offset, now_ms)
+            }
+            (Purpose::Heartbeat, result) => self.on_heartbeat_failed(&result.err().unwrap_or(unexpected), now_ms),
+            (Purpose::ShutDown, Ok(Response::BrokerHeartbeat(reply))) if reply.should_shut_down => {
                 self.end_with(End::HandedOver)
             }
-            (Wish::Leave, Ok(Response::BrokerHeartbeat(_))) if now_ms > self.leave_until_ms => {
+            (Purpose::ShutDown, Ok(Response::BrokerHeartbeat(_))) if now_ms > self.leave_until_ms => {
                 self.end_with(End::NotTakenOver)
             }
-            (Wish::Leave, Ok(Response::BrokerHeartbeat(_))) => {
+            (Purpose::ShutDown, Ok(Response::BrokerHeartbeat(_))) => {
                 self.due_ms = now_ms + HANDOVER_INTERVAL_MS;
                 self.silent_until_ms = self.due_ms + self.silence_ms_max;
             }
-            (Wish::Leave, Err(error)) if error.error == KafkaError::RequestTimedOut => self.end_with(End::NoController),
-            (Wish::Leave, result) => self.end_with(End::Refused(result.err().unwrap_or(unexpected))),
+            (Purpose::ShutDown, Err(error)) if error.error == KafkaError::RequestTimedOut => {
+                self.end_with(End::NoController)
+            }
+            (Purpose::ShutDown, result) => self.end_with(End::Refused(result.err().unwrap_or(unexpected))),
         }
     }
 
@@ -426,7 +432,7 @@ impl BrokerLifecycle {
         self.has_news |= self.is_fenced && self.phase != Phase::Starting && self.asked.is_none();
     }
 
-    fn lives(&mut self, reply: BrokerHeartbeatReply, offset: i64, now_ms: u64) {
+    fn on_heartbeat_reply(&mut self, reply: BrokerHeartbeatReply, offset: i64, now_ms: u64) {
         self.is_fenced = reply.is_fenced;
         if reply.is_fenced {
             return self.back_off(now_ms);
@@ -445,8 +451,8 @@ impl BrokerLifecycle {
     }
 
     /// Handles a heartbeat that was rejected or reached no controller.
-    fn is_unheard(&mut self, error: &ApiError, now_ms: u64) {
-        let is_young = |since_ms| now_ms.saturating_sub(since_ms) < FORMER_LIFE_MS_MAX;
+    fn on_heartbeat_failed(&mut self, error: &ApiError, now_ms: u64) {
+        let is_young = |since_ms| now_ms.saturating_sub(since_ms) < STALE_REQUEST_MS_MAX;
         let is_starting = matches!(self.phase, Phase::Starting | Phase::Recovery);
         match error.error {
             // A delayed registration of the previous incarnation has replaced this one's. Later on, the cause would be

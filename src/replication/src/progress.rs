@@ -3,7 +3,7 @@
 //! - A log directory is full or hangs: the controller elects others there
 //!   ([`ottla_storage::log_dirs::LogDirs::stalled_ids`]), and clients get KAFKA_STORAGE_ERROR.
 //! - The node cannot store or apply metadata: the same in all directories, and it closes connections.
-//! - It hears neither controllers nor followers: it has been fenced, so it refuses writes ([`Standing::refusal`]) and
+//! - It hears neither controllers nor followers: it has been fenced, so it refuses writes ([`ReplicaHealth::refusal`]) and
 //!   closes connections.
 //! - No in-sync follower reaches a leader: it proposes an ISR without itself ([`Followers::take_over`]).
 //!
@@ -22,14 +22,16 @@ use crate::partition::Acks;
 use ottla_base::errors::KafkaError;
 
 pub use ottla_metadata::partition::WITNESSES_MIN;
+#[doc(hidden)]
+pub use {PendingIo as Lasting, ReplicaHealth as Standing, SAMPLE_INTERVAL_MS as LOOK_MS, Sample as Look};
 
-pub const LOOK_MS: u64 = 500;
+pub const SAMPLE_INTERVAL_MS: u64 = 500;
 /// A busy disk holds a write for a second or two.
 const PATIENCE_MS_MIN: u64 = 5_000;
 /// A thread that stands still for this many samples while a disk hangs counts as blocked on that disk.
-const CAUGHT_LOOKS: u64 = 4;
+const BLOCKED_SAMPLES: u64 = 4;
 /// Samples until open connections are closed. The controller has elected by then, so clients find the new leaders.
-const HANDOVER_LOOKS: u64 = 4;
+const HANDOVER_SAMPLES: u64 = 4;
 
 /// Returns how long a disk or a follower may be silent. A sync gets twice as long.
 pub fn patience_ms(session_ms: u64) -> u64 {
@@ -38,7 +40,7 @@ pub fn patience_ms(session_ms: u64) -> u64 {
 
 /// The operations that a disk has had pending since the previous sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lasting {
+pub struct PendingIo {
     /// A read, a write, or another call that takes no time on a healthy disk.
     pub call: bool,
     /// A sync that a request waits for. Background syncs may take any time.
@@ -47,15 +49,15 @@ pub struct Lasting {
 
 /// One observation of the node.
 #[derive(Clone, Debug, Default)]
-pub struct Look {
+pub struct Sample {
     /// The log directories, then the metadata log.
-    pub disks: Vec<Lasting>,
+    pub disks: Vec<PendingIo>,
     /// The offset of the applied metadata, if newer metadata waits to be applied.
     pub applying_after: Option<i64>,
     /// The network workers have not run the probe task of the previous sample.
     pub workers_are_silent: bool,
     pub is_metadata_disk_full: bool,
-    /// The node leads a partition that is [`Standing::is_abandoned`].
+    /// The node leads a partition that is [`ReplicaHealth::is_abandoned`].
     pub leads_abandoned: bool,
     /// No other broker is registered.
     pub is_alone: bool,
@@ -133,7 +135,7 @@ impl Streak {
 /// Judges a node's health from periodic samples.
 #[derive(Debug)]
 pub struct Watchdog {
-    patience_looks: u64,
+    patience_samples: u64,
     /// The streaks of pending calls and of pending syncs, per disk.
     disks: Vec<(Streak, Streak)>,
     applying_after: Option<i64>,
@@ -148,7 +150,7 @@ impl Watchdog {
     /// `patience_ms` comes from [`patience_ms`].
     pub fn new(patience_ms: u64) -> Watchdog {
         Watchdog {
-            patience_looks: patience_ms.div_ceil(LOOK_MS),
+            patience_samples: patience_ms.div_ceil(SAMPLE_INTERVAL_MS),
             disks: Vec::new(),
             applying_after: None,
             applying: Streak::default(),
@@ -159,21 +161,21 @@ impl Watchdog {
     }
 
     /// Judges a sample. Calls must be at least [`SAMPLE_INTERVAL_MS`] apart.
-    pub fn look(&mut self, look: &Look) -> Verdict {
-        let disks = self.paces(&look.disks);
-        let is_same_image = std::mem::replace(&mut self.applying_after, look.applying_after) == look.applying_after;
+    pub fn look(&mut self, sample: &Sample) -> Verdict {
+        let disks = self.paces(&sample.disks);
+        let is_same_image = std::mem::replace(&mut self.applying_after, sample.applying_after) == sample.applying_after;
         let hangs = disks.contains(&Pace::Hung);
-        let applying = self.applying.count(hangs && is_same_image && look.applying_after.is_some());
-        let workers = self.workers.count(hangs && look.workers_are_silent);
-        let needs_spare_worker = look.workers_are_silent && disks.iter().any(|pace| *pace != Pace::Prompt);
+        let applying = self.applying.count(hangs && is_same_image && sample.applying_after.is_some());
+        let workers = self.workers.count(hangs && sample.workers_are_silent);
+        let needs_spare_worker = sample.workers_are_silent && disks.iter().any(|pace| *pace != Pace::Prompt);
         let mut verdict = Verdict { disks, needs_spare_worker, ..Verdict::default() };
-        if let Some((metadata_disk, log_dirs)) = verdict.disks.split_last().filter(|_| !look.is_alone) {
+        if let Some((metadata_disk, log_dirs)) = verdict.disks.split_last().filter(|_| !sample.is_alone) {
             verdict.out_of_service = (0..log_dirs.len()).filter(|at| log_dirs[*at] == Pace::Hung).collect();
             let causes = [
                 (*metadata_disk == Pace::Hung, Stale::MetadataDiskHangs),
-                (applying.max(workers) >= CAUGHT_LOOKS, Stale::Caught),
-                (look.is_metadata_disk_full, Stale::MetadataDiskFull),
-                (look.leads_abandoned, Stale::CutOff),
+                (applying.max(workers) >= BLOCKED_SAMPLES, Stale::Caught),
+                (sample.is_metadata_disk_full, Stale::MetadataDiskFull),
+                (sample.leads_abandoned, Stale::CutOff),
             ];
             verdict.stale = causes.into_iter().find_map(|(holds, cause)| holds.then_some(cause));
         }
@@ -185,21 +187,21 @@ impl Watchdog {
         let trouble = self.trouble.count(verdict.stale.is_some() || !verdict.out_of_service.is_empty());
         verdict.closes_older_than_ms = match trouble {
             // No worker would even read the requests of a client that reconnects.
-            1.. if workers >= CAUGHT_LOOKS => Some(0),
-            _ => (trouble == HANDOVER_LOOKS + 1).then_some(HANDOVER_LOOKS * LOOK_MS),
+            1.. if workers >= BLOCKED_SAMPLES => Some(0),
+            _ => (trouble == HANDOVER_SAMPLES + 1).then_some(HANDOVER_SAMPLES * SAMPLE_INTERVAL_MS),
         };
         self.last.clone_from(&verdict);
         verdict
     }
 
-    fn paces(&mut self, disks: &[Lasting]) -> Vec<Pace> {
+    fn paces(&mut self, disks: &[PendingIo]) -> Vec<Pace> {
         self.disks.resize_with(disks.len(), Default::default);
-        let pace = |((calls, syncs), lasting): (&mut (Streak, Streak), &Lasting)| match (
-            calls.count(lasting.call),
-            syncs.count(lasting.sync),
+        let pace = |((calls, syncs), pending): (&mut (Streak, Streak), &PendingIo)| match (
+            calls.count(pending.call),
+            syncs.count(pending.sync),
         ) {
             (0, 0) => Pace::Prompt,
-            (calls, syncs) if calls.max(syncs / 2) >= self.patience_looks => Pace::Hung,
+            (calls, syncs) if calls.max(syncs / 2) >= self.patience_samples => Pace::Hung,
             _ => Pace::Slow,
         };
         self.disks.iter_mut().zip(disks).map(pace).collect()
@@ -208,7 +210,7 @@ impl Watchdog {
 
 /// The health of one replica at the time of a client's request.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Standing {
+pub struct ReplicaHealth {
     /// Its directory is in [`Verdict::out_of_service`].
     pub is_out_of_service: bool,
     /// The node cannot store or apply metadata, and has told the controller to go on without it.
@@ -221,7 +223,7 @@ pub struct Standing {
     pub patience_ms: u64,
 }
 
-impl Standing {
+impl ReplicaHealth {
     /// Whether another replica leads by now, as far as this one can tell. Followers that still fetch know of no other
     /// leader, which means that no broker reaches the controllers.
     pub fn is_abandoned(&self) -> bool {

@@ -23,7 +23,7 @@ use ottla_controller::raft::node::{NodeSync, RaftParams};
 use ottla_controller::raft::observer::{Observer, ObserverError};
 use ottla_controller::raft::served_log::{ObserverFetch, ObserverFetchResult, ServedLog};
 use ottla_controller::raft::upkeep::{Upkeep, UpkeepConfig};
-use ottla_controller::raft::wire::{PeerMessage, Standing};
+use ottla_controller::raft::wire::{PeerMessage, VoterStatus};
 use ottla_controller::raft::{Voter, VoterSet};
 use ottla_controller::storage_tool::features::effective_levels;
 use ottla_controller::{ConfigSchema, ControllerConfig, ControllerCore, ControllerError, CoreParams, Request};
@@ -258,7 +258,7 @@ impl World {
         } else {
             ensure!(!is_active, "controller {id} decides and does not lead");
         }
-        let is_member = core.node().standing() == Standing::Member && last > 20;
+        let is_member = core.node().standing() == VoterStatus::Member && last > 20;
         machine.is_whole |= is_member;
         Ok(())
     }

@@ -7,7 +7,7 @@ use super::world::{HEALING_MS, World};
 use super::{LAG_MS, Run, SESSION_MS, ensure};
 use ottla_base::errors::KafkaError;
 use ottla_replication::partition::Acks;
-use ottla_replication::progress::{LOOK_MS, Lasting, Look, Standing, Watchdog, patience_ms};
+use ottla_replication::progress::{PendingIo, ReplicaHealth, SAMPLE_INTERVAL_MS, Sample, Watchdog, patience_ms};
 
 /// For a heartbeat, an election, and their records.
 const NOTICED_MS: u64 = 3_000;
@@ -49,11 +49,11 @@ impl World {
     /// As `Node::refusal`, for a broker whose disk answers.
     pub fn refusal_without_progress(&self, id: i32, key: Key, acks: Acks) -> Option<KafkaError> {
         let (machine, now) = (&self.machines[id as usize - 1], self.clock(id));
-        let standing = Standing {
+        let standing = ReplicaHealth {
             is_cut_off: machine.process.as_ref()?.life.is_cut_off(now) && self.bug != Some(Bug::LeadsCutOff),
             unfollowed_ms: machine.replica(key)?.partition.followed_ms().map(|at| now.mono_ms.saturating_sub(at)),
             patience_ms: patience_ms(SESSION_MS),
-            ..Standing::default()
+            ..ReplicaHealth::default()
         };
         standing.refusal(acks)
     }
@@ -71,23 +71,23 @@ impl World {
 
     fn hang_leaders_disk(&mut self, key: Key, id: i32) -> Run {
         let until = self.now + patience_ms(SESSION_MS) + NOTICED_MS;
-        self.machine(id).busy_until = until + 2 * LOOK_MS;
+        self.machine(id).busy_until = until + 2 * SAMPLE_INTERVAL_MS;
         self.note(id, || "has a disk that hangs".into());
         let mut watchdog = Watchdog::new(patience_ms(SESSION_MS));
         while self.now < until {
-            self.write_for(LOOK_MS, None)?;
+            self.write_for(SAMPLE_INTERVAL_MS, None)?;
             self.look_at_disk(id, &mut watchdog, self.bug != Some(Bug::HungUntold))?;
         }
         let state = &self.truth.partitions[&key].registration;
         ensure!(state.has_leader() && !state.isr.contains(&id), "the disk of {id} hangs, and there is {state:?}");
-        self.write_for(2 * LOOK_MS, None)?;
+        self.write_for(2 * SAMPLE_INTERVAL_MS, None)?;
         self.saw("others lead without a hung disk");
         self.look_at_disk(id, &mut watchdog, self.bug == Some(Bug::HungForGood))
     }
 
     fn look_at_disk(&mut self, id: i32, watchdog: &mut Watchdog, lasts: bool) -> Run {
-        let disks = vec![Lasting { call: lasts, sync: false }, Lasting::default()];
-        let verdict = watchdog.look(&Look { disks, ..Look::default() });
+        let disks = vec![PendingIo { call: lasts, sync: false }, PendingIo::default()];
+        let verdict = watchdog.look(&Sample { disks, ..Sample::default() });
         match self.process(id)?.directories.set_hung(&verdict.out_of_service, verdict.blocks_metadata()) {
             true => self.tell_of_directories(id),
             false => Ok(()),
@@ -99,7 +99,7 @@ impl World {
         self.cuts.extend(self.ids().filter(|other| *other != id).flat_map(|other| [(id, other), (other, id)]));
         self.note(id, || "hears only clients".into());
         let end = |world: &mut World| world.machine(id).replica(key).map(|it| it.partition.log().log_end_offset());
-        self.write_for(patience_ms(SESSION_MS) + LOOK_MS, None)?;
+        self.write_for(patience_ms(SESSION_MS) + SAMPLE_INTERVAL_MS, None)?;
         let before = end(self);
         self.write_for(NOTICED_MS, None)?;
         ensure!(end(self) == before, "{id} was replaced long ago, and still takes records");

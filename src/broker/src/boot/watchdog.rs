@@ -8,7 +8,7 @@ use crate::controller::Notice;
 use crate::node::Node;
 use crate::replica::blocking::regular_workers;
 use crate::time;
-use ottla_replication::progress::{LOOK_MS, Look, Pace, Verdict, Watchdog};
+use ottla_replication::progress::{Pace, SAMPLE_INTERVAL_MS, Sample, Verdict, Watchdog};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) async fn run(node: Arc<Node>, data: Handle, release_spare_worker: imp
                 _ = changes.changed() => {}
             }
         }
-        time::sleep(Duration::from_millis(LOOK_MS)).await;
+        time::sleep(Duration::from_millis(SAMPLE_INTERVAL_MS)).await;
         ping = ping.filter(|ping| !ping.is_finished());
         let verdict = watchdog.look(&look(&node, ping.is_some()));
         is_calm = verdict.is_calm();
@@ -54,10 +54,10 @@ pub(super) async fn run(node: Arc<Node>, data: Handle, release_spare_worker: imp
     }
 }
 
-fn look(node: &Node, workers_are_silent: bool) -> Look {
+fn look(node: &Node, workers_are_silent: bool) -> Sample {
     let (image, directories) = (node.metadata.image(), node.replicas.directories());
     let leads_abandoned = || node.replicas.all().iter().any(|replica| node.standing(replica).is_abandoned());
-    Look {
+    Sample {
         disks: node.progress.disks.look(),
         applying_after: Some(image.last_offset()).filter(|applied| *applied < node.metadata.latest().last_offset()),
         workers_are_silent,

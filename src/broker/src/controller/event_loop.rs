@@ -23,7 +23,7 @@ use ottla_base::ids::Uuid;
 use ottla_controller::core::{ControllerCore, ControllerError};
 use ottla_controller::raft::recovery::Identity;
 use ottla_controller::raft::served_log::{LastPoll, ServedLog};
-use ottla_controller::raft::wire::Standing;
+use ottla_controller::raft::wire::VoterStatus;
 use ottla_controller::voters::VoterChanges;
 use ottla_controller::wire::{Decided, QuorumDescription, QuorumLeader};
 use std::collections::HashMap;
@@ -230,7 +230,7 @@ impl EventLoop {
             self.transport.set_voters(self.core.node().voters());
             self.publish_log();
             self.publish_discovery();
-        } else if self.core.node().standing() == Standing::Joining {
+        } else if self.core.node().standing() == VoterStatus::Joining {
             self.publish_discovery();
         }
         for message in outputs.messages {

@@ -12,7 +12,7 @@ use ottla_coordinator::group::api::{
 use ottla_coordinator::group::consumer::ConsumerConfig;
 use ottla_coordinator::group::consumer::api::ResolvedRegexes;
 use ottla_coordinator::group::consumer::assignor::Assignor;
-use ottla_coordinator::group::meters::{Census, GroupMeters, Progress};
+use ottla_coordinator::group::meters::{GroupCounts, GroupMeters, Progress};
 use ottla_coordinator::group::modern::{Bounded, MembershipConfig, Partitions, Undescribed};
 use ottla_coordinator::group::share::ShareConfig;
 use ottla_coordinator::group::streams::{StreamsConfig, StreamsGroup};
@@ -185,7 +185,7 @@ impl GroupCoordinators {
     }
 
     /// Counts the groups of each shard of this node. Blocks, so it must not run on a data worker.
-    pub fn census(&self) -> Result<Vec<Census>, KafkaError> {
+    pub fn census(&self) -> Result<Vec<GroupCounts>, KafkaError> {
         let counting = self.read_all((), |coordinator, ()| coordinator.steps_of_all(), |it, ()| it.census());
         self.host.runtime.block_on(counting)
     }

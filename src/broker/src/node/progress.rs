@@ -9,7 +9,7 @@ use crate::replica::watched::Disks;
 use ottla_base::errors::KafkaError;
 use ottla_os::socket::Remembered;
 use ottla_replication::partition::Acks;
-use ottla_replication::progress::{Pace, Stale, Standing, Verdict, patience_ms};
+use ottla_replication::progress::{Pace, ReplicaHealth, Stale, Verdict, patience_ms};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::path::Path;
@@ -103,11 +103,11 @@ impl Node {
         is_troubled.then(|| self.standing(replica).refusal(acks)).flatten()
     }
 
-    pub fn standing(&self, replica: &Replica) -> Standing {
+    pub fn standing(&self, replica: &Replica) -> ReplicaHealth {
         let directories = self.replicas.directories();
         // An idle follower's fetch waits here for so long.
         let fetch_wait_ms = self.config.values.of(ottla_base::config::keys::REPLICA_FETCH_WAIT_MAX_MS);
-        Standing {
+        ReplicaHealth {
             is_out_of_service: directories.is_out_of_service(replica),
             metadata_waits: directories.metadata_waits(),
             is_cut_off: self.progress.is_cut_off(),

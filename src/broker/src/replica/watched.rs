@@ -10,7 +10,7 @@
 
 use super::blocking::off_worker;
 use ottla_base::storage::{DirEntry, File, OpenMode, Space, Storage};
-use ottla_replication::progress::Lasting;
+use ottla_replication::progress::PendingIo;
 use std::cell::Cell;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -84,9 +84,9 @@ impl Disks {
     }
 
     /// What each disk has not finished since the last look. For the watchdog alone.
-    pub fn look(&self) -> Vec<Lasting> {
+    pub fn look(&self) -> Vec<PendingIo> {
         let look = |disk: &Disk| {
-            let lasting = Lasting { call: disk.calls.look(), sync: disk.syncs.look() };
+            let lasting = PendingIo { call: disk.calls.look(), sync: disk.syncs.look() };
             disk.is_slow.store(lasting.call, Relaxed);
             lasting
         };

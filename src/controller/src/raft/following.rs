@@ -226,7 +226,10 @@ impl Following {
             // A leader of Apache Kafka's that has resigned names itself until it hears of another one, which it may never do.
             Err(_) if now.mono_ms.saturating_sub(refused_since_ms) > self.limits.answer_ms => self.failed(now),
             // It has been elected, say, and has nothing of its own epoch yet.
-            Err(_) => (self.pause_until_ms, self.refused_since_ms) = (now.mono_ms + RETRY_MS, Some(refused_since_ms)),
+            Err(_) => {
+                self.pause_until_ms = now.mono_ms + RETRY_MS;
+                self.refused_since_ms = Some(refused_since_ms);
+            }
         }
         Ok(())
     }

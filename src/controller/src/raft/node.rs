@@ -227,7 +227,9 @@ pub struct VoterDescription {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeadershipChange {
     /// The node leads the term, and has everything that was committed before it.
-    Gained { term: u64 },
+    Gained {
+        term: u64,
+    },
     Lost,
 }
 
@@ -492,10 +494,10 @@ impl RaftNode {
         // After a pause of the whole process, an election too many would be the only effect of more.
         for _ in 0..due.min(self.params.election_ticks as u64) {
             self.raw.tick();
-            self.maybe_found()?;
+            self.maybe_bootstrap()?;
             self.pin_election_timeout();
         }
-        self.maybe_give_way(now);
+        self.maybe_step_down(now);
         Ok(())
     }
 

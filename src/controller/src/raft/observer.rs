@@ -149,25 +149,25 @@ impl Observer {
             is_new: true,
             published: Arc::default(),
         };
-        observer.look_at_end()?;
+        observer.scan_log_end()?;
         Ok(observer)
     }
 
     /// Finds the voters and the last batch in what is not replayed yet.
-    fn look_at_end(&mut self) -> Result<(), ObserverError> {
+    fn scan_log_end(&mut self) -> Result<(), ObserverError> {
         self.control = self.replayed.control.clone();
         self.last_batch = None;
         // The last batch may have been replayed, or be in the snapshot too.
         let mut next = self.replayed_end().min(self.log.end_offset() - 1).max(self.log.start_offset());
         while next < self.log.end_offset() {
             let bytes = self.log.read(next, READ_BYTES)?;
-            next = self.look_at(&bytes)?.filter(|end| *end > next).ok_or_else(|| missing(next))?;
+            next = self.scan_batches(&bytes)?.filter(|end| *end > next).ok_or_else(|| missing(next))?;
         }
         Ok(())
     }
 
     /// Notes what the last batches of the log say, and returns where they end.
-    fn look_at(&mut self, bytes: &Bytes) -> Result<Option<i64>, RecoveryError> {
+    fn scan_batches(&mut self, bytes: &Bytes) -> Result<Option<i64>, RecoveryError> {
         let mut end = None;
         let log_end = self.log.end_offset();
         for (header, batch) in whole_batches(bytes).take_while(|(header, _)| header.base_offset < log_end) {
@@ -241,7 +241,7 @@ impl Observer {
         self.is_doubted = false;
         if !records.is_empty() {
             self.log.append(&records, now)?;
-            self.look_at(&records)?;
+            self.scan_batches(&records)?;
         }
         self.replay_to(high_watermark.min(self.log.end_offset()))?;
         self.has_caught_up |= (0..=self.replayed_end()).contains(&high_watermark);
@@ -300,7 +300,7 @@ impl Observer {
         self.log.log().truncate_to(end, now)?;
         self.log.log().sync_truncation().map_err(LogError::from)?;
         self.doubt();
-        self.look_at_end()
+        self.scan_log_end()
     }
 
     /// Renames the log to a stray and starts over: before this restart, the quorum had another history from `end` on.
@@ -338,7 +338,7 @@ impl Observer {
         self.bytes_since_snapshot = 0;
         self.replayed = replayed;
         self.is_new = true;
-        self.look_at_end()
+        self.scan_log_end()
     }
 
     fn may_go_back_to(&self, end: i64) -> Result<(), ObserverError> {

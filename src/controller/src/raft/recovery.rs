@@ -48,10 +48,7 @@ pub enum RecoveryError {
     Batch { offset: i64, error: BatchCodecError },
     /// A snapshot.
     #[error("snapshot {name}: {error}")]
-    Checkpoint {
-        name: String,
-        error: CheckpointError,
-    },
+    Checkpoint { name: String, error: CheckpointError },
     /// A record that does not fit the state before it.
     #[error("the metadata record at offset {offset}: {error}")]
     Apply { offset: i64, error: ApplyError },

@@ -15,7 +15,7 @@ use super::metadata_log::{KafkaMetadataLog, MetadataLogConfig};
 use super::node::{Bug, RaftNode, RaftParams};
 use super::recovery;
 use super::voters::{Voter, VoterSet};
-use super::wire::{MessageKind, PeerMessage, Standing};
+use super::wire::{MessageKind, PeerMessage, VoterStatus};
 use crate::activation::{bootstrap_records, bootstrap_records_of};
 use crate::core::{ControllerCore, ControllerError, CoreParams, Outputs, SnapshotConfig};
 use crate::requests::*;
@@ -902,7 +902,7 @@ fn whoever_finds_a_change_of_the_voters_knows_that_the_one_before_is_committed()
         from: leader as i32 + 1,
         to: follower as i32 + 1,
         directory_id: Uuid::from_u128(0xd1 + leader as u128),
-        standing: Standing::Member,
+        standing: VoterStatus::Member,
         term,
         index,
         log_term: term,

@@ -179,7 +179,8 @@ impl Upkeep {
                 break;
             }
             self.disk.remove_file(&self.dir.join(id.file_name()))?;
-            (bytes, start) = (bytes - size, Some(next.end_offset));
+            bytes -= size;
+            start = Some(next.end_offset);
         }
         Ok(start)
     }

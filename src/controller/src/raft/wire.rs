@@ -78,7 +78,7 @@ impl MessageKind {
 
 /// Whether a voter takes part in the quorum; see `node/joining.rs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Standing {
+pub enum VoterStatus {
     /// The voter knows of nothing that was ever committed.
     #[default]
     New,
@@ -88,12 +88,15 @@ pub enum Standing {
     Member,
 }
 
-impl Standing {
-    fn from_number(number: u8) -> Result<Standing, WireError> {
+#[doc(hidden)]
+pub use VoterStatus as Standing;
+
+impl VoterStatus {
+    fn from_number(number: u8) -> Result<VoterStatus, WireError> {
         match number {
-            0 => Ok(Standing::New),
-            1 => Ok(Standing::Joining),
-            2 => Ok(Standing::Member),
+            0 => Ok(VoterStatus::New),
+            1 => Ok(VoterStatus::Joining),
+            2 => Ok(VoterStatus::Member),
             other => Err(WireError::Invalid(format!("standing {other} of a voter"))),
         }
     }
@@ -123,7 +126,7 @@ pub struct PeerMessage {
     /// Another one for every disk that the sender had.
     pub incarnation: u64,
     /// Whether the sender takes part.
-    pub standing: Standing,
+    pub standing: VoterStatus,
     pub kind: MessageKind,
     /// The sender's term.
     pub term: u64,
@@ -162,7 +165,7 @@ impl PeerMessage {
     /// Whether an operator has declared the sender's log complete ([`super::survivor`]). Earlier releases do not read
     /// this.
     pub(crate) fn is_from_survivor(&self) -> bool {
-        self.kind.is_request() && self.reject && self.standing == Standing::Member
+        self.kind.is_request() && self.reject && self.standing == VoterStatus::Member
     }
 
     /// Appends the message to `out`.
@@ -212,7 +215,7 @@ impl PeerMessage {
             to_directory: r.get_uuid()?,
             directory_id: r.get_uuid()?,
             incarnation: r.get_u64()?,
-            standing: Standing::from_number(r.get_u8()?)?,
+            standing: VoterStatus::from_number(r.get_u8()?)?,
             term: r.get_uvarlong()?,
             log_term: r.get_uvarlong()?,
             index: r.get_uvarlong()?,
@@ -306,7 +309,7 @@ mod tests {
             let [term, log_term, index, commit, commit_term, reject_hint] = numbers;
             PeerMessage {
                 from, to, to_directory: Uuid::from_u128(!directory), directory_id: Uuid::from_u128(directory), incarnation,
-                standing: Standing::from_number(standing).unwrap(), kind: KINDS[kind].0,
+                standing: VoterStatus::from_number(standing).unwrap(), kind: KINDS[kind].0,
                 term, log_term, index, commit, commit_term, reject, reject_hint, entries,
                 snapshot: snapshot.map(|(index, term, data)| PeerSnapshot { index, term, data }),
             }

@@ -22,11 +22,14 @@ pub struct GroupMeters {
 
 /// The groups and offsets of one shard, counted for the metrics.
 #[derive(Debug, Default)]
-pub struct Census {
+pub struct GroupCounts {
     /// The type and the state of each group, at the high watermark.
     pub groups: Vec<(GroupType, GroupState)>,
     pub offsets: usize,
 }
+
+#[doc(hidden)]
+pub use GroupCounts as Census;
 
 /// How far one group has read, for the metrics of lag.
 #[derive(Debug)]

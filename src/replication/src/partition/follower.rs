@@ -112,16 +112,16 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         if let Some(theirs) = fetched.diverging {
             let offset = self.truncation_offset(theirs);
-            return Ok(self.cut_at(offset, fetched.log_start_offset, fetched.high_watermark));
+            return Ok(self.plan_truncation(offset, fetched.log_start_offset, fetched.high_watermark));
         }
-        if let Some(follow) = self.doubt(asked, fetched) {
+        if let Some(follow) = self.check_compacted_tail(asked, fetched) {
             return Ok(follow);
         }
         self.repair.is_end_confirmed = true;
         self.refuses_truncation = false;
         let before = self.log.log_end_offset();
         let misfit = self.repair.misfit;
-        let records = self.fitting(asked, fetched, self.log.latest_epoch());
+        let records = self.trusted_prefix(asked, fetched, self.log.latest_epoch());
         if !records.is_empty() {
             let appended = self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now);
             if asked.is_confirming && self.log.log_end_offset() == before {
@@ -147,7 +147,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// replicated a compacted log takes an epoch to start at its first surviving batch, so it cannot see that the
     /// previous epoch runs too far here. This is safe: a replica that ends below the leader's high watermark cannot be
     /// elected.
-    fn doubt(&self, asked: &FetchPosition, fetched: &Fetched) -> Option<Follow> {
+    fn check_compacted_tail(&self, asked: &FetchPosition, fetched: &Fetched) -> Option<Follow> {
         let committed = self.log.high_watermark();
         let end = asked.fetch_offset;
         if !self.log.config().compact || committed == end || fetched.high_watermark <= end {
@@ -162,7 +162,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Returns the records before the first suspect batch ([`super::misfit`]). `epoch` is that of the record before
     /// them.
-    pub(super) fn fitting(&mut self, asked: &FetchPosition, fetched: &Fetched, epoch: Option<i32>) -> Bytes {
+    pub(super) fn trusted_prefix(&mut self, asked: &FetchPosition, fetched: &Fetched, epoch: Option<i32>) -> Bytes {
         let records = &fetched.records;
         let start = self.log.log_start_offset().max(fetched.log_start_offset);
         let end = LogEnd {
@@ -217,11 +217,11 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Decides how to truncate to `offset`. Below the local start offset, the log restarts at the leader's start
     /// offset: restarting at `offset` (`UnifiedLog.truncateTo`) would let it lead without the leader's earlier records.
     /// A log that ends at its start offset stays there: it may be in sync, and would otherwise reuse offsets as leader.
-    fn cut_at(&mut self, offset: i64, leader_start: i64, leader_high_watermark: i64) -> Follow {
+    fn plan_truncation(&mut self, offset: i64, leader_start: i64, leader_high_watermark: i64) -> Follow {
         let committed = self.log.high_watermark();
         // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to give way.
         let may_be_replaced = self.peers.controller_compares_logs()
-            && !self.standing.is_leader_unclean
+            && !self.membership.is_leader_unclean
             && !self.allows_unclean_election
             && leader_high_watermark <= offset;
         let refuses = offset < committed && may_be_replaced;
@@ -255,11 +255,11 @@ impl<P, F: FetchWait> Partition<P, F> {
         if self.repair_offset().is_some() {
             // The leader has deleted the lost offsets, so this replica need not have them either.
             let has_moved = self.log.increment_log_start_offset(start.min(self.log.high_watermark()))?;
-            return Ok(if has_moved { Follow::On } else { self.pass(0..start.max(asked.fetch_offset + 1)) });
+            return Ok(if has_moved { Follow::On } else { self.skip_repair(0..start.max(asked.fetch_offset + 1)) });
         }
         if end < asked.fetch_offset {
             // Only an unclean leader can have less than its follower.
-            return Ok(self.cut_at(end, start, end));
+            return Ok(self.plan_truncation(end, start, end));
         }
         if start > asked.fetch_offset {
             self.log.truncate_fully_and_start_at(start, None, now)?;
@@ -298,7 +298,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         if self.repair_offset().is_some() {
             // Retention drops the damaged segments once they are known to be in remote storage. The rest of the log stays.
             self.repair.patch = None;
-            self.pass(0..remote.end.max(asked.fetch_offset + 1));
+            self.skip_repair(0..remote.end.max(asked.fetch_offset + 1));
             return Ok(());
         }
         self.log.start_behind_remote(remote, epochs, producers, now)?;

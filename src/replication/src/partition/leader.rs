@@ -109,7 +109,7 @@ pub enum ProposalFate {
 
 /// The leader's own state, as far as shrinking the ISR depends on it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Own {
+pub(super) struct LocalReplica {
     pub id: i32,
     pub end: i64,
     /// No record that was acknowledged with acks=1 lies above the high watermark.
@@ -243,7 +243,7 @@ impl LeaderState {
     }
 
     /// Proposes to remove lagging followers from the ISR, or the leader itself if no in-sync follower reaches it.
-    pub fn shrink(&mut self, own: Own, peers: &Peers, now: Now) -> Option<IsrProposal> {
+    pub fn shrink(&mut self, own: LocalReplica, peers: &Peers, now: Now) -> Option<IsrProposal> {
         let local_id = own.id;
         let leader_end = own.end;
         if self.proposed.is_some() {
@@ -262,7 +262,7 @@ impl LeaderState {
     }
 
     /// The in-sync followers, if they are to take over.
-    fn successors(&self, own: Own, peers: &Peers, now: Now) -> Option<Vec<i32>> {
+    fn successors(&self, own: LocalReplica, peers: &Peers, now: Now) -> Option<Vec<i32>> {
         let in_sync = || self.followers.iter().filter(|(id, _)| self.isr.contains(id));
         // Followers that lose their leader together pass the limit a moment apart.
         let is_silent = |it: &Follower| now.mono_ms.saturating_sub(it.last_fetch_mono_ms) > peers.lag_ms_max() / 2;

@@ -54,7 +54,9 @@ pub(super) fn first_misfit(records: &[u8], mut end: LogEnd, earlier: Option<Misf
             ));
         }
         position += header.size_in_bytes();
-        (end.offset, end.epoch, may_follow_gap) = (header.next_offset(), Some(header.partition_leader_epoch), true);
+        end.offset = header.next_offset();
+        end.epoch = Some(header.partition_leader_epoch);
+        may_follow_gap = true;
     }
     None
 }

@@ -54,9 +54,9 @@ pub use follower::{FetchPosition, Fetched, Follow, FollowError};
 pub use leader::{FollowerFetch, IsrProposal, ProposalFate};
 pub use peers::Peers;
 
-use leader::{LeaderState, Own};
+use leader::{LeaderState, LocalReplica};
 use repair::RepairState;
-use report::Standing;
+use report::Membership;
 
 /// A delayed fetch that waits for records.
 pub trait FetchWait {
@@ -113,10 +113,7 @@ pub enum AppendFailure {
     NotLeader,
     /// Fewer replicas than `min.insync.replicas` are in sync; nothing was appended.
     #[error("The size of the current ISR {isr:?} is insufficient to satisfy the min.isr requirement of {min_isr}")]
-    NotEnoughReplicas {
-        isr: Vec<i32>,
-        min_isr: usize,
-    },
+    NotEnoughReplicas { isr: Vec<i32>, min_isr: usize },
     #[error(transparent)]
     Log(#[from] AppendError),
 }
@@ -210,7 +207,7 @@ pub struct Partition<P, F> {
     counted_end: i64,
     /// While this replica leads: the highest high watermark of its leader epoch.
     epoch_high_watermark: i64,
-    standing: Standing,
+    membership: Membership,
     /// `unclean.leader.election.enable`.
     allows_unclean_election: bool,
     /// The leader has told this replica to cut off committed records.
@@ -246,7 +243,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             unreadable: VecDeque::new(),
             counted_end: log_end_offset,
             epoch_high_watermark: -1,
-            standing: Standing::default(),
+            membership: Membership::default(),
             allows_unclean_election: false,
             refuses_truncation: false,
             led_from: None,
@@ -490,7 +487,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Looks for followers that have not caught up for `replica.lag.time.max.ms`, and proposes an ISR without them,
     /// or without this leader if none of them reaches it.
     pub fn maybe_shrink_isr(&mut self, now: Now) {
-        let own = Own {
+        let own = LocalReplica {
             id: self.local_id,
             end: self.log.log_end_offset(),
             is_all_acknowledged_committed: self.acknowledged_end <= self.log.high_watermark(),

@@ -23,7 +23,7 @@ pub(super) struct RepairState {
     /// The leader has everything that this log has.
     pub is_end_confirmed: bool,
     /// Lost offsets that are not requested again.
-    passed: LostOffsets,
+    skipped: LostOffsets,
     pub patch: Option<Patch>,
     /// The patch is being put in place, and nothing is fetched meanwhile.
     pub is_replacing: bool,
@@ -62,7 +62,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             return None;
         }
         let mut wanted = self.log.lost().clone();
-        self.repair.passed.ranges().iter().for_each(|passed| wanted.remove(passed.clone()));
+        self.repair.skipped.ranges().iter().for_each(|skipped| wanted.remove(skipped.clone()));
         let from = from.max(self.log.local_start_offset());
         if self.log.config().compact {
             // A part of another compacted log could bring back deleted keys, or records whose marker is gone here.
@@ -79,7 +79,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         now: Now,
     ) -> Result<Follow, FollowError> {
         let misfit = self.repair.misfit;
-        let records = self.fitting(asked, fetched, self.log.epochs().epoch_for_offset(asked.fetch_offset - 1));
+        let records = self.trusted_prefix(asked, fetched, self.log.epochs().epoch_for_offset(asked.fetch_offset - 1));
         if records.is_empty() {
             return Ok(Follow::On);
         }
@@ -87,11 +87,11 @@ impl<P, F: FetchWait> Partition<P, F> {
             Some(patch) => patch,
             None => self.log.begin_patch(asked.fetch_offset)?,
         };
-        let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.go_on_with(patch)) };
+        let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.continue_patch(patch)) };
         let added = self.log.add_to_patch(&mut patch, &records, asked.leader_epoch, wanted.end);
         if patch.next_offset() != asked.fetch_offset {
             added?;
-            return Ok(self.go_on_with(patch));
+            return Ok(self.continue_patch(patch));
         }
         // Keep the first batch confirmed. Otherwise it would be rejected and confirmed in turns, without a backoff.
         self.repair.misfit = misfit;
@@ -105,7 +105,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// Keeps `patch`, and says whether it is to be applied before more is fetched.
-    fn go_on_with(&mut self, mut patch: Patch) -> Follow {
+    fn continue_patch(&mut self, mut patch: Patch) -> Follow {
         let next = self.next_lost(patch.next_offset()).filter(|next| self.log.has_room_in(&patch, next.start));
         let follow = match next {
             Some(next) => {
@@ -141,7 +141,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         let has_lasted = now.mono_ms.saturating_sub(since_ms) >= self.peers.lag_ms_max() / 10;
         if self.repair_offset().is_some() && (has_lasted || lost_end.is_some()) {
             let end = lost_end.or_else(|| Some(self.next_lost(offset)?.end)).filter(|_| !self.log.config().compact);
-            return Ok(self.pass(end.map_or(0..i64::MAX, |end| offset..end)));
+            return Ok(self.skip_repair(end.map_or(0..i64::MAX, |end| offset..end)));
         }
         let Some(OffsetAndEpoch { offset: end, epoch }) = lost.filter(|_| has_lasted) else { return Ok(Follow::Wait) };
         // Skip the gap, or the leader would never commit again. A replica with these offsets leads when it returns.
@@ -150,17 +150,17 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.log.assign_epoch_start_offset(epoch, offset).map_err(LogError::from)?;
         }
         self.log.skip_lost(end, now)?;
-        self.repair.passed.add(offset..end);
+        self.repair.skipped.add(offset..end);
         self.repair.is_end_confirmed = true;
         self.check_follower();
         Ok(Follow::On)
     }
 
     /// Leaves `offsets` out of the repairs of this leader epoch.
-    pub(super) fn pass(&mut self, offsets: Range<i64>) -> Follow {
-        self.repair.passed.add(offsets);
+    pub(super) fn skip_repair(&mut self, offsets: Range<i64>) -> Follow {
+        self.repair.skipped.add(offsets);
         match self.repair.patch.take().filter(|patch| self.log.takes(patch) && !self.log.config().compact) {
-            Some(patch) => self.go_on_with(patch),
+            Some(patch) => self.continue_patch(patch),
             None => Follow::On,
         }
     }
@@ -203,7 +203,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         };
         let times = self.repair.last.take().filter(is_again).map_or(1, |(.., times)| times + 1);
         if times >= REPEATS_MAX {
-            fetched.ranges().iter().for_each(|range| self.repair.passed.add(range.clone()));
+            fetched.ranges().iter().for_each(|range| self.repair.skipped.add(range.clone()));
         }
         self.repair.last = Some((fetched, now.mono_ms, times));
     }

@@ -8,7 +8,7 @@ pub use ottla_metadata::log_report::{EPOCHS_MAX, LogEnd, LogReport, LogReports, 
 
 /// This replica's place in the partition's metadata.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Standing {
+pub(super) struct Membership {
     pub is_replicated: bool,
     pub is_in_sync: bool,
     /// The replica is in the ELR, so it can be elected without a comparison of logs.
@@ -20,7 +20,7 @@ pub(super) struct Standing {
 impl<P, F: FetchWait> Partition<P, F> {
     /// Applies changed partition metadata. Call it before the replica is given its role.
     pub fn on_registration(&mut self, registration: &PartitionRegistration) {
-        self.standing = Standing {
+        self.membership = Membership {
             is_replicated: registration.replicas.len() > 1,
             is_in_sync: registration.isr.contains(&self.local_id),
             is_eligible: registration.elr.contains(&self.local_id),
@@ -32,11 +32,11 @@ impl<P, F: FetchWait> Partition<P, F> {
     pub fn report(&self) -> Option<LogReport> {
         let (leader_epoch, is_compared) = match &self.role {
             Role::Leader(leader) => (leader.epoch, false),
-            Role::Follower { epoch, leader } => (*epoch, *leader == NO_LEADER && !self.standing.is_eligible),
+            Role::Follower { epoch, leader } => (*epoch, *leader == NO_LEADER && !self.membership.is_eligible),
             Role::Waiting => return None,
         };
         let has_news = is_compared || self.refuses_truncation || !self.log.lost().is_empty();
-        if !has_news || !self.standing.is_replicated || self.log.is_offline() {
+        if !has_news || !self.membership.is_replicated || self.log.is_offline() {
             return None;
         }
         let is_repairing = self.is_repairing();
@@ -44,7 +44,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             leader_epoch,
             lost: self.log.lost().count(),
             is_repairing,
-            is_in_sync: is_repairing && self.standing.is_in_sync,
+            is_in_sync: is_repairing && self.membership.is_in_sync,
             refuses_truncation: self.refuses_truncation,
             end: is_compared.then(|| self.log_end()),
         })

@@ -1,19 +1,19 @@
 use super::*;
 
-const PROMPT: Lasting = Lasting { call: false, sync: false };
-const CALL: Lasting = Lasting { call: true, sync: false };
-const SYNC: Lasting = Lasting { call: false, sync: true };
+const PROMPT: PendingIo = PendingIo { call: false, sync: false };
+const CALL: PendingIo = PendingIo { call: true, sync: false };
+const SYNC: PendingIo = PendingIo { call: false, sync: true };
 
 /// Two log directories and the metadata log.
-fn finding(disks: [Lasting; 3]) -> Look {
-    Look { disks: disks.into(), ..Look::default() }
+fn finding(disks: [PendingIo; 3]) -> Sample {
+    Sample { disks: disks.into(), ..Sample::default() }
 }
 
 fn watchdog() -> Watchdog {
     Watchdog::new(patience_ms(9_000))
 }
 
-fn looks(watchdog: &mut Watchdog, look: &Look, count: usize) -> Vec<Verdict> {
+fn looks(watchdog: &mut Watchdog, look: &Sample, count: usize) -> Vec<Verdict> {
     (0..count).map(|_| watchdog.look(look)).collect()
 }
 
@@ -53,7 +53,7 @@ fn a_sync_gets_twice_the_time_and_a_long_session_gives_more() {
 
 #[test]
 fn a_node_without_other_brokers_only_says_that_its_disk_hangs() {
-    let look = Look { is_alone: true, workers_are_silent: true, is_metadata_disk_full: true, ..finding([CALL; 3]) };
+    let look = Sample { is_alone: true, workers_are_silent: true, is_metadata_disk_full: true, ..finding([CALL; 3]) };
     let verdicts = looks(&mut watchdog(), &look, 50);
     assert_eq!(verdicts[49].disks, [Pace::Hung; 3]);
     let gives_up = |it: &Verdict| it.stale.is_some() || it.closes_older_than_ms.is_some();
@@ -63,27 +63,27 @@ fn a_node_without_other_brokers_only_says_that_its_disk_hangs() {
 #[test]
 fn a_node_whose_threads_are_caught_by_a_hung_directory_steps_aside_as_a_whole() {
     let hung = finding([CALL, PROMPT, PROMPT]);
-    let verdicts = looks(&mut watchdog(), &Look { applying_after: Some(7), ..hung.clone() }, 20);
+    let verdicts = looks(&mut watchdog(), &Sample { applying_after: Some(7), ..hung.clone() }, 20);
     assert_eq!(first(&verdicts, |it| it.stale == Some(Stale::Caught)), Some(13));
-    let verdicts = looks(&mut watchdog(), &Look { workers_are_silent: true, ..hung.clone() }, 20);
+    let verdicts = looks(&mut watchdog(), &Sample { workers_are_silent: true, ..hung.clone() }, 20);
     assert!(verdicts[0].needs_spare_worker);
     assert!(verdicts[12..].iter().all(|it| it.blocks_metadata() && it.closes_older_than_ms == Some(0)));
     let mut watchdog = watchdog();
     for offset in 0..50 {
-        assert_eq!(watchdog.look(&Look { applying_after: Some(offset), ..hung.clone() }).stale, None, "it moves");
+        assert_eq!(watchdog.look(&Sample { applying_after: Some(offset), ..hung.clone() }).stale, None, "it moves");
     }
 }
 
 #[test]
 fn busy_threads_alone_are_no_trouble() {
-    let look = Look { applying_after: Some(7), workers_are_silent: true, ..finding([PROMPT; 3]) };
+    let look = Sample { applying_after: Some(7), workers_are_silent: true, ..finding([PROMPT; 3]) };
     assert!(looks(&mut watchdog(), &look, 100).iter().all(|it| it.is_calm() && !it.needs_spare_worker));
 }
 
 #[test]
 fn trouble_that_passes_at_once_closes_no_connection() {
     let mut watchdog = watchdog();
-    let mut verdicts = looks(&mut watchdog, &Look { leads_abandoned: true, ..finding([PROMPT; 3]) }, 4);
+    let mut verdicts = looks(&mut watchdog, &Sample { leads_abandoned: true, ..finding([PROMPT; 3]) }, 4);
     assert_eq!(verdicts[0].stale, Some(Stale::CutOff));
     verdicts.extend(looks(&mut watchdog, &finding([PROMPT; 3]), 10));
     assert_eq!(first(&verdicts, |it| it.closes_older_than_ms.is_some()), None);
@@ -92,16 +92,16 @@ fn trouble_that_passes_at_once_closes_no_connection() {
 #[test]
 fn a_leader_refuses_only_if_another_may_have_taken_over() {
     use KafkaError::{KafkaStorageError, NotLeaderOrFollower};
-    let well = Standing { unfollowed_ms: Some(5_000), patience_ms: 5_000, ..Standing::default() };
-    let unfollowed = Standing { unfollowed_ms: Some(5_001), ..well };
+    let well = ReplicaHealth { unfollowed_ms: Some(5_000), patience_ms: 5_000, ..ReplicaHealth::default() };
+    let unfollowed = ReplicaHealth { unfollowed_ms: Some(5_001), ..well };
     let cases = [
         (unfollowed, [None, None]),
-        (Standing { is_cut_off: true, ..well }, [None, None]),
-        (Standing { is_cut_off: true, metadata_waits: true, unfollowed_ms: None, ..well }, [None, None]),
-        (Standing { is_cut_off: true, ..unfollowed }, [Some(NotLeaderOrFollower); 2]),
-        (Standing { metadata_waits: true, ..well }, [Some(KafkaStorageError), None]),
-        (Standing { metadata_waits: true, ..unfollowed }, [Some(KafkaStorageError), Some(NotLeaderOrFollower)]),
-        (Standing { is_out_of_service: true, ..well }, [Some(KafkaStorageError); 2]),
+        (ReplicaHealth { is_cut_off: true, ..well }, [None, None]),
+        (ReplicaHealth { is_cut_off: true, metadata_waits: true, unfollowed_ms: None, ..well }, [None, None]),
+        (ReplicaHealth { is_cut_off: true, ..unfollowed }, [Some(NotLeaderOrFollower); 2]),
+        (ReplicaHealth { metadata_waits: true, ..well }, [Some(KafkaStorageError), None]),
+        (ReplicaHealth { metadata_waits: true, ..unfollowed }, [Some(KafkaStorageError), Some(NotLeaderOrFollower)]),
+        (ReplicaHealth { is_out_of_service: true, ..well }, [Some(KafkaStorageError); 2]),
     ];
     for (standing, expected) in cases {
         assert_eq!([Acks::Leader, Acks::All].map(|acks| standing.refusal(acks)), expected, "{standing:?}");

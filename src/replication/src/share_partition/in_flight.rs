@@ -199,7 +199,8 @@ impl InFlightRecords {
     pub fn drop_below(&mut self, offset: i64) {
         if offset > self.start {
             self.cut_before(offset);
-            (self.start, self.runs) = (offset, self.runs.split_off(&offset));
+            self.start = offset;
+            self.runs = self.runs.split_off(&offset);
             self.advance();
         }
     }

@@ -179,17 +179,17 @@ pub(super) fn compare<E: From<ReadError>>(
     mut on_batch: impl FnMut(usize) -> Result<(), E>,
 ) -> Result<Compared, E> {
     let mut compared = Compared::default();
-    let mut met = Met::default();
+    let mut seen = SeenTxns::default();
     for check in (first..log.segments.len()).map(|index| log.segment_check(index)) {
         let position = std::mem::take(&mut position);
         let end_offset = if check.size == 0 && log.lost.overlaps(check.segment.base_offset..check.bound) {
             Some(check.segment.base_offset)
         } else {
-            compare_segment(log, &check, (position, until), &mut met, &mut compared.corrections, &mut on_batch)?
+            compare_segment(log, &check, (position, until), &mut seen, &mut compared.corrections, &mut on_batch)?
         };
         let Some(end_offset) = end_offset else { break };
         if let Some(lost) = log.first_lost(end_offset..check.bound) {
-            let first_open = std::mem::take(&mut met).firsts.first().copied();
+            let first_open = std::mem::take(&mut seen).firsts.first().copied();
             compared.undecided = compared.undecided.or(first_open.map(|first| first..lost.end));
         }
     }
@@ -201,7 +201,7 @@ fn compare_segment<E: From<ReadError>>(
     log: &LogSnapshot,
     check: &SegmentCheck<'_>,
     (position, until): (u64, i64),
-    met: &mut Met,
+    seen: &mut SeenTxns,
     corrections: &mut Vec<Correction>,
     on_batch: &mut impl FnMut(usize) -> Result<(), E>,
 ) -> Result<Option<i64>, E> {
@@ -230,7 +230,7 @@ fn compare_segment<E: From<ReadError>>(
                 if is_in_order {
                     judge(start, possible.start, entries);
                 }
-                *met = Met::default();
+                *seen = SeenTxns::default();
                 continue;
             }
             Err(error) => return Err(error.into()),
@@ -240,15 +240,15 @@ fn compare_segment<E: From<ReadError>>(
         is_in_order &= possible.contains(&header.base_offset);
         possible.start = header.next_offset();
         start.get_or_insert(header.base_offset);
-        if header.base_offset >= until && met.firsts.first().is_none_or(|first| *first >= until) {
+        if header.base_offset >= until && seen.firsts.first().is_none_or(|first| *first >= until) {
             break Some(header.base_offset);
         } else if header.is_control() {
             let marker = EndTxnMarker::read(&header, marker.get(RECORDS_OFFSET..).unwrap_or(&[])).ok().flatten();
             let entry = by_marker.get(&header.base_offset).copied();
-            entries.extend(marker.and_then(|marker| met.on_marker(&header, marker, entry)));
-        } else if header.is_transactional() && !met.open.contains_key(&header.producer_id) {
-            met.open.insert(header.producer_id, header.base_offset);
-            met.firsts.insert(header.base_offset);
+            entries.extend(marker.and_then(|marker| seen.on_marker(&header, marker, entry)));
+        } else if header.is_transactional() && !seen.open.contains_key(&header.producer_id) {
+            seen.open.insert(header.producer_id, header.base_offset);
+            seen.firsts.insert(header.base_offset);
         }
     };
     // The active segment's index may be ahead of the view, and that of a short file knows of markers that are lost.
@@ -262,7 +262,7 @@ fn compare_segment<E: From<ReadError>>(
 
 /// The transactions of which a walk has met batches. They may have begun earlier than it can tell.
 #[derive(Default)]
-struct Met {
+struct SeenTxns {
     /// Producer → the first batch of its open transaction.
     open: BTreeMap<i64, i64>,
     /// The values of `open`.
@@ -271,7 +271,7 @@ struct Met {
     ended: BTreeMap<i64, i64>,
 }
 
-impl Met {
+impl SeenTxns {
     /// The entry that a marker needs: `indexed`, if that fits all that was met.
     fn on_marker(
         &mut self,

@@ -152,7 +152,8 @@ impl Checked {
         self.cut_in = generation;
         self.shrunk_to = None;
         self.rebuilt = None;
-        (self.transactional, self.aborts) = (0..0, LostOffsets::default());
+        self.transactional = 0..0;
+        self.aborts = LostOffsets::default();
         // A check of the bytes is what tells of transactions.
         self.spans.clear();
     }

@@ -80,7 +80,7 @@ impl Remains {
         }
         let mut bytes = [0; MARKER_BYTES];
         segment.log_file().and_then(|file| file.read_exact_at(&mut bytes, position)).map_err(|e| segment.error(e))?;
-        let is_whole = mend_one_bit(&mut bytes);
+        let is_whole = correct_one_bit(&mut bytes);
         // The CRC does not cover these.
         bytes[..LENGTH_OFFSET].fill(0);
         bytes[LENGTH_OFFSET..LOG_OVERHEAD].copy_from_slice(&((MARKER_BYTES - LOG_OVERHEAD) as i32).to_be_bytes());
@@ -91,7 +91,7 @@ impl Remains {
 }
 
 /// True when the CRC is right, or has become so by changing one bit.
-fn mend_one_bit(bytes: &mut [u8; MARKER_BYTES]) -> bool {
+fn correct_one_bit(bytes: &mut [u8; MARKER_BYTES]) -> bool {
     let is_whole = |bytes: &[u8; MARKER_BYTES]| {
         crc32c::crc32c(&bytes[ATTRIBUTES_OFFSET..]).to_be_bytes() == bytes[CRC_OFFSET..ATTRIBUTES_OFFSET]
     };
@@ -99,10 +99,10 @@ fn mend_one_bit(bytes: &mut [u8; MARKER_BYTES]) -> bool {
         || (CRC_OFFSET * 8..MARKER_BYTES * 8).any(|bit| {
             let mut changed = *bytes;
             changed[bit / 8] ^= 1 << (bit % 8);
-            let is_mended = is_whole(&changed);
-            if is_mended {
+            let is_corrected = is_whole(&changed);
+            if is_corrected {
                 *bytes = changed;
             }
-            is_mended
+            is_corrected
         })
 }

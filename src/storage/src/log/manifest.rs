@@ -149,7 +149,10 @@ impl Log {
             self.files.storage.write_atomically(&path, text.as_bytes()).map_err(|e| StorageError::new(&path, e))
         };
         match (&written, &mut self.manifest) {
-            (Ok(()), Some(manifest)) => (manifest.written, manifest.is_behind) = (crc, false),
+            (Ok(()), Some(manifest)) => {
+                manifest.written = crc;
+                manifest.is_behind = false;
+            }
             // Remove the partial file: space may be scarce.
             _ => drop(remove_if_exists(&*self.files.storage, &self.files.path(&format!("{MANIFEST}.tmp")))),
         }

@@ -427,7 +427,10 @@ impl Segment {
                     Ok(Some(batch)) if last.is_none() && batch.header.base_offset > first_up_to => {
                         return Ok((None, true));
                     }
-                    Ok(Some(batch)) => (last, is_damaged) = (Some(batch), false),
+                    Ok(Some(batch)) => {
+                        last = Some(batch);
+                        is_damaged = false;
+                    }
                     Ok(None) => return Ok((last, is_damaged)),
                     Err(ReadError::Corrupt { .. }) => is_damaged = true,
                     Err(error) => return Err(error),

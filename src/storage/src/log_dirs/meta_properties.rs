@@ -248,10 +248,7 @@ pub enum MetaPropertiesError {
     },
     /// An id could not be written.
     #[error("Error while writing meta.properties to {dir}: {reason}")]
-    Write {
-        dir: String,
-        reason: String,
-    },
+    Write { dir: String, reason: String },
     /// Listed twice.
     #[error("Duplicate log directory found: {dirs}")]
     DuplicateDir {

@@ -10,7 +10,7 @@ use ottla_base::ids::Uuid;
 use ottla_controller::core::ControllerError;
 use ottla_controller::raft::node::{RaftNode, VoterDescription};
 use ottla_controller::raft::voters::VoterSet;
-use ottla_controller::raft::wire::Standing;
+use ottla_controller::raft::wire::VoterStatus;
 use ottla_controller::voters::{Quorum, Readiness, ReplicaKey};
 use ottla_controller::wire::{Greeting, QuorumDescription, QuorumReplica};
 use tokio::sync::oneshot;
@@ -134,7 +134,7 @@ impl EventLoop {
         let is_needed = match is_static(node) {
             // A voter that has lost its disk cannot know whether the quorum has become dynamic. If it has, the leader
             // addresses only the voter's former directory.
-            true => leader.is_none() && node.standing() == Standing::Joining,
+            true => leader.is_none() && node.standing() == VoterStatus::Joining,
             false => leader.is_none() || !is_known,
         };
         let discovery = DiscoveryState { is_needed, others: others.collect() };

@@ -9,7 +9,7 @@
 //! decides that (`raft/survivor.rs`).
 
 use super::{Bug, RaftError, RaftNode};
-use crate::raft::wire::{MessageKind, PeerMessage, Standing};
+use crate::raft::wire::{MessageKind, PeerMessage, VoterStatus};
 use ottla_base::clock::Now;
 use raft::StateRole;
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ pub(super) struct Founding {
 
 impl RaftNode {
     /// Campaigns in turn with the other voters in term 0: without a previous leader, no election timeout is needed.
-    pub(super) fn maybe_found(&mut self) -> Result<(), RaftError> {
+    pub(super) fn maybe_bootstrap(&mut self) -> Result<(), RaftError> {
         let turn = self.control.voters.iter().position(|voter| voter.id == self.identity.node_id);
         let ticks = self.raw.raft.election_elapsed;
         if self.raw.raft.term == 0
@@ -57,11 +57,11 @@ impl RaftNode {
     }
 
     /// Notes whether the sender of a message has metadata.
-    pub(super) fn note_standing(&mut self, message: &PeerMessage, now: Now) {
+    pub(super) fn note_status(&mut self, message: &PeerMessage, now: Now) {
         match message.standing {
-            Standing::New => self.clear(message.from, now),
-            Standing::Member => self.founding.member = Some(message.from),
-            Standing::Joining => {}
+            VoterStatus::New => self.clear(message.from, now),
+            VoterStatus::Member => self.founding.member = Some(message.from),
+            VoterStatus::Joining => {}
         }
     }
 

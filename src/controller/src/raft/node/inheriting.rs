@@ -27,7 +27,7 @@ impl RaftNode {
     }
 
     /// Adapts a valid message to inherited logs. Returns what to pass to raft-rs, if anything.
-    pub(super) fn mind_inheritance(
+    pub(super) fn adapt_to_inheritance(
         &mut self,
         from: u64,
         mut message: PeerMessage,

@@ -23,20 +23,20 @@
 
 use super::membership::{node_id, raft_id};
 use super::{Bug, RaftError, RaftNode};
-use crate::raft::wire::{MessageKind, PeerMessage, Standing};
+use crate::raft::wire::{MessageKind, PeerMessage, VoterStatus};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::wire::{Reader, Source};
 use raft::eraftpb::Entry;
 
 impl RaftNode {
     /// Returns this voter's status, as its messages report it.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> VoterStatus {
         if self.joining {
-            Standing::Joining
+            VoterStatus::Joining
         } else if self.raw.raft.raft_log.committed == 0 {
-            Standing::New
+            VoterStatus::New
         } else {
-            Standing::Member
+            VoterStatus::Member
         }
     }
 
@@ -46,7 +46,7 @@ impl RaftNode {
 
     /// Joins the quorum if a message shows that it is older than this voter's disk.
     pub(super) fn join_if_older(&mut self, message: &PeerMessage) -> Result<(), RaftError> {
-        let is_older = message.standing == Standing::Member && !self.has_entries();
+        let is_older = message.standing == VoterStatus::Member && !self.has_entries();
         if is_older && !self.joining && !self.has(Bug::VotesWithEmptyDisk) {
             tracing::info!("The quorum has committed metadata before, which this voter gets before it votes.");
             self.joining = true;
@@ -56,7 +56,7 @@ impl RaftNode {
     }
 
     /// Whether this is a static quorum of two. In a dynamic quorum, an empty disk's voter set may be outdated.
-    pub(super) fn is_of_two(&self) -> bool {
+    pub(super) fn is_static_pair(&self) -> bool {
         self.control.kraft_version < 1 && self.control.voters.len() == 2
     }
 
@@ -65,12 +65,12 @@ impl RaftNode {
         match message.kind {
             MessageKind::Append | MessageKind::Heartbeat | MessageKind::Snapshot => true,
             MessageKind::RequestVote | MessageKind::RequestPreVote if self.joining => {
-                message.is_from_survivor() || (self.is_of_two() && message.standing == Standing::Member)
+                message.is_from_survivor() || (self.is_static_pair() && message.standing == VoterStatus::Member)
             }
             _ if self.joining => false,
             MessageKind::RequestVote | MessageKind::RequestPreVote => {
                 // Of two voters, both have what is committed: the other one lacks nothing. Without this vote they could not begin again.
-                let is_other_of_two = self.control.voters.len() == 2 && message.standing == Standing::New;
+                let is_other_of_two = self.control.voters.len() == 2 && message.standing == VoterStatus::New;
                 let is_older = message.index > 0 && !self.has_entries() && !is_other_of_two;
                 !is_older || self.raw.raft.vote == from || self.has(Bug::VotesWithEmptyDisk)
             }

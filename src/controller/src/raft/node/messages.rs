@@ -13,7 +13,7 @@ use crate::raft::inheritance::EPOCH_MARGIN;
 use crate::raft::recovery::Identity;
 use crate::raft::snapshot;
 use crate::raft::store::batch_of;
-use crate::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, Standing};
+use crate::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, VoterStatus};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_record::batch::{BatchHeader, verify_crc};
@@ -30,17 +30,17 @@ impl RaftNode {
         self.check()?;
         let Some(from) = self.sender(&message) else {
             if self.is_for_former_directory(&message) {
-                self.note_standing(&message, now);
+                self.note_status(&message, now);
                 self.join_if_older(&message)?;
             }
             tracing::debug!("dropped a message of {} ({}), which is no voter", message.from, message.directory_id);
             return Ok(());
         };
         self.hear(from, &message, now);
-        self.note_standing(&message, now);
+        self.note_status(&message, now);
         self.join_if_older(&message)?;
         self.join_if_restored(&message).map_err(|error| self.fail(error))?;
-        if self.has_parted(from, &message) || self.is_early_pre_vote(&message, now) {
+        if self.has_diverged(from, &message) || self.is_early_pre_vote(&message, now) {
             return Ok(());
         }
         self.spare_snapshot(&mut message);
@@ -50,9 +50,9 @@ impl RaftNode {
         }
         self.follow_survivor(&message);
         self.refuse_new_entries(&mut message);
-        let Some(message) = self.mind_inheritance(from, message, now)? else { return Ok(()) };
+        let Some(message) = self.adapt_to_inheritance(from, message, now)? else { return Ok(()) };
         let term = self.term();
-        let is_joining = message.standing == Standing::Joining;
+        let is_joining = message.standing == VoterStatus::Joining;
         let is_answer = matches!(message.kind, MessageKind::AppendResponse | MessageKind::HeartbeatResponse)
             && message.term == self.term();
         self.count_vote(&message);
@@ -144,7 +144,7 @@ impl RaftNode {
         let said = (message.directory_id, message.incarnation);
         if let Some(replica) = self.replicas.get_mut(&from) {
             replica.heard_ms = now.mono_ms;
-            replica.is_member = message.standing == Standing::Member;
+            replica.is_member = message.standing == VoterStatus::Member;
         }
         let known = self.replicas.get(&from).map(|replica| (replica.directory_id, replica.incarnation));
         if known == Some(said) {
@@ -164,14 +164,14 @@ impl RaftNode {
     }
 
     /// Whether a message shows that its sender has another history than this node, and tells people so.
-    fn has_parted(&mut self, from: u64, message: &PeerMessage) -> bool {
-        let is_known = self.replicas.get(&from).is_some_and(|replica| replica.has_parted);
-        let Some(index) = self.parting(message) else {
+    fn has_diverged(&mut self, from: u64, message: &PeerMessage) -> bool {
+        let is_known = self.replicas.get(&from).is_some_and(|replica| replica.has_diverged);
+        let Some(index) = self.diverging_index(message) else {
             // A snapshot does not show what it replaces.
             return is_known && message.kind == MessageKind::Snapshot;
         };
         if let Some(replica) = self.replicas.get_mut(&from).filter(|_| !is_known) {
-            replica.has_parted = true;
+            replica.has_diverged = true;
             tracing::error!(
                 "The metadata logs of this controller ({}) and of controller {} have parted: each has committed something else as \
                  entry {index}. Voters have begun anew without the others, probably after they had lost their disks. Neither follows \
@@ -188,11 +188,11 @@ impl RaftNode {
     /// Returns the nodes whose committed log has diverged from this one.
     #[cfg(test)]
     pub(crate) fn parted_from(&self) -> Vec<i32> {
-        self.replicas.iter().filter(|(_, replica)| replica.has_parted).filter_map(|(id, _)| node_id(*id)).collect()
+        self.replicas.iter().filter(|(_, replica)| replica.has_diverged).filter_map(|(id, _)| node_id(*id)).collect()
     }
 
     /// Returns the index of an entry that is committed here and differs at the message's sender.
-    fn parting(&self, message: &PeerMessage) -> Option<u64> {
+    fn diverging_index(&self, message: &PeerMessage) -> Option<u64> {
         if self.is_inheriting() {
             return None;
         }
@@ -394,7 +394,7 @@ impl RaftNode {
         if kind == MessageKind::Heartbeat {
             self.show_acknowledged(&mut message);
         }
-        if self.joining && !self.is_of_two() && kind == MessageKind::AppendResponse && !message.reject {
+        if self.joining && !self.is_static_pair() && kind == MessageKind::AppendResponse && !message.reject {
             message.index = message.index.min(self.raw.raft.raft_log.committed);
         }
         if matches!(kind, MessageKind::AppendResponse | MessageKind::HeartbeatResponse) {

@@ -10,7 +10,7 @@
 
 use super::{Bug, RaftError, RaftNode};
 use crate::raft::entry_log::Marker;
-use crate::raft::wire::{MessageKind, PeerMessage, Standing};
+use crate::raft::wire::{MessageKind, PeerMessage, VoterStatus};
 use ottla_base::rng::Rng;
 use raft::eraftpb::{Entry, Message};
 
@@ -58,7 +58,7 @@ impl RaftNode {
     /// Returns the entry that a heartbeat says this voter acknowledged, if the voter lacks it.
     fn forgotten_entry(&self, message: &PeerMessage) -> Option<u64> {
         let is_of_leader = message.kind == MessageKind::Heartbeat
-            && message.standing == Standing::Member
+            && message.standing == VoterStatus::Member
             && message.term >= self.term();
         if !is_of_leader || self.is_inheriting() {
             return None;

@@ -115,7 +115,7 @@ impl RaftNode {
     }
 
     /// Steps down if this leader's disk hangs. To the others it looks like a leader that fell silent.
-    pub(super) fn maybe_give_way(&mut self, now: Now) {
+    pub(super) fn maybe_step_down(&mut self, now: Now) {
         let log = &self.raw.raft.raft_log;
         let Some(begun_ms) = self.unsynced.begun_ms.filter(|_| self.is_leader() && log.committed > log.persisted)
         else {

@@ -23,7 +23,7 @@ impl Quorum {
         self.queue.retain(|message| !is_lost(message));
     }
 
-    fn standings(&mut self) -> Vec<Standing> {
+    fn standings(&mut self) -> Vec<VoterStatus> {
         self.cores.iter_mut().flatten().map(|core| core.node().standing()).collect()
     }
 
@@ -60,7 +60,7 @@ fn a_restored_voter_catches_up_under_the_same_leader_each_time() {
             assert!(!quorum.knows(restored, id));
             quorum.run(400);
             assert!(quorum.knows(restored, id));
-            assert_eq!(quorum.standings(), [Standing::Member; 3]);
+            assert_eq!(quorum.standings(), [VoterStatus::Member; 3]);
         }
         assert_eq!((quorum.leader(), quorum.core(leader).node().term()), (Some(leader), term));
     }
@@ -104,7 +104,7 @@ fn elects_who_lacks_what_it_forgot(bug: Option<Bug>) -> bool {
     quorum.start(leader as i32 + 1);
     quorum.run(3_000);
     assert!((0..3).all(|index| quorum.knows(index, 101)));
-    assert_eq!(quorum.standings(), [Standing::Member; 3]);
+    assert_eq!(quorum.standings(), [VoterStatus::Member; 3]);
     false
 }
 
@@ -133,7 +133,7 @@ fn a_restored_voter_does_not_commit_entries_that_were_replaced_since() {
     quorum.restore(first, &backup);
     quorum.run(400);
     assert!(quorum.knows(first, 101) && !quorum.knows(first, 200));
-    assert_eq!(quorum.standings(), [Standing::Member; 3]);
+    assert_eq!(quorum.standings(), [VoterStatus::Member; 3]);
 }
 
 #[test]
@@ -143,9 +143,9 @@ fn empty_voters_found_nothing_beside_a_voter_that_answers_late() {
         let empty = if is_dynamic { Quorum::dynamic() } else { Quorum::new() };
         (1..3).for_each(|index| quorum.restore(index, &empty.disks[index]));
         quorum.run_losing(3_000, |message| message.from == 1);
-        assert_eq!(quorum.standings(), [Standing::Member, Standing::New, Standing::New]);
+        assert_eq!(quorum.standings(), [VoterStatus::Member, VoterStatus::New, VoterStatus::New]);
         quorum.run(10_000);
-        assert_eq!(quorum.standings(), [Standing::Member, Standing::Joining, Standing::Joining]);
+        assert_eq!(quorum.standings(), [VoterStatus::Member, VoterStatus::Joining, VoterStatus::Joining]);
         assert_eq!(quorum.leader(), None);
     }
 }
@@ -153,11 +153,11 @@ fn empty_voters_found_nothing_beside_a_voter_that_answers_late() {
 #[test]
 fn an_empty_voter_joins_a_member_that_speaks_to_its_former_directory() {
     let mut quorum = Quorum::dynamic();
-    let (kind, standing) = (MessageKind::RequestPreVote, Standing::Member);
+    let (kind, standing) = (MessageKind::RequestPreVote, VoterStatus::Member);
     let to_directory = Uuid::from_u128(0xbad);
     let message = PeerMessage { kind, standing, from: 1, to: 2, to_directory, term: 2, ..PeerMessage::default() };
     quorum.core(1).step(message, now(1_000)).unwrap();
-    assert_eq!(quorum.core(1).node().standing(), Standing::Joining);
+    assert_eq!(quorum.core(1).node().standing(), VoterStatus::Joining);
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn assert_goes_on(quorum: &mut Quorum, survivor: usize) {
         assert_eq!([100, 101, 102, 103].map(|id| quorum.knows(index, id)), [true, true, false, true], "{index}");
         assert!(quorum.core(index).node().parted_from().is_empty());
     }
-    assert_eq!(quorum.standings(), [Standing::Member; 3]);
+    assert_eq!(quorum.standings(), [VoterStatus::Member; 3]);
 }
 
 fn lose_others(quorum: &mut Quorum, survivor: usize) {

@@ -539,12 +539,16 @@ impl World {
         let written_ms = core.image().provenance().last_contained_log_time_ms;
         let machine = &mut self.machines[id as usize - 1];
         (machine.end, machine.checked, machine.term) = (last + 1, last, term);
-        if machine.is_unaware && (standing == Standing::Joining || written_ms > now(machine.disk_since).wall_ms) {
+        if machine.is_unaware && (standing == VoterStatus::Joining || written_ms > now(machine.disk_since).wall_ms) {
             machine.is_unaware = false;
-            self.saw(if standing == Standing::Joining { "restored disk noticed" } else { "restored disk not noticed" });
+            self.saw(if standing == VoterStatus::Joining {
+                "restored disk noticed"
+            } else {
+                "restored disk not noticed"
+            });
         }
         let machine = self.machine(id);
-        let becomes_whole = !machine.is_whole && !machine.is_unaware && standing == Standing::Member && last > 20;
+        let becomes_whole = !machine.is_whole && !machine.is_unaware && standing == VoterStatus::Member && last > 20;
         machine.is_whole |= becomes_whole;
         if last + 1 > before {
             self.saw("snapshot installed");
@@ -890,7 +894,7 @@ impl World {
         let end = self.truth.end;
         self.machines.iter_mut().all(|machine| {
             let has_all = machine.end == end;
-            has_all && machine.core.as_mut().is_some_and(|core| core.node().standing() == Standing::Member)
+            has_all && machine.core.as_mut().is_some_and(|core| core.node().standing() == VoterStatus::Member)
         })
     }
 

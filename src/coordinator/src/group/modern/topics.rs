@@ -40,7 +40,8 @@ impl Topics {
             let mut hashes = self.hashes.borrow_mut();
             let (of, hash) = hashes.entry(topic.id).or_default();
             if of.as_ptr() != Arc::as_ptr(topic) {
-                (*of, *hash) = (Arc::downgrade(topic), self.hash_of(topic));
+                *of = Arc::downgrade(topic);
+                *hash = self.hash_of(topic);
             }
             bytes.extend(hash.to_le_bytes());
         }

@@ -3,7 +3,7 @@
 use super::GroupCoordinator;
 use crate::group::api::{DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse};
 use crate::group::consumer::{Consumer, ConsumerGroup};
-use crate::group::meters::{Census, Progress};
+use crate::group::meters::{GroupCounts, Progress};
 use crate::group::modern::{Partitions, Undescribed};
 use crate::group::offsets::{OffsetStore, View};
 use crate::group::registry::Group;
@@ -92,13 +92,13 @@ impl GroupCoordinator {
         self.share_group(group_id).map(|group| group.initialized().clone()).unwrap_or_default()
     }
 
-    pub fn census(&self) -> Census {
-        let mut census = Census::default();
+    pub fn census(&self) -> GroupCounts {
+        let mut counts = GroupCounts::default();
         for (group_id, group) in self.groups.iter_committed() {
-            census.offsets += self.offsets.count_of_group(group_id);
-            census.groups.push((group.group_type(), group.state()));
+            counts.offsets += self.offsets.count_of_group(group_id);
+            counts.groups.push((group.group_type(), group.state()));
         }
-        census
+        counts
     }
 
     /// The committed offsets of each group, at the high watermark.

@@ -117,7 +117,8 @@ struct Process {
 /// The processes in the order of Kafka's map of them. That map is sized for the members, grows at the next look-up, and
 /// puts new keys first in a bucket.
 fn processes(members: &[AssignmentMemberSpec<'_>], order: &[usize]) -> Vec<Process> {
-    let (mut places, mut all) = (BTreeMap::<&str, i32>::new(), Vec::<Process>::new());
+    let mut places = BTreeMap::<&str, i32>::new();
+    let mut all = Vec::<Process>::new();
     let mut buckets = members.len().next_power_of_two();
     for &member in order {
         if all.len() > buckets * 3 / 4 {
