@@ -11,14 +11,14 @@ use ottla_metadata::acl::{Acl, CLUSTER_NAME, Filter, Operation, PatternType, Per
 use ottla_record::generated::metadata::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord};
 use std::collections::BTreeSet;
 
-/// Filters times entries that one request may have compared. The controller does nothing else meanwhile.
+/// The most comparisons (filters times entries) in one request. The controller does nothing else meanwhile.
 const COMPARISONS_MAX: usize = 100_000_000;
 
 fn invalid(text: impl Into<String>) -> ApiError {
     ApiError::new(KafkaError::InvalidRequest, text)
 }
 
-/// An entry that exists is a success.
+/// Creates ACLs. An entry that already exists counts as a success.
 pub(super) fn create(ctx: &Context<'_>, acls: &[Acl], rng: &mut Rng) -> Decision {
     let results: Vec<ApiError> = acls.iter().map(|acl| check(ctx, acl).err().unwrap_or(ApiError::NONE)).collect();
     let valid = acls.iter().zip(&results).filter(|(_, result)| !result.is_failure());
@@ -73,7 +73,7 @@ fn check(ctx: &Context<'_>, acl: &Acl) -> Result<(), ApiError> {
     Err(invalid(why))
 }
 
-/// An entry that several filters match is in the answer to each.
+/// Deletes ACLs. An entry that matches several filters is in the result of each.
 pub(super) fn delete(ctx: &Context<'_>, filters: &[Filter]) -> Result<Decision, ApiError> {
     if filters.len().saturating_mul(ctx.image.acl_count()) > COMPARISONS_MAX {
         return Err(invalid(format!("{} filters are too many for so many ACLs: send fewer at a time.", filters.len())));

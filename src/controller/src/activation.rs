@@ -1,5 +1,5 @@
-//! What a new leader writes first (`ActivationRecordsGenerator`): the bootstrap records into an empty log, the abort of a
-//! transaction that its predecessor left open.
+//! The records that a new leader writes first (`ActivationRecordsGenerator`): the bootstrap records if the log is
+//! empty, and the abort of a transaction that its predecessor left open.
 
 use crate::configs::{MIN_INSYNC_REPLICAS, config_record};
 use ottla_metadata::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION};

@@ -1,5 +1,4 @@
-//! Client quotas: what AlterClientQuotas makes of them (`ClientQuotaControlManager`) and what DescribeClientQuotas finds
-//! (`ClientQuotasImage.describe`).
+//! AlterClientQuotas (`ClientQuotaControlManager`) and DescribeClientQuotas (`ClientQuotasImage.describe`).
 //!
 //! Pure decisions over an image. Whether the host name of an `ip` entity is known is found out before a request gets here.
 //! Deliberately not here: enforcement (`ottla_metadata::quota`).
@@ -12,11 +11,8 @@ use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{ClientQuotaRecord, EntityData, MetadataRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Entity type: a principal's name.
 pub const USER: &str = "user";
-/// Entity type: a client id.
 pub const CLIENT_ID: &str = "client-id";
-/// Entity type: an address.
 pub const IP: &str = "ip";
 
 /// Bytes per second that a client may produce.
@@ -37,7 +33,7 @@ fn refused(text: impl Into<String>) -> ApiError {
     ApiError::new(KafkaError::InvalidRequest, text)
 }
 
-/// AlterClientQuotas: each entity stands or falls alone.
+/// Handles AlterClientQuotas. Each entity succeeds or fails independently.
 pub(crate) fn alter_client_quotas(ctx: &Context<'_>, request: &AlterClientQuotas) -> Result<Decision, ApiError> {
     let mut records = Vec::new();
     let mut results: Vec<(Entity, ApiError)> = Vec::new();
@@ -58,7 +54,7 @@ pub(crate) fn alter_client_quotas(ctx: &Context<'_>, request: &AlterClientQuotas
             Some(at) => results[*at].1 = duplicate(),
             None => {
                 let result = if repeats_key {
-                    // Kafka takes an entity whose keys repeat for one that repeats.
+                    // Kafka reports an entity with duplicate keys as a duplicate entity.
                     duplicate()
                 } else {
                     match alter_entity(ctx.image, alteration, &request.unknown_hosts, in_order_of_exact_map(ops)) {
@@ -194,7 +190,7 @@ pub struct FilterComponent {
     pub entity_type: String,
     /// 0: the name in `name`; 1: the default; 2: any.
     pub match_type: i8,
-    /// With 0 only.
+    /// Set only for match type 0.
     pub name: Option<String>,
 }
 

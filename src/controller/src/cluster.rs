@@ -210,7 +210,7 @@ pub(crate) fn register_controller(ctx: &Context<'_>, request: &RegisterControlle
     Ok(Decision::atomic(records, Response::Done))
 }
 
-/// A controller that is gone no longer keeps features from being raised (KIP-1312). Who votes does not change.
+/// Unregisters a controller, so that it no longer blocks feature upgrades (KIP-1312). The voters do not change.
 pub(crate) fn unregister_controller(ctx: &Context<'_>, controller_id: i32) -> Result<Decision, ApiError> {
     if controller_id == ctx.config.node_id {
         return Err(ApiError::new(
@@ -227,7 +227,7 @@ pub(crate) fn unregister_controller(ctx: &Context<'_>, controller_id: i32) -> Re
     Ok(Decision::atomic(vec![VersionedRecord::new(record, 0)], Response::Done))
 }
 
-/// Refuses a level that has no record for it.
+/// Fails if the `metadata.version` has no record for unregistering a controller.
 pub fn check_controller_unregistration(version: MetadataVersion) -> Result<(), ApiError> {
     if version.is_controller_unregistration_supported() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Configurations: what a change makes of a resource, and whether the result is allowed (`ConfigurationControlManager`,
+//! Changes to dynamic configs, and their validation (`ConfigurationControlManager`,
 //! `ControllerConfigurationValidator`).
 //!
 //! Deliberately not here: the checks that a broker makes before it forwards a request (`ConfigAdminManager`), and policies.
@@ -18,16 +18,14 @@ use ottla_storage::remote_log::metadata_topic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A topic's floor for acknowledged writes.
 pub const MIN_INSYNC_REPLICAS: &str = keys::MIN_INSYNC_REPLICAS.name;
-/// Whether a topic may lose data rather than wait.
 pub const UNCLEAN_LEADER_ELECTION_ENABLE: &str = keys::UNCLEAN_LEADER_ELECTION_ENABLE.name;
 const CORDONED_LOG_DIRS: &str = keys::CORDONED_LOG_DIRS.name;
 
 const VALUE_TOO_LONG: &str =
     "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes.";
 
-/// Both blanks are Kafka's.
+/// The double space is Kafka's.
 const CORDONED_UNCHECKED: &str = "When updating cordoned.log.dirs via controllers,  the new value must be a subset of the current configuration value.";
 
 /// A configuration that the table refuses: the text goes with INVALID_CONFIG.
@@ -45,7 +43,6 @@ pub struct ConfigSchema {
 }
 
 impl ConfigSchema {
-    /// From a node's configuration.
     pub fn of(config: &BrokerConfig) -> ConfigSchema {
         ConfigSchema {
             topic_defaults: config.topic_defaults.clone(),
@@ -54,7 +51,8 @@ impl ConfigSchema {
         }
     }
 
-    /// A key's definition, for the types whose definitions Kafka's controller has: lists of others neither grow nor shrink.
+    /// Returns a key's definition, for the resource types that Kafka's controller has definitions of. Others support no
+    /// APPEND or SUBTRACT.
     fn def(resource_type: i8, key: &str) -> Option<&'static ConfigDef> {
         match resource_type {
             ConfigResource::TOPIC => table::find(Scope::Topic, key),
@@ -130,7 +128,7 @@ impl ConfigSchema {
     }
 }
 
-/// IncrementalAlterConfigs: each resource stands or falls alone.
+/// Handles IncrementalAlterConfigs. Each resource succeeds or fails independently.
 pub(crate) fn incremental_alter_configs(
     ctx: &Context<'_>,
     request: &IncrementalAlterConfigs,
@@ -149,7 +147,7 @@ pub(crate) fn incremental_alter_configs(
     Ok(Decision::atomic(records, Response::IncrementalAlterConfigs(results)))
 }
 
-/// AlterConfigs, the older form: what is not named goes back to its default.
+/// Handles the legacy AlterConfigs, which resets every key that it does not name.
 pub(crate) fn alter_configs(ctx: &Context<'_>, request: &AlterConfigs) -> Result<Decision, ApiError> {
     let known = [ConfigResource::TOPIC, ConfigResource::BROKER, ConfigResource::CLIENT_METRICS, ConfigResource::GROUP];
     let (records, results) = each_resource(ctx, &known, &request.resources, |resource, configs| {
@@ -218,7 +216,7 @@ fn replace_resource(
     Ok(altered.into_iter().map(|(key, value)| config_record(resource, key, value)).collect())
 }
 
-/// Whether the resource comes into being with these configurations.
+/// Whether the resource is being created with these configs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewResource {
     Yes,
@@ -261,7 +259,7 @@ pub(crate) fn config_record(resource: &ConfigResource, name: String, value: Opti
     VersionedRecord::new(MetadataRecord::Config(record), 0)
 }
 
-/// A map by key, as the controller's request is in Kafka: the last one wins, in the order of first appearance.
+/// Keeps the last operation on each key, in order of first appearance, as Kafka's map does.
 fn last_of_each_key(ops: &[AlterConfigOp]) -> Vec<&AlterConfigOp> {
     let mut out: Vec<&AlterConfigOp> = Vec::with_capacity(ops.len());
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
@@ -388,7 +386,7 @@ fn check_existence(ctx: &Context<'_>, resource: &ConfigResource) -> Result<(), A
     }
 }
 
-/// A changed floor makes recorded eligible leaders meaningless (KIP-966).
+/// Clears ELRs when `min.insync.replicas` changes, which invalidates them (KIP-966).
 pub(crate) fn clear_elr_records_as_needed(ctx: &Context<'_>, records: &[VersionedRecord]) -> Vec<VersionedRecord> {
     if !ctx.image.is_elr_enabled() {
         return Vec::new();

@@ -1,5 +1,5 @@
-//! One node's controller as a whole: quorum, decisions, images. Pure: the shell's thread calls it and carries nothing out
-//! but what [`Outputs`] says.
+//! One node's controller as a whole: quorum, decisions, images. Pure: the controller thread calls it, and does only
+//! what [`Outputs`] says.
 //!
 //! Inputs: [`ControllerCore::request`], [`ControllerCore::step`], [`ControllerCore::tick`]. They decide and propose; then
 //! [`ControllerCore::drive`] writes once for all of them, and returns the answers that have become final, the new committed image, the
@@ -8,8 +8,8 @@
 //! Invariants
 //! - The active controller decides on a speculative image: what is committed and everything proposed. That image is
 //!   never published, and is dropped when leadership is lost.
-//! - An answer leaves only after every record that it depends on is committed and in the metadata log.
-//! - No image leaves while the metadata log is one of Apache Kafka's that the voters have not agreed on.
+//! - A response is released only after every record that it depends on is committed and in the metadata log.
+//! - No image is published from a log of Apache Kafka that the voters have not agreed on yet.
 //! - Committed and speculative image come out of the same replay, record by record.
 
 use crate::activation::activation_records;
@@ -42,29 +42,21 @@ use thiserror::Error;
 
 /// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`.
 const BATCH_SIZE_MAX: usize = 8 << 20;
-/// Behind the name of a snapshot that is kept for people only. Kafka ignores it too.
+/// The suffix of a snapshot that is kept only for operators. Kafka ignores it too.
 const REPLACED_SUFFIX: &str = ".replaced";
 
 /// Why a controller cannot start or go on. Fatal for the node.
 #[derive(Debug, Error)]
 pub enum ControllerError {
-    /// The directory.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
-    /// The quorum.
     #[error(transparent)]
     Raft(#[from] RaftError),
-    /// The metadata log.
     #[error(transparent)]
     Log(#[from] MetadataLogError),
     /// A snapshot that could not be written.
     #[error("{name}: {error}")]
-    Checkpoint {
-        /// The file.
-        name: String,
-        error: CheckpointError,
-    },
-    /// The disk.
+    Checkpoint { name: String, error: CheckpointError },
     #[error(transparent)]
     Io(#[from] std::io::Error),
     /// A committed record does not fit the state: this node's state is not to be trusted.
@@ -74,7 +66,6 @@ pub enum ControllerError {
 
 #[derive(Debug)]
 pub struct CoreParams {
-    /// Where files are.
     pub storage: Arc<dyn Storage>,
     /// `metadata.log.dir`: the log directory that `__cluster_metadata-0` is in. It is formatted.
     pub log_dir: PathBuf,
@@ -84,13 +75,9 @@ pub struct CoreParams {
     pub static_voters: VoterSet,
     /// This node's controller listeners: (name, host, port).
     pub controller_endpoints: Vec<(String, String, u16)>,
-    /// The controller's configuration.
     pub config: ControllerConfig,
-    /// The metadata log's configuration.
     pub log: MetadataLogConfig,
-    /// Raft's timing.
     pub raft: RaftParams,
-    /// When to write snapshots.
     pub snapshots: SnapshotConfig,
 }
 
@@ -109,12 +96,11 @@ impl Default for SnapshotConfig {
     }
 }
 
-/// An answer to a request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Completed {
     /// The token that was submitted with the request.
     pub token: u64,
-    /// Answer, or the error for the whole request.
+    /// The response, or an error for the whole request.
     pub result: Result<Response, ApiError>,
 }
 
@@ -126,17 +112,17 @@ pub struct Outputs {
     /// The new committed image and what changed since the last one. To be published before answers are sent. A new voter has
     /// none before it hears of something committed.
     pub image: Option<(Arc<MetadataImage>, Changes)>,
-    /// For other voters, in order for each of them. Whoever sends them tells what came of it: [`ControllerCore::unreachable`],
-    /// [`ControllerCore::snapshot_sent`].
+    /// Messages for other voters, in order per receiver. The caller reports the outcome to
+    /// [`ControllerCore::unreachable`] or [`ControllerCore::snapshot_sent`].
     pub messages: Vec<PeerMessage>,
     /// Batches that were appended to the metadata log, for serving observers. Offsets jump when the leader's snapshot
     /// replaces the log.
     pub committed: Vec<CommittedBatch>,
-    /// That has happened.
+    /// The leader's snapshot has replaced the log.
     pub is_replaced: bool,
     /// A sync to run off the controller thread and report to [`ControllerCore::synced`]. No other is issued until then.
     pub sync: Option<NodeSync>,
-    /// The same for the snapshot that a voter needs, and [`ControllerCore::snapshot_encoded`].
+    /// A snapshot to encode for a voter off the controller thread, and to pass to [`ControllerCore::snapshot_encoded`].
     pub snapshot: Option<SnapshotJob>,
 }
 
@@ -175,7 +161,7 @@ pub struct ControllerCore {
     snapshot: Option<SnapshotId>,
     /// While a [`SnapshotJob`] is under way: the term in which it began, and raft's index of its state.
     encoding: Option<(u64, u64)>,
-    /// When the last record that `snapshot` contains was written; not known of one that was found at the start.
+    /// The time of the last record in `snapshot`; unknown for a snapshot that was found at startup.
     snapshot_last_ms: Option<i64>,
     bytes_since_snapshot: u64,
     next_snapshot_ms: u64,
@@ -248,7 +234,7 @@ impl ControllerCore {
         })
     }
 
-    /// Asks for something. The answer comes out of a later `drive` under `token`.
+    /// Submits a request. A later `drive` returns the response under `token`.
     pub fn request(&mut self, token: u64, request: &Request, now: Now) -> Result<(), ControllerError> {
         self.follow_leadership(now)?;
         let Some(active) = self.active.as_ref().filter(|_| !self.node.is_stopping()) else {
@@ -271,7 +257,7 @@ impl ControllerCore {
         }
     }
 
-    /// Takes a message of another voter. One that does not fit is dropped.
+    /// Handles a message from another voter. An invalid one is dropped.
     pub fn step(&mut self, message: PeerMessage, now: Now) -> Result<(), ControllerError> {
         let is_inherited =
             |snapshot: &PeerSnapshot| inheritance::end_offset_of(snapshot.index, snapshot.term).is_some();
@@ -285,8 +271,8 @@ impl ControllerCore {
         self.follow_leadership(now)
     }
 
-    /// Keeps what this node's log adds up to, before a leader that has taken over from Apache Kafka, or from a
-    /// survivor, replaces it. If the other voters were started on the wrong directories, it may be the last copy.
+    /// Saves this node's state before a leader that took over from Apache Kafka, or from a survivor, replaces it. If
+    /// the other voters were started on the wrong directories, it may be the last copy.
     fn keep_replaced_state(&mut self, now: Now) -> Result<(), ControllerError> {
         let log = self.node.log();
         if log.start_offset() == log.end_offset() {
@@ -306,13 +292,13 @@ impl ControllerCore {
         self.node.gone(node_id);
     }
 
-    /// A message with a snapshot has been written to a voter's connection, or could not be. To be told for each of them: until
-    /// then, or until [`Self::unreachable`], that voter gets nothing else.
+    /// Reports whether a snapshot message was written to a voter's connection. Call it for each one: the voter gets
+    /// nothing else until then, or until [`Self::unreachable`].
     pub fn snapshot_sent(&mut self, node_id: i32, ok: bool) {
         self.node.snapshot_sent(node_id, ok);
     }
 
-    /// Lets time pass: elections, and brokers whose sessions have ended.
+    /// Runs the timers: elections, and expired broker sessions.
     pub fn tick(&mut self, now: Now) -> Result<(), ControllerError> {
         self.node.tick(now)?;
         self.follow_leadership(now)?;
@@ -329,8 +315,8 @@ impl ControllerCore {
         Ok(())
     }
 
-    /// Tells, before [`Self::tick`], that this comes well after [`Self::next_deadline_ms`]: the machine or the process was held up, and
-    /// what brokers sent meanwhile has not been read. They are not fenced for it.
+    /// Reports, before [`Self::tick`], that the call is well past [`Self::next_deadline_ms`]. The process was paused
+    /// and has not read the brokers' heartbeats, so they are not fenced for it.
     pub fn was_late(&mut self, now: Now) {
         self.controller.was_late(now);
     }
@@ -344,7 +330,7 @@ impl ControllerCore {
         [self.node.next_deadline_ms(), sessions, snapshot].into_iter().flatten().min()
     }
 
-    /// A sync that was asked for has run. `drive` goes on with what waited for it.
+    /// Completes a sync. The next `drive` releases what waited for it.
     pub fn synced(&mut self, sync: &NodeSync, now: Now) -> Result<(), ControllerError> {
         Ok(self.node.synced(sync, now)?)
     }
@@ -381,7 +367,7 @@ impl ControllerCore {
     }
 
     fn publish(&mut self, has_changed: bool) -> Option<(Arc<MetadataImage>, Changes)> {
-        // A new voter that has heard of nothing yet has nothing to say.
+        // A new voter that has received nothing yet has no image to publish.
         if !(has_changed || self.jumped) || self.image().last_offset() < 0 || self.node.is_inheriting() {
             return None;
         }
@@ -393,7 +379,7 @@ impl ControllerCore {
         Some((image, changes))
     }
 
-    /// The leader's state has taken the place of this node's.
+    /// Replaces this node's state with the leader's snapshot.
     fn install(&mut self, received: Received, now: Now) {
         self.committed = received.replayed;
         self.jumped = true;
@@ -403,7 +389,7 @@ impl ControllerCore {
         self.next_snapshot_ms = now.mono_ms.saturating_add(self.snapshots.interval_ms);
     }
 
-    /// For voters that are too far behind for entries.
+    /// Starts a snapshot for voters that are too far behind for entries.
     fn begin_encoding(&mut self, now: Now) -> Option<SnapshotJob> {
         if self.encoding.is_some() || self.committed.loader.transaction_start_offset().is_some() {
             return None;
@@ -412,7 +398,7 @@ impl ControllerCore {
         Some(self.snapshot_job(now))
     }
 
-    /// A [`SnapshotJob`] that was asked for has run.
+    /// Completes a [`SnapshotJob`].
     pub fn snapshot_encoded(&mut self, encoded: EncodedSnapshot) -> Result<(), ControllerError> {
         let (id, bytes) = checked(encoded)?;
         // In another term, an inherited log may have been replaced.
@@ -422,12 +408,14 @@ impl ControllerCore {
         Ok(())
     }
 
-    /// The committed state, even inside a metadata transaction; while [`RaftNode::is_inheriting`], what this node's log adds up to.
+    /// Returns the committed state, even inside a metadata transaction. While [`RaftNode::is_inheriting`], returns the
+    /// state of the whole local log.
     pub fn image(&self) -> &MetadataImage {
         self.committed.loader.image()
     }
 
-    /// The same with the users that the directory was formatted with, until the log has them: voters log in at each other to begin it.
+    /// Returns the image plus the bootstrap SCRAM users, until the log has them: voters need them to log in to each
+    /// other.
     pub fn image_with_first_users(&self) -> MetadataImage {
         let mut image = self.image().clone();
         for record in &self.bootstrap {
@@ -438,12 +426,10 @@ impl ControllerCore {
         image
     }
 
-    /// The quorum.
     pub fn node(&mut self) -> &mut RaftNode {
         &mut self.node
     }
 
-    /// Whether this node's controller is the active one.
     pub fn is_active(&self) -> bool {
         self.active.is_some()
     }
@@ -475,7 +461,8 @@ impl ControllerCore {
         }
     }
 
-    /// Everything that raft holds will be committed before anything that this leader proposes, so it counts already.
+    /// Becomes the active controller. Raft's uncommitted entries will commit before anything that it proposes, so they
+    /// count already.
     fn activate(&mut self, term: u64, now: Now) -> Result<(), ControllerError> {
         let mut speculative = self.committed.clone();
         let mut proposed = VecDeque::new();
@@ -531,7 +518,7 @@ impl ControllerCore {
         Ok(())
     }
 
-    /// Appends `records` as one batch; says why not otherwise.
+    /// Proposes `records` as one batch, or returns the error for the request.
     fn propose(&mut self, records: &[VersionedRecord], now: Now) -> Result<Result<(), ApiError>, ControllerError> {
         let leader = self.node.leader_id();
         let Some(active) = &mut self.active else { return Ok(Err(not_controller(leader))) };
@@ -539,7 +526,7 @@ impl ControllerCore {
         let epoch = self.node.epoch();
         let bytes = batches::data_batch(base_offset, epoch, now.wall_ms, records).map_err(RaftError::from)?;
         if bytes.len() > BATCH_SIZE_MAX {
-            // Kafka's controller stumbles over it, and gives up its leadership.
+            // Kafka's controller throws here, and resigns.
             tracing::warn!(
                 "{} records are refused: their size of {} exceeds the maximum allowed batch size of {BATCH_SIZE_MAX}",
                 records.len(),
@@ -554,7 +541,7 @@ impl ControllerCore {
             active.loader.replay(&record.record, offset, epoch, now.wall_ms)?;
             self.controller.replayed(&record.record, active.loader.image());
         }
-        // Nobody looks at what changed speculatively.
+        // Discard the delta: speculative changes are never published.
         let _ = active.loader.publish();
         active.proposed.push_back(MetadataBatch {
             base_offset,
@@ -597,7 +584,7 @@ impl ControllerCore {
         }
     }
 
-    /// Writes a snapshot when enough has come since the last one. Costs what exists; the state is small.
+    /// Writes a snapshot if enough bytes or time have passed. The cost grows with the state, which is small.
     fn maybe_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
         let due = self.snapshots.interval_ms > 0 && now.mono_ms >= self.next_snapshot_ms;
         let wanted = self.bytes_since_snapshot > self.snapshots.bytes_max || (due && self.bytes_since_snapshot > 0);
@@ -643,7 +630,7 @@ fn checked(EncodedSnapshot { id, bytes }: EncodedSnapshot) -> Result<(SnapshotId
     bytes.map(|bytes| (id, bytes)).map_err(|error| ControllerError::Checkpoint { name: id.file_name(), error })
 }
 
-/// The voters as they have registered as controllers: the decision to keep them in the log has made sure that they did.
+/// Fills in the voters from their controller registrations, which the `kraft.version` upgrade has checked to exist.
 fn registered_voters(voters: &VoterSet, image: &MetadataImage) -> VoterSet {
     VoterSet::new(voters.iter().map(|voter| {
         let Some(controller) = image.controller(voter.id) else { return voter.clone() };

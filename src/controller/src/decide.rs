@@ -1,4 +1,4 @@
-//! The controller's front: takes a request and an image, returns records and an answer.
+//! The controller's dispatch: takes a request and an image, and returns records and a response.
 
 use crate::acls;
 use crate::client_quotas;
@@ -44,32 +44,30 @@ pub struct ControllerConfig {
     pub broker_session_timeout_ms: u64,
     /// Node ids of `controller.quorum.voters`.
     pub voter_ids: Vec<i32>,
-    /// Configuration tables.
     pub configs: ConfigSchema,
 }
 
 /// Records that a decision appends, and the answer once they are committed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
-    /// To append, in order.
     pub records: Vec<VersionedRecord>,
-    /// To answer when all of them are committed.
+    /// Sent once all records are committed.
     pub response: Response,
     /// Whether they must be one batch. Otherwise they may be split.
     pub atomic: bool,
     /// The broker enters or stays in controlled shutdown: tell `Controller::note_shutdown_offset` where the records end.
     pub controlled_shutdown_of: Option<i32>,
-    /// The level that `kraft.version` is raised to, in control records of the quorum's before these.
+    /// The level that `kraft.version` is raised to, by control records that precede these.
     pub kraft_version: Option<i16>,
 }
 
 impl Decision {
-    /// All or nothing.
+    /// Creates a decision whose records must be one batch.
     pub fn atomic(records: Vec<VersionedRecord>, response: Response) -> Decision {
         Decision { records, response, atomic: true, controlled_shutdown_of: None, kraft_version: None }
     }
 
-    /// May be split.
+    /// Creates a decision whose records may be split into batches.
     pub fn of(records: Vec<VersionedRecord>, response: Response) -> Decision {
         Decision { atomic: false, ..Decision::atomic(records, response) }
     }
@@ -95,7 +93,7 @@ impl Context<'_> {
     pub fn usable_brokers(&self) -> Vec<UsableBroker> {
         self.image
             .brokers()
-            // Whoever is fenced has done with shutting down (`BrokerHeartbeatManager.touch`), and may be back soon.
+            // A fenced broker has finished its shutdown (`BrokerHeartbeatManager.touch`), and may be back soon.
             .filter(|b| (b.fenced || !b.in_controlled_shutdown) && b.has_uncordoned_dirs())
             .map(|b| UsableBroker { id: b.id, rack: b.rack.clone(), fenced: b.fenced })
             .collect()
@@ -123,12 +121,11 @@ impl Context<'_> {
     }
 }
 
-/// Where decisions stand: the image they read and the log they go to.
+/// The state that a decision starts from.
 #[derive(Clone, Copy, Debug)]
 pub struct Basis<'a> {
     /// Committed and proposed state.
     pub image: &'a MetadataImage,
-    /// `kraft.version`.
     pub kraft_version: i16,
     /// The voters, with their directory ids where known.
     pub voters: &'a VoterSet,
@@ -136,7 +133,7 @@ pub struct Basis<'a> {
     pub next_offset: i64,
 }
 
-/// Decides. Owned by the controller thread of the active controller.
+/// The decision logic of the active controller. Owned by the controller thread.
 #[derive(Clone, Debug)]
 pub struct Controller {
     config: ControllerConfig,
@@ -158,7 +155,7 @@ struct PeriodicElections {
 }
 
 impl PeriodicElections {
-    /// As the node's own configuration has them.
+    /// Reads the intervals from the node's configuration.
     fn of(config: &ControllerConfig) -> [PeriodicElections; 2] {
         let values = &config.configs.broker;
         let millis = |n: i64| u64::try_from(n).ok();
@@ -186,7 +183,6 @@ impl PeriodicElections {
 }
 
 impl Controller {
-    /// An inactive controller.
     pub fn new(config: ControllerConfig) -> Controller {
         let heartbeats = HeartbeatManager::new(config.broker_session_timeout_ms);
         let elections = PeriodicElections::of(&config);
@@ -318,7 +314,7 @@ impl Controller {
         self.heartbeats.next_deadline_ms().into_iter().chain(elections).chain(self.tokens.next_deadline_ms()).min()
     }
 
-    /// Nobody listened to the brokers until now.
+    /// Extends broker sessions after a pause in which the controller read no heartbeats.
     pub fn was_late(&mut self, now: Now) {
         self.heartbeats.excuse(now);
     }
@@ -340,7 +336,7 @@ impl Controller {
         }
     }
 
-    /// The records of a decision with `controlled_shutdown_of` end at `offset`.
+    /// Notes that the records of a decision with `controlled_shutdown_of` end at `offset`.
     pub fn note_shutdown_offset(&mut self, broker_id: i32, offset: i64) {
         self.heartbeats.note_shutdown_offset(broker_id, offset);
     }

@@ -20,7 +20,7 @@ pub(crate) enum PartitionsOf {
     Isr(i32),
     /// This broker is in the ELR.
     Elr(i32),
-    /// Nobody leads.
+    /// The partition has no leader.
     NoLeader,
     /// A replica lies in this directory.
     Directory(Uuid),
@@ -70,7 +70,7 @@ pub(crate) fn leader_and_isr_updates(
     }
 }
 
-/// Builds one change record after `wish` has set what is wanted.
+/// Builds one change record, after `wish` has set the targets.
 pub(crate) fn change(
     ctx: &Context<'_>,
     topic: &TopicImage,
@@ -176,7 +176,7 @@ pub(crate) fn elect_leaders(ctx: &Context<'_>, request: &ElectLeaders) -> Result
                 let mut partitions = Vec::new();
                 for index in topic.partitions.keys() {
                     let error = elect_leader(ctx, &topic.name, *index, election, &mut records);
-                    // Asked for all, those that are right already are not mentioned.
+                    // When all partitions are requested, those that need no election are left out.
                     if error.error != KafkaError::ElectionNotNeeded {
                         partitions.push((*index, error));
                     }
@@ -265,16 +265,16 @@ fn alter_one_partition(
     if let Some(record) = record
         && let MetadataRecord::PartitionChange(change) = &record.record
     {
-        // The builder's own record; it fits.
+        // The builder's own record always applies.
         let _ = after.merge(change);
         if data.new_isr.iter().all(|(id, _)| *id != broker && *id != after.leader) {
-            // None of those to whom the leader hands over can lead.
+            // None of the proposed successors can lead.
             return Err(KafkaError::IneligibleReplica);
         }
         let moved = change.leader != broker && change.leader != NO_LEADER_CHANGE;
         records.push(record);
         if moved {
-            // A completed reassignment took the leadership along: error and record both.
+            // A completed reassignment moved the leadership: write the record and return the error.
             return Err(KafkaError::NewLeaderElected);
         }
     }
@@ -361,7 +361,7 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
         if (is_lost || is_online && partition.leader == NO_LEADER)
             && let Some(position) = partition.replicas.iter().position(|id| *id == broker)
         {
-            // Nobody could lead while this one's directory was lost. If its log was, others lead.
+            // No replica could lead while this one's directory was lost. If its log was lost too, others lead.
             let mut found = PartitionRegistration::clone(partition);
             if let Some(known) = found.directories.get_mut(position) {
                 *known = directory;
@@ -369,7 +369,7 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
             let mut others = found.replicas.clone();
             others.retain(|r| *r != broker && ctx.image.broker(*r).is_some());
             if others.iter().any(|r| !found.adding_replicas.contains(r)) {
-                // Who is being added may have copied only some of it.
+                // A replica that is being added may have copied only part of the log.
                 others.retain(|r| !found.adding_replicas.contains(r));
             }
             let record = change(ctx, topic, index, &found, &|b| ctx.is_active(b), |builder| {
@@ -407,7 +407,7 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
     Ok(Decision::of(records, Response::AssignReplicasToDirs(response)))
 }
 
-/// Whether the log that a broker tells the directory of is not the one that it was known for, but has been made anew.
+/// Whether the broker has recreated this partition's log since it was last known to be complete.
 fn has_lost_log(
     ctx: &Context<'_>,
     registration: &BrokerRegistration,

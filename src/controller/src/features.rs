@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 /// `QuorumFeatures.DISABLED`.
 const DISABLED: VersionRange = VersionRange { min: 0, max: 0 };
 
-/// A failure is one of all updates, and the answer.
+/// Handles UpdateFeatures. If one update fails, the whole request does.
 pub(crate) fn update_features(ctx: &Context<'_>, request: &UpdateFeatures) -> Result<Decision, ApiError> {
     // The last of several updates of a feature counts, in the place of the first.
     let mut updates: Vec<(&str, (i16, Option<UpgradeType>))> = Vec::new();
@@ -104,7 +104,7 @@ fn update_feature(
                 check_kraft_version_upgrade(ctx, level)?;
                 *kraft_version = Some(level);
             }
-            // So that there is an offset to wait for.
+            // Write a no-op, so that there is an offset to wait for.
             records.push(VersionedRecord::new(MetadataRecord::NoOp(NoOpRecord {}), 0));
         }
         KRAFT_VERSION if level != current => {
@@ -196,8 +196,8 @@ fn update_metadata_version(
     Ok(VersionedRecord::new(feature_level(METADATA_VERSION, level), 0))
 }
 
-/// `LeaderState.maybeAppendUpgradedKRaftVersion`. The log will name each voter's directory and listeners, so each has to have been
-/// heard of, and to have registered.
+/// Checks a `kraft.version` upgrade (`LeaderState.maybeAppendUpgradedKRaftVersion`). The log will name each voter's
+/// directory and listeners, so each must have been heard from, and have registered.
 fn check_kraft_version_upgrade(ctx: &Context<'_>, level: i16) -> Result<(), ApiError> {
     let registered = |id| ctx.image.controller(id).and_then(|c| c.supported_features.get(KRAFT_VERSION));
     let supports =
@@ -213,7 +213,7 @@ fn check_kraft_version_upgrade(ctx: &Context<'_>, level: i16) -> Result<(), ApiE
 
 /// `Feature.validateVersion`.
 fn validate_version(feature: &str, level: i16, proposed: &BTreeMap<&str, i16>) -> Result<(), String> {
-    // Level 0 is supported of every name.
+    // Level 0 is supported for any name.
     let known = Feature::named(feature).ok_or_else(|| format!("Feature {feature} not found."))?;
     let metadata_version = proposed.get(METADATA_VERSION).copied().unwrap_or(0);
     let minimum = MetadataVersion::MINIMUM;

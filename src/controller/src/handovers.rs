@@ -11,8 +11,8 @@ use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::partition::WITNESSES_MIN;
 use std::collections::BTreeMap;
 
-/// Such a broker is soon in sync again, for it reaches the others. Each return of leadership would stop its partitions
-/// for `replica.lag.time.max.ms`.
+/// How long a broker that handed over is not preferred as leader. It is soon in sync again, since it reaches the
+/// others, but each return of leadership would stall its partitions for `replica.lag.time.max.ms`.
 const PASSED_OVER_MS: u64 = 3_600_000;
 
 /// Whether `isr` leaves the partition to followers that are in sync now.

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 pub enum BrokerControlState {
     /// Not shown to clients, leads nothing.
     Fenced,
-    /// In service.
     Unfenced,
     /// Hands its partitions over.
     ControlledShutdown,
@@ -20,7 +19,6 @@ pub enum BrokerControlState {
 }
 
 impl BrokerControlState {
-    /// Whether a broker in this state is fenced.
     pub fn is_fenced(self) -> bool {
         matches!(self, BrokerControlState::Fenced | BrokerControlState::ShutdownNow)
     }
@@ -64,7 +62,6 @@ struct Contact {
 }
 
 impl HeartbeatManager {
-    /// Nobody registered.
     pub fn new(session_timeout_ms: u64) -> HeartbeatManager {
         HeartbeatManager {
             session_timeout_ms,
@@ -80,8 +77,8 @@ impl HeartbeatManager {
         self.contacts.insert((id, epoch), Contact { ends_ms, excused: false });
     }
 
-    /// Nobody listened until now. Whoever could not be heard gets a third of a session to be heard, though once only, so that a
-    /// controller that is always late still fences.
+    /// Extends sessions to a third of the timeout from now, after a pause of the controller. Each is extended only
+    /// once, so that a controller that is always late still fences.
     pub fn excuse(&mut self, now: Now) {
         let ends_ms = now.mono_ms.saturating_add(self.session_timeout_ms / 3);
         for contact in self.contacts.values_mut().filter(|contact| !contact.excused && contact.ends_ms < ends_ms) {
@@ -93,24 +90,23 @@ impl HeartbeatManager {
         self.contacts.get(&(id, epoch)).is_some_and(|contact| contact.ends_ms >= now.mono_ms)
     }
 
-    /// Whether more than one broker has registered.
     pub fn has_several(&self) -> bool {
         self.brokers.len() > 1
     }
 
-    /// The earliest moment at which a session will have ended.
+    /// Returns when the next session expires.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.contacts.values().map(|contact| contact.ends_ms.saturating_add(1)).min()
     }
 
-    /// Takes out one session that has ended.
+    /// Removes and returns one expired session.
     pub fn remove_expired(&mut self, now: Now) -> Option<(i32, i64)> {
         let expired = self.contacts.iter().find(|(_, contact)| contact.ends_ms < now.mono_ms).map(|(key, _)| *key)?;
         self.contacts.remove(&expired);
         Some(expired)
     }
 
-    /// A broker is gone, or about to register anew.
+    /// Forgets a broker that is gone or about to register again.
     pub fn remove(&mut self, id: i32) {
         self.brokers.remove(&id);
     }
@@ -132,14 +128,14 @@ impl HeartbeatManager {
         self.fence(id);
     }
 
-    /// A broker was fenced because its session ended.
+    /// Marks a broker as fenced after its session expired.
     pub fn fence(&mut self, id: i32) {
         if let Some(broker) = self.brokers.get_mut(&id) {
             broker.fenced = true;
         }
     }
 
-    /// A broker registered, or its registration changed.
+    /// Applies a new or changed registration.
     pub fn register(&mut self, id: i32, fenced: bool) {
         let metadata_offset = match self.brokers.get(&id) {
             Some(broker) if broker.fenced != fenced => broker.metadata_offset,
@@ -153,7 +149,7 @@ impl HeartbeatManager {
         self.touch(id, fenced, metadata_offset);
     }
 
-    /// A heartbeat came in.
+    /// Records a heartbeat.
     pub fn touch(&mut self, id: i32, fenced: bool, metadata_offset: i64) {
         if let Some(broker) = self.brokers.get_mut(&id) {
             broker.fenced = fenced;
@@ -165,7 +161,7 @@ impl HeartbeatManager {
         }
     }
 
-    /// A controlled shutdown began with the record at `offset`.
+    /// Notes that a controlled shutdown began with the record at `offset`.
     pub fn note_shutdown_offset(&mut self, id: i32, offset: i64) {
         if let Some(broker) = self.brokers.get_mut(&id)
             && !broker.fenced
@@ -175,7 +171,7 @@ impl HeartbeatManager {
         }
     }
 
-    /// How far the slowest broker in service has read.
+    /// Returns the lowest metadata offset of the active brokers.
     fn lowest_active_offset(&self) -> i64 {
         self.brokers.values().filter(|b| b.is_active()).map(|b| b.metadata_offset).min().unwrap_or(i64::MAX)
     }
@@ -204,7 +200,7 @@ impl HeartbeatManager {
             Unfenced if request.want_shut_down && has_leaderships() => ControlledShutdown,
             Unfenced if request.want_shut_down => ShutdownNow,
             Unfenced => Unfenced,
-            // Everybody must know the new leaders before the old one goes.
+            // All brokers must know the new leaders before the old one stops.
             ControlledShutdown
                 if !has_leaderships() && broker.controlled_shutdown_offset <= self.lowest_active_offset() =>
             {

@@ -19,7 +19,7 @@ pub enum Election {
     Unclean,
 }
 
-/// A wish for a partition; `build` makes the record that gets there.
+/// The target state of a partition. `build` makes the record that reaches it.
 pub struct PartitionChange<'a> {
     partition: &'a PartitionRegistration,
     topic_id: Uuid,
@@ -29,17 +29,11 @@ pub struct PartitionChange<'a> {
     version: MetadataVersion,
     min_isr: usize,
     elr_enabled: bool,
-    /// How to elect.
     pub election: Election,
-    /// In-sync replicas to have.
     pub target_isr: Vec<i32>,
-    /// Replicas to have.
     pub target_replicas: Vec<i32>,
-    /// Replicas to take away.
     pub target_removing: Vec<i32>,
-    /// Replicas to bring in.
     pub target_adding: Vec<i32>,
-    /// Recovery state to have.
     pub target_leader_recovery_state: LeaderRecoveryState,
     /// Directories that differ from the present ones.
     pub directories: BTreeMap<i32, Uuid>,
@@ -65,7 +59,7 @@ struct ElectionResult {
 }
 
 impl<'a> PartitionChange<'a> {
-    /// A wish to leave everything as it is. `min_isr` is the topic's effective `min.insync.replicas`.
+    /// Starts with the current state as the target. `min_isr` is the topic's effective `min.insync.replicas`.
     #[allow(clippy::too_many_arguments)] // One caller (`elections`) that has all of it at hand.
     pub fn new(
         partition: &'a PartitionRegistration,
@@ -224,7 +218,7 @@ impl<'a> PartitionChange<'a> {
         candidates.sort_unstable();
         candidates.dedup();
         candidates.retain(|r| !self.target_isr.contains(r) && !self.unclean_shutdown_replicas.contains(r));
-        // Who is moved away deletes its log, and has nothing when it is moved back. (Kafka forgets this.)
+        // A replica that is moved away deletes its log, and has nothing when it is moved back. (Kafka overlooks this.)
         candidates.retain(|r| self.target_replicas.contains(r));
         self.target_elr = candidates;
         let is_nobody_left =
@@ -285,7 +279,7 @@ impl<'a> PartitionChange<'a> {
             self.target_isr = vec![result.node];
             self.target_elr.retain(|r| *r != result.node);
             if self.target_isr.len() >= self.min_isr {
-                // It commits alone from now on. (The floor was higher when these became eligible.)
+                // The leader commits alone from now on. (The minimum ISR was higher when these became eligible.)
                 self.target_elr.clear();
             }
         }

@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 /// A broker that may be given replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UsableBroker {
-    /// Node id.
     pub id: i32,
     pub rack: Option<String>,
     /// Fenced brokers are the last choice.
@@ -55,7 +54,7 @@ pub fn default_dir(image: &MetadataImage, broker: i32) -> Uuid {
         return DIRECTORY_MIGRATING;
     }
     match image.broker(broker).map(|b| b.directories.as_slice()) {
-        // That the broker is not registered is found elsewhere.
+        // An unregistered broker is rejected elsewhere.
         None => DIRECTORY_UNASSIGNED,
         Some([]) => DIRECTORY_MIGRATING,
         Some([only]) => *only,
@@ -190,7 +189,7 @@ fn below(rng: &mut Rng, bound: usize) -> usize {
     usize::try_from(rng.below(bound as u64)).unwrap_or(0)
 }
 
-/// Fisher and Yates.
+/// Shuffles with the Fisher–Yates algorithm.
 fn shuffle<T>(items: &mut [T], rng: &mut Rng) {
     for i in (1..items.len()).rev() {
         items.swap(i, below(rng, i + 1));

@@ -1,5 +1,4 @@
-//! SCRAM credentials: what AlterUserScramCredentials makes of them (`ScramControlManager`) and what
-//! DescribeUserScramCredentials finds (`ScramImage.describe`).
+//! AlterUserScramCredentials (`ScramControlManager`) and DescribeUserScramCredentials (`ScramImage.describe`).
 //!
 //! Pure decisions over an image. Clients send the password salted and hashed; kept is what a server needs to check a client's proof,
 //! from which the password cannot be had.
@@ -78,7 +77,7 @@ pub(crate) fn alter_credentials(ctx: &Context<'_>, request: &AlterUserScramCrede
     Ok(Decision::atomic(records, Response::AlterUserScramCredentials(results)))
 }
 
-/// Something of each of several users, in the order in which they were put (`HashMap`).
+/// One value per user, in insertion order (`HashMap`).
 #[derive(Debug)]
 struct Chosen<'a, T> {
     next: usize,

@@ -25,7 +25,7 @@ pub struct EncodedSnapshot {
 }
 
 impl SnapshotJob {
-    /// Takes as long as the state is large.
+    /// Encodes the snapshot, in time proportional to the state.
     pub fn run(&self) -> EncodedSnapshot {
         let provenance = self.image.provenance();
         let id =

@@ -14,11 +14,11 @@ use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord};
 use std::collections::BTreeMap;
 
-/// Tokens of a cluster. Whoever can log in can make them.
+/// The most tokens in a cluster. Any authenticated client can create them.
 const TOKENS_MAX: usize = 100_000;
 /// The limit on the total size of one token's renewers.
 const RENEWER_BYTES_MAX: usize = 4096;
-/// Tokens that one decision removes.
+/// The most expired tokens that one decision removes.
 const SWEPT_MAX: usize = 1000;
 
 /// The active controller's soft state.
@@ -47,7 +47,6 @@ fn check_enabled(ctx: &Context<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Whether its time is over.
 pub fn is_expired(token: &DelegationTokenRecord, wall_ms: i64) -> bool {
     token.max_timestamp.min(token.expiration_timestamp) < wall_ms
 }
@@ -61,7 +60,7 @@ fn removed(token: &DelegationTokenRecord) -> VersionedRecord {
     VersionedRecord::new(MetadataRecord::RemoveDelegationToken(record), 0)
 }
 
-/// The end of what is asked for, but not behind what is configured. 0 and less ask for that.
+/// Returns the end of the requested period, capped at the configured one, which 0 or less asks for.
 fn end(now: Now, asked_ms: i64, configured_ms: i64) -> i64 {
     now.wall_ms.saturating_add(if asked_ms > 0 { asked_ms.min(configured_ms) } else { configured_ms })
 }

@@ -4,8 +4,8 @@
 //! Owner: the controller thread. Pure: the caller asks a new voter for its versions, and reports the result.
 //!
 //! Invariants
-//! - One change at a time; one whose time is over is forgotten when the next request comes.
-//! - Nothing here changes the quorum: what a request makes of the voters is for `RaftNode::change_voters`.
+//! - One change at a time; one that has timed out is dropped at the next request.
+//! - Nothing here changes the quorum: the caller passes the new voters to `RaftNode::change_voters`.
 
 use crate::raft::voters::{Voter, VoterSet};
 use ottla_base::clock::Now;
@@ -25,15 +25,11 @@ pub type VoterEndpoint = (String, String, u16);
 /// The state of the quorum that these decisions read.
 #[derive(Clone, Copy, Debug)]
 pub struct Quorum<'a> {
-    /// `cluster.id`.
     pub cluster_id: &'a str,
     pub node_id: i32,
-    /// Whether this node leads.
     pub is_leader: bool,
     pub epoch: i32,
-    /// `kraft.version`.
     pub kraft_version: i16,
-    /// All voters.
     pub voters: &'a VoterSet,
     /// The first of `controller.listener.names`: voters talk to each other there.
     pub default_listener: &'a str,
@@ -84,12 +80,10 @@ fn write_key(f: &mut impl fmt::Write, id: i32, directory_id: Uuid) -> fmt::Resul
     write!(f, "ReplicaKey(id={id}, directoryId={directory})")
 }
 
-/// AddRaftVoter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddVoter {
     /// `None` matches any cluster.
     pub cluster_id: Option<String>,
-    /// Node id.
     pub voter_id: i32,
     pub directory_id: Uuid,
     /// The voter's controller listeners.
@@ -98,24 +92,20 @@ pub struct AddVoter {
     pub ack_when_committed: bool,
 }
 
-/// RemoveRaftVoter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveVoter {
     /// `None` matches any cluster.
     pub cluster_id: Option<String>,
-    /// Node id.
     pub voter_id: i32,
     pub directory_id: Uuid,
 }
 
-/// UpdateRaftVoter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpdateVoter {
     /// `None` matches any cluster.
     pub cluster_id: Option<String>,
     /// The leader's epoch, as the voter knows it.
     pub leader_epoch: i32,
-    /// Node id.
     pub voter_id: i32,
     pub directory_id: Uuid,
     /// The voter's controller listeners.
@@ -124,14 +114,12 @@ pub struct UpdateVoter {
     pub kraft_versions: (i16, i16),
 }
 
-/// The new voter is to be asked for its versions; what it says goes to [`VoterChanges::answered`].
+/// A request for the new voter's versions. Its result goes to [`VoterChanges::answered`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AskVoter {
     /// Names this addition.
     pub ticket: u64,
-    /// Where it listens.
     pub host: String,
-    /// Where it listens.
     pub port: u16,
     pub timeout_ms: u64,
 }
@@ -143,7 +131,7 @@ pub enum VoterVersions {
     Supported(Option<(i16, i16)>),
     /// The voter was unreachable, or returned an error.
     Failed(KafkaError),
-    /// Nothing in time.
+    /// The voter did not answer in time.
     TimedOut,
 }
 
@@ -168,9 +156,9 @@ impl Pending {
 pub struct NewVoters {
     /// All voters from then on.
     pub voters: VoterSet,
-    /// When the time for it is over, on the monotonic clock.
+    /// The deadline, on the monotonic clock.
     pub deadline_ms: u64,
-    /// Whoever asked waits until it is committed.
+    /// The requester waits until the change is committed.
     pub ack_when_committed: bool,
 }
 
@@ -182,7 +170,7 @@ pub struct VoterChanges {
 }
 
 impl VoterChanges {
-    /// A new voter, if all is well so far. `timeout_ms` is what it may take to answer.
+    /// Validates an AddRaftVoter, and returns the request for the new voter's versions, which may take `timeout_ms`.
     pub fn add(
         &mut self,
         quorum: Quorum<'_>,
@@ -274,8 +262,8 @@ impl VoterChanges {
         Ok(NewVoters { voters: quorum.voters.with(voter), deadline_ms, ack_when_committed })
     }
 
-    /// The voters without one of them. The last one cannot be removed. `answers` is whether the leader hears of a voter. If too few of the
-    /// others did, none could ever be added again. (Kafka does not look.)
+    /// Returns the voters without the requested one. The last voter cannot be removed. `answers` says whether the
+    /// leader hears from a voter: with too few of those left, none could ever be added again. (Kafka does not check.)
     pub fn remove(
         &mut self,
         quorum: Quorum<'_>,
@@ -331,7 +319,7 @@ impl VoterChanges {
         Some(result)
     }
 
-    /// The voters with what one of them says of itself; `None` when the log has it already, or does not hold the voters.
+    /// Returns the voters with one voter's update; `None` if the log has it already, or does not hold the voters.
     pub fn update(
         &mut self,
         quorum: Quorum<'_>,
@@ -339,7 +327,7 @@ impl VoterChanges {
         now: Now,
     ) -> Result<Option<VoterSet>, KafkaError> {
         self.refusal_to_update(quorum, asked, now)?;
-        // The leader does not tell itself. Kafka's raft thread takes that for a fault and ends the process.
+        // The leader never sends this to itself. Kafka's raft thread takes that for a fault and ends the process.
         if asked.voter_id == quorum.node_id {
             return Err(KafkaError::InvalidRequest);
         }

@@ -1,5 +1,5 @@
-//! What nodes ask the active controller, and its answers, with their bytes: MessagePack with the names of fields, so that a later release
-//! can add some.
+//! Requests to the active controller and its responses, encoded as MessagePack with field names, so that a later
+//! release can add fields.
 
 use crate::raft::voters::Voter;
 use crate::requests::{Request, Response};
@@ -13,10 +13,8 @@ use std::collections::BTreeSet;
 /// A request from a node to the active controller.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Question {
-    /// To decide.
     Decide(Request),
     DescribeQuorum,
-    /// To change the voters.
     ChangeVoters(VoterRequest),
     /// A controller introduces itself, and asks for the leader.
     Greet(Greeting),
@@ -25,20 +23,15 @@ pub enum Question {
 /// The answer, of the kind that was asked for.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Answer {
-    /// To `Decide`.
     Decided(Decided),
-    /// To `DescribeQuorum`.
     Quorum(QuorumDescription),
-    /// To `ChangeVoters`.
     VotersChanged(Result<(), ApiError>),
-    /// To `Greet`.
     Leader(QuorumLeader),
-    /// No controller of this node takes questions.
+    /// This node runs no controller that takes requests.
     NoController,
 }
 
 impl Question {
-    /// Appends its bytes.
     pub fn encode(&self, out: &mut BytesMut) -> Result<(), String> {
         encode(self, out)
     }
@@ -50,7 +43,6 @@ impl Question {
 }
 
 impl Answer {
-    /// Appends its bytes.
     pub fn encode(&self, out: &mut BytesMut) -> Result<(), String> {
         encode(self, out)
     }
@@ -110,18 +102,16 @@ pub type Decided = (Result<Response, ApiError>, i64);
 /// A controller's introduction of itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Greeting {
-    /// As the voter that it is, or would be.
+    /// The sender as a voter, whether or not it is one.
     pub voter: Voter,
-    /// `controller.quorum.auto.join.enable`: it wants a vote.
+    /// `controller.quorum.auto.join.enable`: the sender wants to become a voter.
     pub joins: bool,
 }
 
 /// A request to change the voters, at any of its steps.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum VoterRequest {
-    /// AddRaftVoter.
     Add(AddVoter),
-    /// RemoveRaftVoter.
     Remove(RemoveVoter),
 }
 
@@ -137,7 +127,6 @@ pub struct QuorumLeader {
 /// One voter or observer of the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumReplica {
-    /// Node id.
     pub id: i32,
     /// Zero if unknown.
     pub directory_id: Uuid,

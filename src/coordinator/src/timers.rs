@@ -38,13 +38,11 @@ impl<K: Ord + Clone, T> Timers<K, T> {
         }
     }
 
-    /// Forgets everything.
     pub fn clear(&mut self) {
         self.by_key.clear();
         self.by_deadline.clear();
     }
 
-    /// The deadline of `key`.
     pub fn deadline(&self, key: &K) -> Option<u64> {
         self.by_key.get(key).map(|(deadline, ..)| *deadline)
     }
@@ -70,12 +68,10 @@ impl<K: Ord + Clone, T> Timers<K, T> {
         Some((key, task))
     }
 
-    /// Number of timers that are set.
     pub fn len(&self) -> usize {
         self.by_key.len()
     }
 
-    /// Whether none is set.
     pub fn is_empty(&self) -> bool {
         self.by_key.is_empty()
     }

@@ -25,13 +25,10 @@ use thiserror::Error;
 /// Why a record does not fit the state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ApplyError {
-    /// A record of a topic that does not exist.
     #[error("no topic with id {0}")]
     UnknownTopicId(Uuid),
-    /// A record of a topic that does not exist.
     #[error("no topic named {0}")]
     UnknownTopicName(String),
-    /// A change to a partition that does not exist.
     #[error("no partition {0}:{1}")]
     UnknownPartition(Uuid, i32),
     /// A second topic with the name of a first.
@@ -43,21 +40,14 @@ pub enum ApplyError {
         /// Id in the record.
         new: Uuid,
     },
-    /// A negative partition index.
     #[error("partition index {0}")]
     BadPartition(i32),
     /// As many directories as replicas are needed.
     #[error("{directories} directories for {replicas} replicas")]
-    DirectoriesMismatch {
-        /// How many replicas.
-        replicas: usize,
-        /// How many directories.
-        directories: usize,
-    },
+    DirectoriesMismatch { replicas: usize, directories: usize },
     /// Neither 0 nor 1.
     #[error("unknown leader recovery state {0}")]
     UnknownLeaderRecoveryState(i8),
-    /// A change to a broker that is not registered.
     #[error("broker {0} is not registered")]
     UnknownBroker(i32),
     #[error("controller {0} is not registered")]
@@ -65,7 +55,6 @@ pub enum ApplyError {
     /// The record is for another broker epoch.
     #[error("broker {id} has epoch {current}, the record says {given}")]
     BrokerEpochMismatch {
-        /// Node id.
         id: i32,
         /// Epoch of the registration.
         current: i64,
@@ -74,15 +63,10 @@ pub enum ApplyError {
     },
     /// A value outside what the field allows.
     #[error("unknown value {value} of {field}")]
-    UnknownValue {
-        /// Name of the field.
-        field: &'static str,
-        value: i8,
-    },
+    UnknownValue { field: &'static str, value: i8 },
     /// A metadata.version that this release does not know.
     #[error("metadata.version {0} is not supported")]
     UnsupportedMetadataVersion(i16),
-    /// Removal of an entry that does not exist.
     #[error("no access control entry {0}")]
     UnknownAcl(Uuid),
     /// Transaction markers out of order.

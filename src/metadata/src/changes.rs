@@ -1,4 +1,4 @@
-//! What an application of records touched: the shell's answer to "which partitions must I look at again".
+//! The changes that replayed records made to an image, so that a broker revisits only those partitions.
 //!
 //! A set of changes is relative to the image before the first record; deleted topics are kept as they were.
 
@@ -12,9 +12,8 @@ use std::sync::Arc;
 /// Everything that differs between two images.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Changes {
-    /// Some of it was found by comparing two images, not said by records: no data may go away for it.
+    /// Some changes were found by comparing images, not stated by records. No data may be deleted because of them.
     pub is_compared: bool,
-    /// Topics that are new.
     pub topics_created: BTreeSet<Uuid>,
     /// Topics that were there before and are gone, as they were.
     pub topics_deleted: BTreeMap<Uuid, Arc<TopicImage>>,
@@ -30,20 +29,15 @@ pub struct Changes {
     pub features: bool,
     /// Producer ids were handed out.
     pub producer_ids: bool,
-    /// A client quota changed.
     pub client_quotas: bool,
-    /// An access control entry changed.
     pub acls: bool,
-    /// A SCRAM credential changed.
     pub scram: bool,
-    /// A delegation token changed.
     pub delegation_tokens: bool,
 }
 
 /// A partition in [`LocalReplicaChanges`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct LocalPartition {
-    /// The topic it belongs to.
     pub topic: Arc<str>,
     pub topic_id: Uuid,
     pub index: i32,
@@ -55,10 +49,11 @@ pub struct LocalPartition {
 pub struct LocalReplicaChanges {
     /// Replicas that belong here no more: (topic id, topic name, partition).
     pub deletes: Vec<(Uuid, Arc<str>, i32)>,
-    /// No record has said so of `deletes`, it is merely missing: their data is kept as that of strays.
+    /// `deletes` are merely missing from the image, and no record deleted them: their logs are kept as strays.
     pub keeps_data: bool,
-    /// Replicas that lead from here on, where another broker may have led before. Also in `leaders`. A leader that stays while its
-    /// epoch rises by one is none; in Kafka it is, and the coordinator's runtime finds out that it has what it needs.
+    /// Replicas that now lead where another broker may have led before. They are also in `leaders`. A leader whose
+    /// epoch rises by one is not included; in Kafka it is, and the coordinator runtime finds that it has nothing to
+    /// load.
     pub elected_leaders: BTreeSet<(Uuid, i32)>,
     /// Replicas that lead and whose partition changed.
     pub leaders: Vec<LocalPartition>,
@@ -67,7 +62,6 @@ pub struct LocalReplicaChanges {
 }
 
 impl LocalReplicaChanges {
-    /// Whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
         self.deletes.is_empty() && self.leaders.is_empty() && self.followers.is_empty()
     }
@@ -79,7 +73,6 @@ impl LocalReplicaChanges {
 }
 
 impl Changes {
-    /// Whether nothing was touched.
     pub fn is_empty(&self) -> bool {
         *self == Changes::default()
     }

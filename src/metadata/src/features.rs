@@ -12,15 +12,11 @@ use std::fmt;
 pub const METADATA_VERSION: &str = "metadata.version";
 /// Kept in the log's control records, never as a feature level record.
 pub const KRAFT_VERSION: &str = "kraft.version";
-/// Transaction protocol level.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
-/// Consumer group protocol level.
 pub const GROUP_VERSION: &str = "group.version";
 /// KIP-966.
 pub const ELIGIBLE_LEADER_REPLICAS_VERSION: &str = "eligible.leader.replicas.version";
-/// Share groups.
 pub const SHARE_VERSION: &str = "share.version";
-/// Streams groups.
 pub const STREAMS_VERSION: &str = "streams.version";
 
 /// A feature besides `metadata.version`.
@@ -101,7 +97,7 @@ impl MetadataVersion {
     /// The highest level that has a name. It is not stable.
     pub const LATEST_TESTING: MetadataVersion = MetadataVersion(generated::LATEST_TESTING);
 
-    /// 4.0-IV1, the first with eligible leader replicas.
+    /// 4.0-IV1, the first level with eligible leader replicas.
     pub const ELR: MetadataVersion = MetadataVersion(23);
 
     /// The level of a feature record, when this release knows it.

@@ -45,28 +45,21 @@ pub struct ConfigResource {
 }
 
 impl ConfigResource {
-    /// Type of topics.
     pub const TOPIC: i8 = 2;
-    /// Type of brokers.
     pub const BROKER: i8 = 4;
     /// Type of broker loggers (never in metadata).
     pub const BROKER_LOGGER: i8 = 8;
-    /// Type of client metric subscriptions.
     pub const CLIENT_METRICS: i8 = 16;
-    /// Type of groups.
     pub const GROUP: i8 = 32;
 
-    /// Any resource.
     pub fn new(resource_type: i8, name: impl Into<String>) -> ConfigResource {
         ConfigResource { resource_type, name: name.into() }
     }
 
-    /// A topic.
     pub fn topic(name: impl Into<String>) -> ConfigResource {
         ConfigResource::new(ConfigResource::TOPIC, name)
     }
 
-    /// One broker.
     pub fn broker(id: i32) -> ConfigResource {
         ConfigResource::new(ConfigResource::BROKER, id.to_string())
     }
@@ -93,12 +86,10 @@ pub struct TopicImage {
 }
 
 impl TopicImage {
-    /// One partition.
     pub fn partition(&self, index: i32) -> Option<&Arc<PartitionRegistration>> {
         self.partitions.get(&index)
     }
 
-    /// How many partitions there are.
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
     }
@@ -158,12 +149,10 @@ impl MetadataImage {
 }
 
 impl MetadataImage {
-    /// Nothing replayed yet.
     pub fn empty() -> MetadataImage {
         MetadataImage::default()
     }
 
-    /// How far it has replayed.
     pub fn provenance(&self) -> Provenance {
         self.provenance
     }
@@ -201,12 +190,10 @@ impl MetadataImage {
 
     // ---- topics ----
 
-    /// A topic by name.
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
         self.topics.get(self.topic_ids.get(name)?)
     }
 
-    /// A topic by id.
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<TopicImage>> {
         self.topics.get(&id)
     }
@@ -216,12 +203,10 @@ impl MetadataImage {
         self.topic_ids.get(name).copied()
     }
 
-    /// Name of a topic.
     pub fn topic_name(&self, id: Uuid) -> Option<&Arc<str>> {
         self.topics.get(&id).map(|t| &t.name)
     }
 
-    /// One partition by topic id.
     pub fn partition(&self, topic_id: Uuid, index: i32) -> Option<&Arc<PartitionRegistration>> {
         self.topics.get(&topic_id)?.partition(index)
     }
@@ -238,7 +223,6 @@ impl MetadataImage {
             .filter_map(|(_, id)| self.topics.get(id))
     }
 
-    /// How many topics there are.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
@@ -284,7 +268,6 @@ impl MetadataImage {
         self.brokers.get(&id).filter(|b| !b.fenced)?.listeners.get(listener)
     }
 
-    /// A registered controller.
     pub fn controller(&self, id: i32) -> Option<&Arc<ControllerRegistration>> {
         self.controllers.get(&id)
     }
@@ -366,12 +349,10 @@ impl MetadataImage {
         self.client_quotas.get(entity)
     }
 
-    /// Quotas of all entities.
     pub fn client_quotas(&self) -> impl Iterator<Item = (&QuotaEntity, &OrdMap<String, f64>)> {
         self.client_quotas.iter()
     }
 
-    /// Access control entries by id.
     pub fn acls(&self) -> impl Iterator<Item = &Arc<AccessControlEntryRecord>> {
         self.acls.values()
     }
@@ -380,7 +361,6 @@ impl MetadataImage {
         self.acls.len()
     }
 
-    /// SCRAM credentials of all users.
     pub fn scram_credentials(&self) -> impl Iterator<Item = &Arc<UserScramCredentialRecord>> {
         self.scram.values()
     }
@@ -399,7 +379,6 @@ impl MetadataImage {
         self.delegation_tokens.len()
     }
 
-    /// A delegation token.
     pub fn delegation_token(&self, id: &str) -> Option<&Arc<DelegationTokenRecord>> {
         self.delegation_tokens.get(id)
     }

@@ -6,7 +6,7 @@
 //! records). [`acl`] and [`quota`] decide by what the image holds. [`requests`] and [`log_report`] are what brokers and
 //! controllers tell each other about it.
 //!
-//! Run by: the controller thread mutates its own images; everybody else reads an `Arc<MetadataImage>` that was
+//! Run by: the controller thread mutates its own images; all other code reads an `Arc<MetadataImage>` that was
 //! published, from any thread.
 //!
 //! Invariants
@@ -45,12 +45,10 @@ use ottla_record::generated::metadata::MetadataRecord;
 #[derive(Clone, Debug, PartialEq)]
 pub struct VersionedRecord {
     pub record: MetadataRecord,
-    /// The version it is encoded with.
     pub version: i16,
 }
 
 impl VersionedRecord {
-    /// Pairs a record with a version.
     pub fn new(record: MetadataRecord, version: i16) -> VersionedRecord {
         VersionedRecord { record, version }
     }

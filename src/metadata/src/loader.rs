@@ -1,7 +1,7 @@
 //! Batches of records → published images. Metadata transactions (KIP-868) are honoured here: nothing is published
 //! between a BeginTransaction and its End, and an Abort takes back what came in between.
 //!
-//! Owned by: the controller thread (and, later, an observer's loader).
+//! Owned by the controller thread, or by an observer.
 
 use crate::apply::ApplyError;
 use crate::changes::Changes;

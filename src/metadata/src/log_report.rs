@@ -17,7 +17,7 @@ pub type LogReports = BTreeMap<(Uuid, i32), LogReport>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LogReport {
-    /// The partition's leader epoch as the replica knows it. A report counts in that epoch only.
+    /// The partition's leader epoch as the replica knows it. A report is valid in that epoch only.
     pub leader_epoch: i32,
     /// How many offsets below the log's end are lost.
     #[serde(skip_serializing_if = "is_default")]
@@ -25,13 +25,13 @@ pub struct LogReport {
     /// The replica fetches lost offsets, and so does not keep up with its leader.
     #[serde(skip_serializing_if = "is_default")]
     pub is_repairing: bool,
-    /// The replica believes to be in the ISR. The controller knows better; a change here makes the broker report at once.
+    /// The replica believes that it is in the ISR. A change here makes the broker report at once.
     #[serde(skip_serializing_if = "is_default")]
     pub is_in_sync: bool,
     /// The leader lacks records that this replica knows to be committed.
     #[serde(skip_serializing_if = "is_default")]
     pub refuses_truncation: bool,
-    /// Only without a leader: then the log does not change.
+    /// Set only while the partition has no leader, when the log does not change.
     pub end: Option<LogEnd>,
 }
 

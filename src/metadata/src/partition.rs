@@ -9,7 +9,6 @@ use crate::features::MetadataVersion;
 use ottla_base::ids::{DIRECTORY_MIGRATING, Uuid};
 use ottla_record::generated::metadata::{MetadataRecord, PartitionChangeRecord, PartitionRecord};
 
-/// Node id of "no leader".
 pub const NO_LEADER: i32 = -1;
 /// In a change record: the leader stays, and so does its epoch.
 pub const NO_LEADER_CHANGE: i32 = -2;
@@ -45,14 +44,12 @@ impl LeaderRecoveryState {
     }
 }
 
-/// One partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionRegistration {
     /// Assigned brokers, the preferred leader first.
     pub replicas: Vec<i32>,
     /// The log directory of each replica, in the order of `replicas`.
     pub directories: Vec<Uuid>,
-    /// In-sync replicas.
     pub isr: Vec<i32>,
     /// Replicas that a reassignment is taking away.
     pub removing_replicas: Vec<i32>,
@@ -64,7 +61,6 @@ pub struct PartitionRegistration {
     pub last_known_elr: Vec<i32>,
     /// Leader's node id, or [`NO_LEADER`].
     pub leader: i32,
-    /// How the leader came about.
     pub leader_recovery_state: LeaderRecoveryState,
     /// Grows with every election.
     pub leader_epoch: i32,
@@ -142,12 +138,10 @@ impl PartitionRegistration {
         self.replicas.first().copied().unwrap_or(NO_LEADER)
     }
 
-    /// Whether the preferred replica leads.
     pub fn has_preferred_leader(&self) -> bool {
         self.leader == self.preferred_replica()
     }
 
-    /// Whether a reassignment is under way.
     pub fn is_reassigning(&self) -> bool {
         !self.removing_replicas.is_empty() || !self.adding_replicas.is_empty()
     }

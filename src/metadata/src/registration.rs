@@ -28,16 +28,13 @@ pub struct VersionRange {
 }
 
 impl VersionRange {
-    /// Whether `level` is in the range.
     pub fn contains(&self, level: i16) -> bool {
         (self.min..=self.max).contains(&level)
     }
 }
 
-/// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerRegistration {
-    /// Node id.
     pub id: i32,
     /// Offset of the registration record.
     pub epoch: i64,
@@ -47,7 +44,6 @@ pub struct BrokerRegistration {
     pub listeners: BTreeMap<String, Endpoint>,
     /// By feature name.
     pub supported_features: BTreeMap<String, VersionRange>,
-    /// Rack, when the broker has one.
     pub rack: Option<String>,
     /// Fenced brokers lead nothing and are not shown to clients.
     pub fenced: bool,
@@ -62,7 +58,6 @@ pub struct BrokerRegistration {
 }
 
 impl BrokerRegistration {
-    /// From a registration record.
     pub fn from_record(record: &RegisterBrokerRecord) -> BrokerRegistration {
         BrokerRegistration {
             id: record.broker_id,
@@ -163,10 +158,8 @@ pub(crate) fn sorted(ids: &[Uuid]) -> Vec<Uuid> {
     ids
 }
 
-/// A registered controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerRegistration {
-    /// Node id.
     pub id: i32,
     /// Differs with each start of the process.
     pub incarnation_id: Uuid,
@@ -179,7 +172,6 @@ pub struct ControllerRegistration {
 }
 
 impl ControllerRegistration {
-    /// From a registration record.
     pub fn from_record(record: &RegisterControllerRecord) -> ControllerRegistration {
         ControllerRegistration {
             id: record.controller_id,

@@ -1,5 +1,5 @@
-//! What the controller is asked and what it answers: plain data. Between nodes it travels as serde writes it: names of
-//! fields and variants are part of the protocol between releases, and a new field needs a default.
+//! The controller's requests and responses, as plain data. Serde encodes them between nodes, so the names of fields and
+//! variants are part of the protocol between releases, and a new field needs a default.
 
 use crate::acl::{Acl, Filter};
 use crate::{ConfigResource, Endpoint, VersionRange};
@@ -10,25 +10,28 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// A request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {
     /// A broker starts (62).
     RegisterBroker(RegisterBroker),
     /// A broker is alive (63).
     BrokerHeartbeat(BrokerHeartbeat),
-    /// Another node was refused where a broker listened: its process has ended.
+    /// A broker's listener refuses another node's connections, so its process has ended.
     FenceRefusingBroker {
         broker_id: i32,
         /// The broker epoch that the report is about.
         broker_epoch: i64,
     },
     /// Forget a broker (64).
-    UnregisterBroker { broker_id: i32 },
+    UnregisterBroker {
+        broker_id: i32,
+    },
     /// A controller starts (70).
     RegisterController(RegisterController),
     /// Forget a controller (94).
-    UnregisterController { controller_id: i32 },
+    UnregisterController {
+        controller_id: i32,
+    },
     /// CreateTopics (19).
     CreateTopics(CreateTopics),
     /// DeleteTopics (20).
@@ -41,13 +44,11 @@ pub enum Request {
     AlterConfigs(AlterConfigs),
     /// A block of producer ids (67).
     AllocateProducerIds {
-        /// The broker that asks.
         broker_id: i32,
         broker_epoch: i64,
     },
     /// ElectLeaders (43).
     ElectLeaders(ElectLeaders),
-    /// AlterPartitionReassignments.
     AlterPartitionReassignments(AlterPartitionReassignments),
     /// The leader of a partition changes its ISR (56).
     AlterPartition(AlterPartition),
@@ -74,33 +75,25 @@ pub enum Request {
 pub enum Response {
     /// Nothing but success.
     Done,
-    /// To RegisterBroker.
     BrokerRegistered {
         /// The epoch to use from now on.
         broker_epoch: i64,
     },
-    /// To BrokerHeartbeat.
     BrokerHeartbeat(BrokerHeartbeatReply),
-    /// To CreateTopics.
     CreateTopics(Vec<CreatableTopicResult>),
-    /// To DeleteTopics.
     DeleteTopics(Vec<DeletableTopicResult>),
     /// To CreatePartitions: name and result.
     CreatePartitions(Vec<(String, ApiError)>),
     /// To IncrementalAlterConfigs and AlterConfigs.
     IncrementalAlterConfigs(Vec<(ConfigResource, ApiError)>),
-    /// To AllocateProducerIds.
     ProducerIds {
-        /// First id of the block.
         first_producer_id: i64,
-        /// How many ids it has.
         count: i32,
     },
     /// To ElectLeaders: topic → (partition, result).
     ElectLeaders(Vec<(String, Vec<(i32, ApiError)>)>),
     /// To AlterPartitionReassignments: per topic, per partition.
     AlterPartitionReassignments(Vec<(String, Vec<(i32, ApiError)>)>),
-    /// To AlterPartition.
     AlterPartition(Vec<AlterPartitionResult>),
     /// To AssignReplicasToDirs: directory → topic → (partition, code).
     AssignReplicasToDirs(ByDirectory<(i32, KafkaError)>),
@@ -113,9 +106,16 @@ pub enum Response {
     /// To DeleteAcls: what each filter has removed.
     DeleteAcls(Vec<Result<Vec<Acl>, ApiError>>),
     /// To CreateToken. Times are since the epoch.
-    TokenCreated { id: String, hmac: Hmac, issue_ms: i64, expiry_ms: i64, max_ms: i64 },
-    /// To ChangeToken.
-    TokenChanged { expiry_ms: i64 },
+    TokenCreated {
+        id: String,
+        hmac: Hmac,
+        issue_ms: i64,
+        expiry_ms: i64,
+        max_ms: i64,
+    },
+    TokenChanged {
+        expiry_ms: i64,
+    },
 }
 
 /// CreateDelegationToken. Principals are written as `User:alice`.
@@ -124,7 +124,7 @@ pub struct CreateToken {
     pub owner: String,
     pub requester: String,
     pub renewers: Vec<String>,
-    /// 0 and less: as long as is allowed.
+    /// 0 or less means the maximum.
     pub lifetime_ms_max: i64,
 }
 
@@ -155,7 +155,6 @@ impl fmt::Debug for Hmac {
     }
 }
 
-/// AlterUserScramCredentials.
 #[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
 pub struct AlterUserScramCredentials {
     /// (user, mechanism), in the order of the request; duplicates included.
@@ -172,10 +171,9 @@ pub struct ScramUpsertion {
     pub mechanism: i8,
     /// How often the password was hashed.
     pub iterations: i32,
-    /// With what.
     pub salt: Bytes,
     pub salted_password: Bytes,
-    /// The stored key and the server key, in place of the salted password: a credential that is put back.
+    /// The stored key and the server key, in place of the salted password, when a credential is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<(Bytes, Bytes)>,
 }
@@ -191,37 +189,33 @@ impl fmt::Debug for ScramUpsertion {
     }
 }
 
-/// UpdateFeatures.
 #[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
 pub struct UpdateFeatures {
     /// In the order of the request; duplicates included.
     pub updates: Vec<FeatureUpdate>,
-    /// Decide, but change nothing.
     pub validate_only: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FeatureUpdate {
     pub feature: String,
-    /// The level that it is to have.
     pub level: i16,
-    /// Which way it may go; `None` for what Kafka does not know either.
+    /// `None` for a type that Kafka does not know either.
     pub upgrade_type: Option<UpgradeType>,
 }
 
 /// `FeatureUpdate.UpgradeType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UpgradeType {
-    /// Not down.
+    /// Only upgrades are allowed.
     Upgrade,
-    /// Down, where nothing is lost.
+    /// A downgrade is allowed if it loses no metadata.
     SafeDowngrade,
-    /// Down, whatever is lost.
+    /// A downgrade is allowed even if it loses metadata.
     UnsafeDowngrade,
 }
 
 impl UpgradeType {
-    /// From the request's number.
     pub fn from_code(code: i8) -> Option<UpgradeType> {
         match code {
             1 => Some(UpgradeType::Upgrade),
@@ -232,14 +226,12 @@ impl UpgradeType {
     }
 }
 
-/// AlterClientQuotas.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AlterClientQuotas {
     /// In the order of the request.
     pub alterations: Vec<ClientQuotaAlteration>,
     /// Host names of `ip` entities that could not be resolved.
     pub unknown_hosts: BTreeSet<String>,
-    /// Decide, but change nothing.
     pub validate_only: bool,
 }
 
@@ -255,9 +247,7 @@ pub struct ClientQuotaAlteration {
 /// `BrokerRegistrationRequest`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RegisterBroker {
-    /// Node id.
     pub broker_id: i32,
-    /// The cluster it believes to be in.
     pub cluster_id: String,
     /// Differs with each start of the process.
     pub incarnation_id: Uuid,
@@ -277,7 +267,6 @@ pub struct RegisterBroker {
 /// `ControllerRegistrationRequest`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RegisterController {
-    /// Node id.
     pub controller_id: i32,
     /// Differs with each start of the process.
     pub incarnation_id: Uuid,
@@ -290,9 +279,7 @@ pub struct RegisterController {
 /// `BrokerHeartbeatRequest`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BrokerHeartbeat {
-    /// Node id.
     pub broker_id: i32,
-    /// Epoch it was given.
     pub broker_epoch: i64,
     /// Offset of the last metadata record that it has applied.
     pub current_metadata_offset: i64,
@@ -313,7 +300,6 @@ pub struct BrokerHeartbeat {
     pub log_reports: Option<crate::log_report::LogReports>,
 }
 
-/// Answer to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerHeartbeatReply {
     /// The broker has applied its own registration.
@@ -331,11 +317,9 @@ pub struct BrokerHeartbeatReply {
 pub struct CreateTopics {
     /// In the order of the request; duplicates included.
     pub topics: Vec<CreatableTopic>,
-    /// Check only.
     pub validate_only: bool,
 }
 
-/// One topic to create.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreatableTopic {
     pub name: String,
@@ -345,7 +329,6 @@ pub struct CreatableTopic {
     pub replication_factor: i16,
     /// (partition, brokers), instead of counts.
     pub assignments: Vec<(i32, Vec<i32>)>,
-    /// Configurations to set.
     pub configs: Vec<(String, Option<String>)>,
 }
 
@@ -362,7 +345,6 @@ impl CreatableTopic {
     }
 }
 
-/// Result for one topic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreatableTopicResult {
     pub name: String,
@@ -382,7 +364,6 @@ pub struct DeleteTopics {
     pub topics: Vec<(Option<String>, Uuid)>,
 }
 
-/// Result for one topic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DeletableTopicResult {
     /// `None` if unknown.
@@ -397,7 +378,6 @@ pub struct DeletableTopicResult {
 pub struct CreatePartitions {
     /// In the order of the request; duplicates included.
     pub topics: Vec<CreatePartitionsTopic>,
-    /// Check only.
     pub validate_only: bool,
 }
 
@@ -414,7 +394,6 @@ pub struct CreatePartitionsTopic {
 /// `AlterConfigOp.OpType`, in the order of its numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpType {
-    /// Set a value.
     Set,
     /// Go back to the default.
     Delete,
@@ -425,7 +404,6 @@ pub enum OpType {
 }
 
 impl OpType {
-    /// From the request's number.
     pub fn from_id(id: i8) -> Option<OpType> {
         match id {
             0 => Some(OpType::Set),
@@ -452,7 +430,6 @@ impl OpType {
 pub struct IncrementalAlterConfigs {
     /// In the order of the request; duplicates included.
     pub resources: Vec<(ConfigResource, Vec<AlterConfigOp>)>,
-    /// Check only.
     pub validate_only: bool,
     pub via: Via,
 }
@@ -472,7 +449,6 @@ pub enum Via {
 pub struct AlterConfigs {
     /// The new configs of each resource, in request order, duplicates included.
     pub resources: Vec<(ConfigResource, BTreeMap<String, String>)>,
-    /// Check only.
     pub validate_only: bool,
     pub via: Via,
 }
@@ -480,7 +456,6 @@ pub struct AlterConfigs {
 /// One change to one key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AlterConfigOp {
-    /// The key.
     pub name: String,
     pub op: OpType,
     /// The value; `None` for Delete.
@@ -508,13 +483,11 @@ pub struct AlterPartitionReassignments {
 /// `AlterPartitionRequest`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AlterPartition {
-    /// The leader that asks.
     pub broker_id: i32,
     pub broker_epoch: i64,
     pub partitions: Vec<AlterPartitionData>,
 }
 
-/// One partition of an AlterPartition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AlterPartitionData {
     pub topic_id: Uuid,
@@ -529,7 +502,6 @@ pub struct AlterPartitionData {
     pub partition_epoch: i32,
 }
 
-/// Result for one partition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AlterPartitionResult {
     pub topic_id: Uuid,
@@ -543,7 +515,6 @@ pub struct AlterPartitionResult {
 pub struct AlteredPartition {
     pub leader_id: i32,
     pub leader_epoch: i32,
-    /// In-sync replicas.
     pub isr: Vec<i32>,
     /// 0 recovered, 1 recovering.
     pub leader_recovery_state: i8,
@@ -553,7 +524,6 @@ pub struct AlteredPartition {
 /// `AssignReplicasToDirsRequest`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AssignReplicasToDirs {
-    /// The broker that asks.
     pub broker_id: i32,
     pub broker_epoch: i64,
     /// Directory → topic → partitions.

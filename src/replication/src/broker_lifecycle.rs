@@ -7,7 +7,8 @@
 //! Invariants
 //! - One request is in flight at a time. Otherwise an ordinary heartbeat could overtake the final one, and a stopped
 //!   broker would be elected.
-//! - A broker does not ask to be unfenced before the controller knows which logs it has made anew: an empty one might lead.
+//! - A broker does not ask to be unfenced before the controller knows which logs it has recreated: an empty one might
+//!   be elected.
 //! - A shutdown ends in bounded time, and soon if no controller answers.
 
 #[cfg(test)]
@@ -24,16 +25,16 @@ use ottla_metadata::requests::{BrokerHeartbeat, BrokerHeartbeatReply, Response};
 const REGISTER_AGAIN_MS: u64 = 100;
 /// How long after a start a request of the previous incarnation may still arrive.
 const STALE_REQUEST_MS_MAX: u64 = 60_000;
-/// Until the controller is asked again after the first answer that was of no use; each pause is twice the one before.
+/// The first retry backoff; each later one is twice as long.
 const RETRY_MS: u64 = 10;
-/// How long a broker that is to stop waits for an answer before it stops anyway.
+/// How long a stopping broker waits for a response before it stops anyway.
 const SILENCE_MS_MAX: u64 = 1_000;
 /// How long the controller may take to hand this broker's partitions to others.
 const HANDOVER_MS_MAX: u64 = 30_000;
-/// Until the controller is asked again whether all others know their new leaders.
+/// The heartbeat interval during a controlled shutdown.
 const HANDOVER_INTERVAL_MS: u64 = 5;
 
-/// How far a broker has come (`BrokerState`).
+/// The broker's state (`BrokerState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     NotRunning,
@@ -42,9 +43,9 @@ pub enum Phase {
     /// The broker waits to be unfenced, and to have applied that record.
     Recovery,
     Running,
-    /// Still so, until others have taken over.
+    /// The broker still serves, until others have taken over its partitions.
     PendingControlledShutdown,
-    /// The controller is asked nothing any more.
+    /// No more requests are sent to the controller.
     ShuttingDown,
 }
 
@@ -53,11 +54,11 @@ pub enum Phase {
 pub enum End {
     /// Nothing depends on this broker any more.
     HandedOver,
-    /// Nobody else could lead its partitions in time.
+    /// No other broker took over its partitions in time.
     NotTakenOver,
     /// No controller answers, as for the last nodes of a cluster that stops.
     NoController,
-    /// The controller does not want to register it, or to let it go.
+    /// The controller rejected the registration or the shutdown.
     Refused(ApiError),
 }
 
@@ -72,7 +73,7 @@ pub struct Limits {
     pub session_ms: u64,
 }
 
-/// Log directories that are not as they should be.
+/// The log directories that are not fully available.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directories {
     pub offline: Vec<Uuid>,
@@ -88,14 +89,14 @@ pub struct Directories {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Question {
     Register,
-    /// To take note of it, or to let it go.
     Heartbeat(BrokerHeartbeat),
 }
 
 /// The next action for the caller.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// To ask the active controller, and to tell [`BrokerLifecycle::answered`] what it says. A question before this one is given up.
+    /// Send this to the active controller, and report the result to [`BrokerLifecycle::answered`]. Any earlier request
+    /// is abandoned.
     Ask {
         /// Identifies the request in [`BrokerLifecycle::answered`].
         number: u64,
@@ -103,12 +104,9 @@ pub enum Step {
         /// How long to wait for the answer.
         within_ms: u64,
     },
-    /// Nothing for so long, unless something happens.
-    Wait {
-        /// Milliseconds.
-        ms: u64,
-    },
-    /// Nothing: it has not begun, or is over.
+    /// Pause, unless an event occurs.
+    Wait { ms: u64 },
+    /// The lifecycle has not started, or has ended.
     Nothing,
 }
 
@@ -138,39 +136,37 @@ pub struct BrokerLifecycle {
     /// The broker epoch; −1 before registration.
     epoch: i64,
     must_register: bool,
-    /// When the controller has to have done so, at a start.
+    /// The deadline for the initial registration.
     register_until_ms: u64,
-    /// When it had for the first time.
+    /// When the broker first registered.
     registered_ms: Option<u64>,
     asked: Option<Asked>,
     number: u64,
-    /// Nothing is asked before, unless there is news.
+    /// No request is sent before this time, unless there is news.
     due_ms: u64,
     /// There is something that the controller should hear of at once.
     has_news: bool,
     pause_ms: u64,
-    /// When the last question was sent that was answered.
+    /// When the last request that got a response was sent.
     heard_ms: u64,
-    /// As the controller has said last.
+    /// According to the controller's last response.
     is_fenced: bool,
     /// The metadata offset at which the broker was unfenced.
     unfenced_at: Option<i64>,
     /// Offset of the last record that this node has applied.
     applied: i64,
-    /// The controller does not know of all logs that were made anew.
+    /// The controller does not know of all recreated logs.
     has_unreported_losses: bool,
     directories: Directories,
     log_reports: LogReports,
-    /// When a broker that is to stop does so at the latest.
+    /// The deadline of the controlled shutdown.
     leave_until_ms: u64,
     /// The same deadline if no controller answers.
     silent_until_ms: u64,
-    /// How long a broker that is to stop waits for an answer.
     silence_ms_max: u64,
 }
 
 impl BrokerLifecycle {
-    /// One that has not begun.
     pub fn new(id: i32, limits: Limits) -> BrokerLifecycle {
         BrokerLifecycle {
             id,
@@ -199,12 +195,11 @@ impl BrokerLifecycle {
         }
     }
 
-    /// How far it has come.
     pub fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// Why it is over, if it is.
+    /// Returns why the lifecycle has ended, if it has.
     pub fn end(&self) -> Option<&End> {
         self.end.as_ref()
     }
@@ -214,7 +209,7 @@ impl BrokerLifecycle {
         self.epoch
     }
 
-    /// Whether its session has ended, as far as it can tell itself: others lead its partitions, probably.
+    /// Whether the session has expired as far as the broker can tell, so that others probably lead its partitions.
     pub fn is_cut_off(&self, now: Now) -> bool {
         self.registered_ms.is_some() && now.mono_ms.saturating_sub(self.heard_ms) > self.limits.session_ms
     }
@@ -226,25 +221,26 @@ impl BrokerLifecycle {
         self.register(now.mono_ms);
     }
 
-    /// This node has applied metadata. `has_unreported_losses`: logs that were not there at the start or cannot be opened, and that the controller has not been told of.
+    /// Notes a newly applied image. `has_unreported_losses`: some logs were missing at startup or cannot be opened, and
+    /// the controller has not been told.
     pub fn applied(&mut self, image: &MetadataImage, has_unreported_losses: bool) {
         self.applied = image.last_offset();
-        // Below a certain level the controller does not want to know of directories, and so not of what is in them.
+        // Below a certain level the controller tracks no directories, and so no lost logs.
         self.has_unreported_losses = has_unreported_losses
             && image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported());
-        // One that is to stop waits until everybody knows the new leaders, which heartbeats tell.
+        // A stopping broker waits until all others know the new leaders, which their heartbeats tell.
         self.has_news |=
             !self.is_fenced && image.brokers().any(|broker| broker.in_controlled_shutdown && broker.id != self.id);
         self.go_on();
     }
 
-    /// The controller knows of all logs that were made anew.
+    /// Notes that the controller knows of all recreated logs.
     pub fn recreated_logs_reported(&mut self) {
         self.has_unreported_losses = false;
         self.go_on();
     }
 
-    /// A log directory has failed, is full, has room again, …
+    /// Updates the state of the log directories.
     pub fn directories_are(&mut self, directories: Directories) {
         self.has_news |= self.directories != directories;
         self.directories = directories;
@@ -268,7 +264,7 @@ impl BrokerLifecycle {
         }
     }
 
-    /// The controllers take seconds to elect a leader, as Kafka's do. A stop waits for an answer as long as a session lasts.
+    /// Lets a shutdown wait a whole session for a response, because Kafka's controllers take seconds to elect a leader.
     pub fn expect_slow_elections(&mut self) {
         self.silence_ms_max = self.limits.session_ms.clamp(SILENCE_MS_MAX, HANDOVER_MS_MAX);
     }
@@ -343,7 +339,7 @@ impl BrokerLifecycle {
     /// Applies the result of a request, REQUEST_TIMED_OUT if there was none. The response depends on the metadata up to
     /// `offset`.
     pub fn answered(&mut self, number: u64, result: Result<Response, ApiError>, offset: i64, now: Now) {
-        // One that was given up counts no more.
+        // Ignore the response to an abandoned request.
         let Some(asked) = self.asked.take_if(|asked| asked.number == number) else { return };
         let now_ms = now.mono_ms;
         if result.is_ok() {
@@ -404,7 +400,7 @@ impl BrokerLifecycle {
             KafkaError::InconsistentClusterId | KafkaError::UnsupportedVersion | KafkaError::InvalidRegistration
         );
         if !is_starting {
-            // The next heartbeat tells whether it has to.
+            // The next heartbeat shows whether the broker must register again.
             self.must_register = false;
             self.due_ms = now_ms + self.limits.heartbeat_ms;
         } else if !is_final && again_ms < self.register_until_ms {
@@ -416,7 +412,7 @@ impl BrokerLifecycle {
 
     // ---- being in service ----
 
-    /// Goes as far as is allowed by what this node has applied and the controller knows.
+    /// Advances the phase as far as the applied metadata and the controller's state allow.
     fn go_on(&mut self) {
         if self.epoch < 0 || self.applied < self.epoch {
             return;
@@ -443,7 +439,7 @@ impl BrokerLifecycle {
         self.go_on();
     }
 
-    /// The pauses become longer, up to the interval of heartbeats.
+    /// Backs off exponentially, up to the heartbeat interval.
     fn back_off(&mut self, now_ms: u64) {
         self.pause_ms = self.pause_ms.min(self.limits.heartbeat_ms);
         self.due_ms = now_ms + self.pause_ms;

@@ -51,7 +51,7 @@ pub const FINAL_EPOCH: i32 = -1;
 const SHARDS: i32 = 8;
 /// Session ids per shard.
 const SESSION_ID_RANGE: i32 = i32::MAX / SHARDS;
-/// How long a session is safe from others of more worth, and after how long of silence it may go to anybody
+/// How long a session is safe from eviction by more valuable ones, and how long it must be idle before any may evict it
 /// (`KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const MIN_EVICTION_MS: u64 = 120_000;
 
@@ -74,7 +74,6 @@ pub struct FetchPartition {
     pub topic_id: Uuid,
     /// `None` if the id is not known here (yet).
     pub topic: Option<Arc<str>>,
-    /// Index in the topic.
     pub partition: i32,
 }
 
@@ -130,11 +129,11 @@ pub struct Reader {
     pub settled_ms: u64,
 }
 
-/// When a fetch looks at its partitions.
+/// The time and the metadata at which a fetch reads its partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
     pub now: Now,
-    /// The last offset of the metadata image in force. Rights, topics and handles may change with it.
+    /// The last offset of the current metadata image. Permissions, topics and handles may change with it.
     pub metadata_offset: i64,
 }
 
@@ -156,13 +155,11 @@ pub struct SessionRequest {
 /// How a partition's read ended: as much as decides whether a response must name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionOutcome {
-    /// Whether it has at least one byte of records.
     pub has_records: bool,
     /// As it is answered; -1 on error.
     pub high_watermark: i64,
     /// As it is answered; -1 on error.
     pub log_start_offset: i64,
-    /// Whether its error code is not 0.
     pub is_error: bool,
     /// Whether it sends the consumer to another replica.
     pub has_preferred_read_replica: bool,
@@ -177,7 +174,7 @@ pub struct PartitionOutcome {
 pub struct Wanted<H> {
     pub partition: FetchPartition,
     pub request: PartitionRequest,
-    /// The way to its replica, once the caller has found it. A session keeps it until the metadata changes.
+    /// The handle of the replica, once the caller has found it. A session keeps it until the metadata changes.
     pub handle: Option<H>,
     /// The slot that the replica marks in the fetch's [`Watch`].
     pub slot: Slot,
@@ -251,9 +248,7 @@ impl<H> FetchContext<H> {
 /// Which of the outcomes a response names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Include {
-    /// All of them.
     All,
-    /// None of them.
     Nothing,
     /// The partitions whose flag is set, by position.
     Changed(Vec<bool>),
@@ -273,9 +268,7 @@ impl Include {
 /// The session's part of a fetch response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionReply {
-    /// The response's own error code.
     pub error: KafkaError,
-    /// The response's session id.
     pub session_id: i32,
     /// The partitions to name.
     pub include: Include,
@@ -298,7 +291,6 @@ impl<H: Clone> FetchSessions<H> {
         FetchSessions { shards, next_shard: 0, partitions_max, evictions: 0 }
     }
 
-    /// Sessions in the cache.
     pub fn sessions(&self) -> usize {
         self.shards.iter().map(CacheShard::len).sum()
     }

@@ -12,22 +12,16 @@ use thiserror::Error;
 /// Why a batch of the metadata log could not be read or made.
 #[derive(Debug, Error)]
 pub enum BatchCodecError {
-    /// Not a batch.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// Not a metadata record.
     #[error("record at offset {offset}: {error}")]
     Record { offset: i64, error: WireError },
-    /// Not a control record.
     #[error("control record at offset {offset}: {error}")]
     Control { offset: i64, error: ControlRecordError },
-    /// A data record without a value.
     #[error("record at offset {0} has no value")]
     NoValue(i64),
-    /// A record could not be encoded.
     #[error(transparent)]
     Encode(#[from] WireError),
-    /// The batch is too large.
     #[error(transparent)]
     Build(#[from] io::Error),
 }
@@ -35,11 +29,8 @@ pub enum BatchCodecError {
 /// A decoded batch.
 #[derive(Clone, Debug)]
 pub struct MetadataBatch {
-    /// Offset of its first record.
     pub base_offset: i64,
-    /// Offset of its last record.
     pub last_offset: i64,
-    /// Leader epoch.
     pub epoch: i32,
     /// When it was appended.
     pub timestamp: i64,
@@ -49,7 +40,6 @@ pub struct MetadataBatch {
 /// Records of a batch, in order.
 #[derive(Clone, Debug)]
 pub enum Payload {
-    /// Metadata.
     Data(Vec<MetadataRecord>),
     /// Elections, voters, snapshot frames.
     Control(Vec<ControlRecord>),
@@ -89,7 +79,7 @@ pub fn control_batch(
 /// Decodes the batch at the start of `bytes` and says how long it is.
 pub fn decode_batch(bytes: &[u8]) -> Result<(MetadataBatch, usize), BatchCodecError> {
     let header = BatchHeader::parse(bytes)?;
-    // What is damaged must not become metadata.
+    // Damaged bytes must not become metadata.
     verify_crc(bytes)?;
     let size = header.size_in_bytes();
     let payload = bytes

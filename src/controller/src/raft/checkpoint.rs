@@ -17,7 +17,7 @@ use std::io;
 use std::path::Path;
 use thiserror::Error;
 
-/// Ending of a whole snapshot.
+/// The suffix of a complete snapshot.
 pub const SUFFIX: &str = ".checkpoint";
 const PARTIAL_SUFFIX: &str = ".checkpoint.part";
 const DELETE_SUFFIX: &str = ".checkpoint.deleted";
@@ -58,7 +58,6 @@ impl SnapshotId {
 /// Why a snapshot could not be read or written.
 #[derive(Debug, Error)]
 pub enum CheckpointError {
-    /// The disk.
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
@@ -92,7 +91,6 @@ pub struct NewCheckpoint<'a> {
     pub voters: Option<&'a VoterSet>,
     /// The state as records.
     pub records: &'a [VersionedRecord],
-    /// Time of writing.
     pub wall_ms: i64,
 }
 
@@ -154,7 +152,7 @@ pub fn decode(mut bytes: &[u8]) -> Result<Checkpoint, CheckpointError> {
     Ok(out)
 }
 
-/// How much a write has to survive.
+/// How durable a write must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sync {
     /// The file and its directory entry are synced before the call returns.

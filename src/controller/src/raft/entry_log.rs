@@ -32,7 +32,6 @@ const FORMAT_VERSION: u8 = 2;
 /// raft's vote and commit index (`HardState`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vote {
-    /// Current term.
     pub term: u64,
     /// Raft id voted for in the term; 0 for none.
     pub vote: u64,
@@ -40,7 +39,7 @@ pub struct Vote {
     pub commit: u64,
 }
 
-/// A raft id and the (node, directory) that it belongs to.
+/// Maps a raft id to its node and directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// Raft's id; never 0, never reused for another directory.
@@ -64,12 +63,11 @@ pub struct Marker {
     pub vote: Vote,
     /// Raft id of this voter.
     pub self_id: u64,
-    /// Drawn when a directory gets its first file: a voter that has lost its disk, or a part of it, goes on as another
-    /// one.
+    /// A random number that identifies this disk. A voter that has lost all or part of its disk gets a new one.
     pub incarnation: u64,
-    /// This voter does not take part yet.
+    /// This voter does not vote yet.
     pub joining: bool,
-    /// All voters when the file was begun. Counts where the log does not name them.
+    /// The voters when the file was created. Used if the log does not name them.
     pub peers: Vec<Peer>,
     /// The index of the snapshot with which a quorum was recovered from this directory; 0 for none. Earlier releases
     /// ignore it.
@@ -82,7 +80,7 @@ pub struct Recovered {
     pub marker: Marker,
     /// The last vote.
     pub vote: Vote,
-    /// Whether this voter does not take part yet.
+    /// This voter does not vote yet.
     pub joining: bool,
     /// Entries that follow the marker, without gaps.
     pub entries: Vec<Entry>,
@@ -91,7 +89,6 @@ pub struct Recovered {
 }
 
 impl Recovered {
-    /// Index of the last entry.
     pub fn last_index(&self) -> u64 {
         self.marker.index + self.entries.len() as u64
     }
@@ -105,7 +102,7 @@ pub struct EntryLog {
     name: String,
     file: Arc<dyn File>,
     len: u64,
-    /// Length when it was begun.
+    /// The length when the file was created.
     begun_len: u64,
     buffer: BytesMut,
     /// The recovered contents may be unsynced: the previous process may have ended before a sync.
@@ -123,7 +120,8 @@ pub struct EntrySync {
     file: Arc<dyn File>,
     /// Directories that must be synced too.
     dirs: Vec<PathBuf>,
-    /// Whether a sync of the file has. The system tells of that once, and the next one succeeds without what is lost. Locked while one runs.
+    /// Whether a sync of the file has failed. The kernel reports that once, and the next sync succeeds without the lost
+    /// data. Locked while a sync runs.
     has_failed: Arc<Mutex<bool>>,
 }
 
@@ -160,7 +158,7 @@ impl EntryLog {
                 let bytes = storage.read(&path)?;
                 if let Some((recovered, len)) = decode(&bytes) {
                     let file = storage.open(&path, OpenMode::ReadWrite)?;
-                    // What follows would be taken for entries once the gap is filled.
+                    // Cut the torn tail: it would be read as entries once the gap is filled.
                     file.set_len(len)?;
                     let log = EntryLog {
                         storage: storage.clone(),
@@ -222,7 +220,7 @@ impl EntryLog {
         self.storage.remove_file(&self.dir.join(&self.name))
     }
 
-    /// Adds entries to what the next `write` writes.
+    /// Buffers entries for the next `write`.
     pub fn append(&mut self, entries: &[Entry]) -> io::Result<()> {
         for entry in entries {
             self.put(|body| encode_entry(entry, body))?;
@@ -230,7 +228,7 @@ impl EntryLog {
         Ok(())
     }
 
-    /// Adds a vote to what the next `write` writes.
+    /// Buffers a vote for the next `write`.
     pub fn vote(&mut self, vote: Vote) -> io::Result<()> {
         self.put(|body| {
             body.put_u8(VOTE);
@@ -239,7 +237,7 @@ impl EntryLog {
         })
     }
 
-    /// Adds whether this voter takes part to what the next `write` writes.
+    /// Buffers the joining flag for the next `write`.
     pub fn joining(&mut self, joining: bool) -> io::Result<()> {
         self.put(|body| {
             body.put_u8(JOINING);
@@ -248,7 +246,7 @@ impl EntryLog {
         })
     }
 
-    /// Writes what was added, to the page cache.
+    /// Writes the buffer to the page cache.
     pub fn write(&mut self) -> io::Result<()> {
         if !self.buffer.is_empty() {
             let buffer = self.buffer.split();
@@ -282,7 +280,7 @@ impl EntryLog {
         }
     }
 
-    /// Notes that a sync has run. The file may have been replaced since, and is whole then.
+    /// Completes a sync. If the file was replaced since, the new one is already synced.
     pub fn synced(&mut self, sync: &EntrySync) -> io::Result<()> {
         self.syncs += 1;
         self.found_unsynced = false;
@@ -303,18 +301,18 @@ impl EntryLog {
         })
     }
 
-    /// Whether nothing that was found in the file may be relied on yet: it has to be synced once.
+    /// Whether the recovered contents still need a sync before they can be relied on.
     pub fn is_found_unsynced(&self) -> bool {
         self.found_unsynced
     }
 
-    /// How many syncs there were since it was opened.
+    /// Returns the number of syncs since the file was opened.
     pub fn syncs(&self) -> u64 {
         self.syncs
     }
 
-    /// Whether it has grown beyond `bytes_max`, and to twice of what it began with: else every group of a long tail would
-    /// have it written anew.
+    /// Whether the file exceeds both `bytes_max` and twice its initial size. Without the latter, a long tail would be
+    /// rewritten for every group.
     pub fn is_large(&self, bytes_max: u64) -> bool {
         self.len > bytes_max.max(2 * self.begun_len)
     }
@@ -411,7 +409,7 @@ fn encode_entry(entry: &Entry, out: &mut BytesMut) -> Result<(), WireError> {
     out.put_blob(CLASSIC, &entry.data)
 }
 
-/// The content of a file and the length of its good part; `None` when not even its beginning is whole.
+/// Returns a file's contents and the length of its intact part; `None` if not even the marker is intact.
 fn decode(bytes: &[u8]) -> Option<(Recovered, u64)> {
     let mut rest = bytes;
     let mut recovered: Option<Recovered> = None;
@@ -434,7 +432,7 @@ fn decode(bytes: &[u8]) -> Option<(Recovered, u64)> {
                         recovered.entries.truncate(keep);
                         recovered.entries.push(entry);
                     }
-                    // A gap: not something that we wrote.
+                    // A gap in the indexes: this log never writes one.
                     _ => break,
                 }
             }

@@ -25,18 +25,17 @@ use std::sync::Arc;
 
 /// How long a controller may hold a fetch while it has nothing new.
 pub const WAIT_MS_MAX: u64 = 500;
-/// Until the next question, after an answer that was of no use.
+/// The delay before the next fetch after a useless response.
 const RETRY_MS: u64 = 20;
 
-/// Host and port.
 pub type Address = (String, u16);
 
-/// How long others are given.
+/// The timeouts for controllers.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// `controller.quorum.request.timeout.ms`: for an answer, beyond what the question allows it to wait.
+    /// `controller.quorum.request.timeout.ms`: the time for a response, on top of the fetch's own wait.
     pub answer_ms: u64,
-    /// For a leader to find out that it leads no more: two election timeouts, generously.
+    /// The time for a deposed leader to notice: two election timeouts, generously.
     pub deposed_ms: u64,
 }
 
@@ -58,7 +57,6 @@ pub struct Leader {
     pub id: i32,
     /// The latest epoch.
     pub epoch: i32,
-    /// Where it listens.
     pub address: Option<Address>,
 }
 
@@ -67,7 +65,7 @@ pub struct Leader {
 pub struct FetchedMetadata {
     /// The leader's node id (or −1) and epoch, as the responding controller knows them.
     pub leader: (i32, i32),
-    /// Where that one listens.
+    /// The leader's address.
     pub address: Option<Address>,
     pub content: Result<ObserverFetchResult, KafkaError>,
 }
@@ -75,28 +73,20 @@ pub struct FetchedMetadata {
 /// The next action for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// To ask a controller. What comes of it goes to [`Following::answered`], or to [`Following::failed`] after `within_ms` at the latest.
-    Ask {
-        address: Address,
-        question: ObserverFetch,
-        /// How long to wait.
-        within_ms: u64,
-    },
-    /// To read a snapshot from the leader, for [`Following::took_snapshot`], or [`Following::failed`].
+    /// Fetch from a controller. Report the result to [`Following::answered`], or call [`Following::failed`] after
+    /// `within_ms`.
+    Ask { address: Address, question: ObserverFetch, within_ms: u64 },
+    /// Fetch a snapshot from the leader, then call [`Following::took_snapshot`] or [`Following::failed`].
     ReadSnapshot {
-        /// From whom.
         address: Address,
         id: SnapshotId,
         /// The epoch that is followed.
         leader_epoch: i32,
-        /// How long to wait for each piece of it.
+        /// The timeout for each chunk.
         within_ms: u64,
     },
-    /// Nothing for so long.
-    Wait {
-        /// Milliseconds.
-        ms: u64,
-    },
+    /// Pause.
+    Wait { ms: u64 },
 }
 
 /// A broker's metadata fetch loop, as a state machine.
@@ -115,11 +105,11 @@ pub struct Following {
     damaged_at: Option<(i64, u64)>,
     /// The snapshot that the leader wants fetched first.
     snapshot: Option<SnapshotId>,
-    /// Nobody is asked before.
+    /// No fetch is sent before this time.
     pause_until_ms: u64,
     /// Since when every controller that knows a leader has reported an older epoch.
     outdated_since_ms: Option<u64>,
-    /// Since when the leader refuses, and still names itself.
+    /// Since when the leader has returned errors while still naming itself.
     refused_since_ms: Option<u64>,
 }
 
@@ -147,12 +137,11 @@ impl Following {
         &self.leader
     }
 
-    /// The metadata.
     pub fn observer(&mut self) -> &mut Observer {
         &mut self.observer
     }
 
-    /// Whom to ask now. None if neither the configuration nor the log names anybody.
+    /// Returns the controller to fetch from; `None` if neither the configuration nor the log names one.
     fn address(&self) -> Option<Address> {
         self.leader.address.clone().or_else(|| {
             let configured = &self.controllers.addresses;
@@ -168,7 +157,8 @@ impl Following {
         Some((host.clone(), *port))
     }
 
-    /// In a static quorum this counts, as in Kafka: what a controller advertises may be out of the brokers' reach.
+    /// Returns the configured address, which a static quorum prefers, as in Kafka: brokers may not reach an advertised
+    /// one.
     fn configured_address(&self, id: i32) -> Option<Address> {
         let address = self.controllers.static_voters.get(&id).filter(|_| self.observer.voters().is_empty());
         address.filter(|address| self.failed_at.as_ref() != Some(address)).cloned()
@@ -187,7 +177,7 @@ impl Following {
         Step::Ask { address, question: self.observer.question(leader_epoch), within_ms: within_ms + WAIT_MS_MAX }
     }
 
-    /// Nobody has answered in time, or the connection has broken.
+    /// Handles a timeout or a broken connection.
     pub fn failed(&mut self, now: Now) {
         self.given_up += 1;
         self.failed_at = self.leader.address.take().or(self.failed_at.take());
@@ -197,10 +187,10 @@ impl Following {
         self.pause_until_ms = now.mono_ms + RETRY_MS;
     }
 
-    /// Takes an answer. An error is final: the broker cannot go on.
+    /// Handles a fetch response. An error is fatal to the broker.
     pub fn answered(&mut self, answer: FetchedMetadata, now: Now) -> Result<(), ObserverError> {
         let (id, epoch) = answer.leader;
-        // Whoever serves the log leads, at the address that was asked.
+        // A controller that serves the log leads, at the address that was asked.
         let is_asked = answer.content.is_ok() || id == self.leader.id;
         if answer.content.is_ok() && self.failed_at == self.address() {
             self.failed_at = None;
@@ -225,7 +215,7 @@ impl Following {
             Err(_) if is_news => self.observer.doubt(),
             // A leader of Apache Kafka's that has resigned names itself until it hears of another one, which it may never do.
             Err(_) if now.mono_ms.saturating_sub(refused_since_ms) > self.limits.answer_ms => self.failed(now),
-            // It has been elected, say, and has nothing of its own epoch yet.
+            // The leader may be newly elected, with nothing committed in its epoch yet.
             Err(_) => {
                 self.pause_until_ms = now.mono_ms + RETRY_MS;
                 self.refused_since_ms = Some(refused_since_ms);
@@ -234,7 +224,8 @@ impl Following {
         Ok(())
     }
 
-    /// Damage that lasts is final: a broker that learns nothing would go on leading what others have taken over.
+    /// Handles corrupt batches. Lasting damage is fatal: a broker without new metadata would keep leading partitions
+    /// that others have taken over.
     fn got_damage(&mut self, now: Now) -> Result<(), ObserverError> {
         let id = self.leader.id;
         let (offset, _) = self.observer.position();
@@ -258,7 +249,7 @@ impl Following {
         self.observer.on_snapshot(id, bytes, now)
     }
 
-    /// Whether a leader of `epoch` is to be taken for one that has not heard of its successor.
+    /// Whether a leader of `epoch` counts as stale.
     fn is_outdated(&mut self, epoch: i32, now: Now) -> bool {
         if epoch >= self.leader.epoch {
             self.outdated_since_ms = None;
@@ -268,7 +259,7 @@ impl Following {
         now.mono_ms.saturating_sub(since_ms) <= self.limits.deposed_ms
     }
 
-    /// The metadata and what has changed in it, if it has since the last call.
+    /// Returns the image and its changes, if there are any since the last call.
     pub fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
         self.observer.publish()
     }
@@ -285,8 +276,8 @@ impl Following {
     }
 }
 
-/// How many of the first bytes are whole batches that the leader of `epoch` can have. One of Kafka's sends from its file, which it may
-/// truncate and write again meanwhile if it is deposed.
+/// Returns the length of the intact batches that the leader of `epoch` can have sent. A Kafka leader sends from its
+/// file, which it may truncate and rewrite meanwhile if it is deposed.
 fn sound_bytes(records: &[u8], epoch: i32) -> usize {
     let sound = whole_batches(records)
         .take_while(|(header, batch)| header.partition_leader_epoch <= epoch && verify_stored_crc(batch).is_ok());

@@ -1,5 +1,5 @@
-//! What a new metadata directory needs besides `meta.properties` (`Formatter`): the bootstrap records, and in a dynamic
-//! quorum the first voters.
+//! Writes what a new metadata directory needs besides `meta.properties` (`Formatter`): the bootstrap records, and in a
+//! dynamic quorum the initial voters.
 //!
 //! Since 4.4 both are in the snapshot 0-0 (KIP-1170), whose records are not state: the first leader appends them. Earlier releases would
 //! take them for state, and read them from `bootstrap.checkpoint`. So a directory has the layout of the release that its levels are of.

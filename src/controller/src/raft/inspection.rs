@@ -1,4 +1,4 @@
-//! What a metadata directory holds, read beside the node that runs on it (`ottla check`).
+//! Reads a metadata directory while a node runs on it (`ottla check`).
 //!
 //! Invariants
 //! - Files are only read. Opening the log as a start does would recover it, and remove what its owner is writing.
@@ -47,7 +47,6 @@ impl Inspection {
         Inspection::read(storage, &dir)
     }
 
-    /// The metadata.
     pub fn image(&self) -> &MetadataImage {
         self.replayed.loader.image()
     }
@@ -57,7 +56,7 @@ impl Inspection {
         &self.replayed.control.voters
     }
 
-    /// About how large a snapshot of the state is.
+    /// Estimates the size of a snapshot of the state.
     pub fn snapshot_bytes(&self) -> Result<usize, CheckpointError> {
         let records = &self.image().to_records();
         let new = NewCheckpoint { epoch: 0, last_contained_log_timestamp: 0, voters: None, records, wall_ms: 0 };
@@ -109,7 +108,7 @@ impl Inspection {
         self.image().last_offset() + 1
     }
 
-    /// A batch that is cut ends the segment: it is being written.
+    /// Replays a segment up to its end, or to a partial batch that is still being written.
     fn replay_segment(&mut self, file: &dyn File) -> Result<(), RecoveryError> {
         let size = file.len()?;
         let mut position = 0;

@@ -19,9 +19,7 @@ pub struct MetadataLogError(pub String);
 
 /// The metadata log of this node. Owned by the controller thread.
 pub trait MetadataLog: Send + Debug {
-    /// First offset that it has.
     fn start_offset(&self) -> i64;
-    /// One past its last offset.
     fn end_offset(&self) -> i64;
     /// Leader epoch of its last batch; 0 when it is empty.
     fn last_epoch(&self) -> i32;
@@ -35,10 +33,10 @@ pub trait MetadataLog: Send + Debug {
     fn snapshot(&mut self) -> Arc<LogSnapshot>;
     /// Syncs the whole log.
     fn flush(&mut self, now: Now) -> Result<(), MetadataLogError>;
-    /// Forgets what a snapshot up to `offset` makes superfluous, as far as retention allows. `last_ms` is when the last
-    /// record below `offset` was written, where that is known.
+    /// Deletes what a snapshot up to `offset` covers, as far as retention allows. `last_ms` is the time of the last
+    /// record below `offset`, if known.
     fn retain_from(&mut self, offset: i64, last_ms: Option<i64>, now: Now) -> Result<(), MetadataLogError>;
-    /// Throws everything away and begins anew at `offset`: a snapshot has what came before.
+    /// Discards the log and restarts it at `offset`, where a snapshot ends.
     fn start_at(&mut self, offset: i64, now: Now) -> Result<(), MetadataLogError>;
     /// Syncs the log and leaves it as a clean shutdown does.
     fn close(&mut self, now: Now) -> Result<(), MetadataLogError>;
@@ -65,7 +63,7 @@ impl Default for MetadataLogConfig {
             segment_ms: 7 * 24 * 3_600_000,
             retention_bytes: 100 << 20,
             retention_ms: 7 * 24 * 3_600_000,
-            // Nobody observes yet.
+            // There are no observers yet.
             cache_bytes: 0,
         }
     }
@@ -130,7 +128,7 @@ impl KafkaMetadataLog {
         self.run_effects(now)
     }
 
-    /// Nobody else knows this log, so what it asks for is done at once.
+    /// Runs the log's effects inline, since no other task knows this log.
     fn run_effects(&mut self, now: Now) -> Result<(), MetadataLogError> {
         for effect in self.log.take_effects() {
             match effect {

@@ -1,11 +1,10 @@
 //! One voter: raft-rs, its file, and the metadata log that committed batches go to.
 //!
-//! Owned by the controller thread. Synchronous: inputs are `campaign`, `tick`, `step`, `propose`; [`RaftNode::process`]
-//! carries out what they led to (writes, appends to the metadata log) and returns committed batches and messages to send. What has to be
-//! synced for it is in `syncs`. A disk error makes the node unusable for good. Messages in and out are in `messages`, what is known of
-//! others in `replica`, snapshots between them in `snapshots`, a new quorum in `founding`, voters with an empty disk in
-//! `joining`, with an older one in `restored`, changes of the voters in `membership`, a start behind Apache Kafka's log
-//! in `inheriting`, an orderly stop in `stopping`. A node without a vote is one too: it follows.
+//! Owned by the controller thread. Synchronous: the inputs are `campaign`, `tick`, `step` and `propose`;
+//! [`RaftNode::process`] performs the resulting writes, and returns committed batches and messages to send. A disk
+//! error is fatal. An observer is a `RaftNode` too. The submodules: `syncs`, `messages`, `replica` (the progress of
+//! others), `snapshots`, `founding` (a new quorum), `joining` (an empty disk), `restored` (an older disk), `membership`
+//! (voter changes), `inheriting` (Apache Kafka's log), `stopping` (graceful shutdown).
 
 mod founding;
 mod inheriting;
@@ -55,7 +54,7 @@ use thiserror::Error;
 /// How many times its usual size raft's file may have while a voter is getting a snapshot.
 const SNAPSHOT_HOLD_FACTOR: u64 = 32;
 
-/// How long an election timeout gets, at most, where elections fail.
+/// The longest election timeout after failed elections.
 const ELECTION_MS_MAX: u64 = 10_000;
 
 /// Terms are Kafka's leader epochs, which have 31 bits.
@@ -64,10 +63,8 @@ const TERM_MAX: u64 = i32::MAX as u64;
 /// Why a voter cannot go on.
 #[derive(Debug, Error)]
 pub enum RaftError {
-    /// The entry log.
     #[error("raft's log: {0}")]
     Io(#[from] io::Error),
-    /// The metadata log.
     #[error(transparent)]
     Log(#[from] MetadataLogError),
     /// A batch of our own could not be made or read.
@@ -79,17 +76,11 @@ pub enum RaftError {
     /// A snapshot of the leader's could not be read.
     #[error("a snapshot of the leader's: {0}")]
     Snapshot(#[from] RecoveryError),
-    /// raft-rs refused.
     #[error("raft: {0}")]
     Raft(#[from] raft::Error),
     /// A committed batch does not go on from the metadata log's end.
     #[error("committed batch at offset {batch} does not follow the metadata log's end {end}")]
-    OutOfOrder {
-        /// Base offset of the batch.
-        batch: i64,
-        /// End of the log.
-        end: i64,
-    },
+    OutOfOrder { batch: i64, end: i64 },
     /// An election would need a term that is no leader epoch.
     #[error("the metadata quorum has used up its leader epochs: the highest is {TERM_MAX}")]
     TermOverflow,
@@ -113,7 +104,7 @@ pub struct RaftParams {
     pub election_ticks: usize,
     /// The entry log's file is replaced once it is larger than this.
     pub entry_log_bytes_max: u64,
-    /// Decides election timeouts, with node and term.
+    /// Determines election timeouts, together with the node and the term.
     pub seed: u64,
     /// Where raft-rs logs to.
     pub logger: slog::Logger,
@@ -149,7 +140,7 @@ impl Default for RaftParams {
     fn default() -> RaftParams {
         RaftParams {
             heartbeat_ms: 50,
-            // A slow disk or a busy machine keeps a leader from speaking for some hundred milliseconds.
+            // A slow disk or a busy machine can silence a leader for some hundred milliseconds.
             election_ticks: 10,
             entry_log_bytes_max: 1 << 20,
             seed: 0,
@@ -161,7 +152,7 @@ impl Default for RaftParams {
 }
 
 impl RaftParams {
-    /// How long an election timeout is usually, at most.
+    /// Returns the longest election timeout without backoff.
     fn election_ms_max(&self) -> u64 {
         (2 * self.heartbeat_ms).saturating_mul(self.election_ticks as u64)
     }
@@ -186,7 +177,7 @@ pub struct CommittedBatch {
 /// The results of one call of `process`.
 #[derive(Debug, Default)]
 pub struct Progress {
-    /// The leader's state, which has taken the place of everything before.
+    /// The leader's snapshot, if it has replaced the state.
     pub installed: Option<Received>,
     /// In order, and after `installed`.
     pub committed: Vec<CommittedBatch>,
@@ -211,15 +202,14 @@ pub struct QuorumDescription {
 /// One voter or observer of a [`QuorumDescription`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterDescription {
-    /// Node id.
     pub id: i32,
     /// Zero in a static quorum.
     pub directory_id: Uuid,
-    /// End of what it has, as far as the leader knows; -1 when it does not.
+    /// The log end offset as the leader knows it; -1 if unknown.
     pub log_end_offset: i64,
     /// Milliseconds since the Unix epoch of its last answer to the leader; -1 when there was none.
     pub last_fetch_timestamp: i64,
-    /// When it last had everything; -1 when not known.
+    /// When the replica was last caught up; -1 if unknown.
     pub last_caught_up_timestamp: i64,
 }
 
@@ -256,7 +246,7 @@ pub struct RaftNode {
     static_voters: VoterSet,
     /// The voters, with the directories that they speak for where the log does not name any.
     known_voters: VoterSet,
-    /// Others that were heard of, by raft's id.
+    /// The other nodes that have been heard from, by raft id.
     replicas: BTreeMap<u64, ReplicaState>,
     /// A term, and the nodes that voted for this one in it.
     votes: (u64, Vec<i32>),
@@ -275,11 +265,11 @@ pub struct RaftNode {
     change: Option<Change>,
     settled_voters_offset: i64,
     applied: u64,
-    /// This voter does not take part yet.
+    /// This voter does not vote yet.
     joining: bool,
-    /// An entry was applied that lets it in.
+    /// An entry that admits this voter has been applied.
     admitted: bool,
-    /// This process has become another incarnation, which has not been let in yet.
+    /// This process has taken a new incarnation, which has not been admitted yet.
     has_new_incarnation: bool,
     founding: Founding,
     /// The leader's state, which has replaced an inherited log, until `process` hands it out.
@@ -354,7 +344,6 @@ impl RaftNode {
         Ok(node)
     }
 
-    /// Whether this node is the only voter.
     pub fn is_sole_voter(&self) -> bool {
         self.control.voters.is_only(self.identity.node_id) && self.is_voter()
     }
@@ -372,7 +361,6 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Whether it leads.
     pub fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
     }
@@ -440,13 +428,12 @@ impl RaftNode {
         }
     }
 
-    /// As the log has it: none in a static quorum.
+    /// Returns this node's directory id as the voter set has it: zero in a static quorum.
     fn own_voter_directory(&self) -> Uuid {
         let voter = self.control.voters.get(self.identity.node_id);
         voter.filter(|voter| voter.directory_id.is_nil()).map_or(self.identity.directory_id, |voter| voter.directory_id)
     }
 
-    /// The metadata log.
     pub fn log(&mut self) -> &mut dyn MetadataLog {
         &mut *self.log
     }
@@ -469,7 +456,7 @@ impl RaftNode {
         Some(self.last_tick_ms.unwrap_or(0).saturating_add(self.params.heartbeat_ms))
     }
 
-    /// Lets the ticks pass that are due.
+    /// Runs the ticks that are due.
     pub fn tick(&mut self, now: Now) -> Result<(), RaftError> {
         self.check()?;
         self.resume_founding(now)?;
@@ -491,7 +478,7 @@ impl RaftNode {
             return Ok(());
         }
         self.expire_observers(now)?;
-        // After a pause of the whole process, an election too many would be the only effect of more.
+        // Cap the ticks after a pause of the process: more would only cause an extra election.
         for _ in 0..due.min(self.params.election_ticks as u64) {
             self.raw.tick();
             self.maybe_bootstrap()?;
@@ -524,8 +511,9 @@ impl RaftNode {
         }
     }
 
-    /// Tells once that this voter gained or lost the leadership. It is gained when an entry of the term is in the metadata log,
-    /// and so everything that was committed before it. A sole voter gains it at once: nothing that it holds can be taken back.
+    /// Reports once that this voter gained or lost the leadership. It is gained when an entry of the term, and so
+    /// everything committed before, is in the metadata log. A sole voter gains it at once: none of its entries can be
+    /// lost.
     pub fn leadership_change(&mut self, now: Now) -> Result<Option<LeadershipChange>, RaftError> {
         self.check()?;
         let leads = self.is_leader().then_some(self.raw.raft.term);
@@ -556,8 +544,8 @@ impl RaftNode {
         Ok(entries.iter().filter_map(|entry| batch_of(entry).cloned()).collect())
     }
 
-    /// LeaderChange first. With the voters in the log, they follow when they are not there yet or this node's listeners
-    /// have moved (`LeaderState.appendStartOfEpochControlRecords`).
+    /// Proposes LeaderChange, followed in a dynamic quorum by the voters if the log lacks them or this node's listeners
+    /// have changed (`LeaderState.appendStartOfEpochControlRecords`).
     fn begin_term(&mut self, now: Now) -> Result<(), RaftError> {
         for replica in self.replicas.values_mut() {
             *replica = ReplicaState::new(replica.directory_id, replica.incarnation, now);
@@ -579,7 +567,7 @@ impl RaftNode {
         let control = &mut self.proposed_control;
         if control.kraft_version >= 1 {
             let own = self.identity.voter(&self.own_endpoints);
-            // What comes before may take its vote.
+            // An earlier entry may have removed this voter.
             let known = control.voters.get(own.id).filter(|known| known.directory_id == own.directory_id);
             if known.is_some_and(|known| control.voters_offset < 0 || *known != own) {
                 control.voters = control.voters.with(own);
@@ -674,8 +662,8 @@ impl RaftNode {
             messages.extend(ready.take_messages());
             let vote = ready.hs().map(|hard| Vote { term: hard.term, vote: hard.vote, commit: hard.commit });
             if let Some(vote) = vote {
-                // What is committed is told behind the entries, or the snapshot, that it speaks of. If only this remains of
-                // them, it must not speak of those that they replace.
+                // Write the new commit index only after the entries or the snapshot that it covers. If only this record
+                // survives, it must not cover the entries that they replace.
                 self.write_vote(Vote { commit: self.raw.store().vote().commit, ..vote })?;
             }
             let has_snapshot = !ready.snapshot().is_empty();
@@ -723,14 +711,14 @@ impl RaftNode {
             self.raw.mut_store().drop_snapshot();
         }
         if !self.unsynced.is_any() {
-            // It must not know of a later term than raft's own file after a power cut.
+            // After a power cut, `quorum-state` must not hold a later term than raft's own file.
             self.write_quorum_state();
         }
         self.maybe_replace_entry_log(now)
     }
 
-    /// Before a change of the voters the file says that what came before it is committed, the last change included: a voter that
-    /// finds both when it starts must not take part in votes as if neither were.
+    /// Appends entries. Before a voter change it records the commit index, which covers the previous change: a voter
+    /// that finds both at startup must not vote as if neither were committed.
     fn append_entries(&mut self, entries: &[Entry]) -> Result<(), RaftError> {
         let committed = self.raw.raft.raft_log.committed;
         for entry in entries {
@@ -812,7 +800,8 @@ impl RaftNode {
         }
     }
 
-    /// With the term that raft's own file has: a later one would look as if another program had written here since.
+    /// Builds `quorum-state` with the term in raft's own file: a later one would look as if another program had written
+    /// here.
     fn quorum_state(&self) -> QuorumState {
         QuorumState {
             leader_id: self.leader_id().unwrap_or(-1),
@@ -868,7 +857,8 @@ impl RaftNode {
         Ok(())
     }
 
-    /// raft-rs draws election timeouts from a thread-local generator; a seed could not be replayed.
+    /// Derives the election timeout from the seed. raft-rs draws it from a thread-local generator, which cannot be
+    /// replayed.
     fn pin_election_timeout(&mut self) {
         let raft = &mut self.raw.raft;
         if raft.leader_id != 0 {

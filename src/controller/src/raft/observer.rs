@@ -1,7 +1,7 @@
-//! A broker that follows the metadata log without a vote: KRaft's observer, of which the metadata is the only thing that is read.
+//! KRaft's observer: a broker's copy of the metadata log, which it follows without a vote.
 //!
-//! Owner: [`Following`](crate::raft::following::Following), which knows whom to ask. Pure: it says where it stands and takes what the
-//! leader answers.
+//! Owner: [`Following`](crate::raft::following::Following), which chooses the controller. Pure: it returns its fetch
+//! position and applies the leader's responses.
 //!
 //! Invariants
 //! - The state is that of the newest snapshot, and of the log up to a high watermark that a leader has sent to this
@@ -48,19 +48,16 @@ pub enum ObserverError {
     /// The directory, or a record that does not fit.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
-    /// The log.
     #[error(transparent)]
     Log(#[from] MetadataLogError),
     /// The log, when it was to be cut.
     #[error(transparent)]
     Truncation(#[from] LogError),
-    /// A snapshot.
     #[error("the snapshot {name}: {error}")]
     Snapshot { name: String, error: CheckpointError },
-    /// The disk.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The leader's copy of the log.
+    /// The leader's copy of the log is corrupt.
     #[error("controller {controller} keeps sending damaged metadata for offset {offset}: check its disk")]
     Damaged { controller: i32, offset: i64 },
     /// The quorum has lost what it had committed (`KafkaRaftClient.handleFetchResponse`).
@@ -91,7 +88,7 @@ pub struct Observer {
     pub(super) snapshot: Option<SnapshotId>,
     pub(super) bytes_since_snapshot: u64,
     last_batch: Option<LastBatch>,
-    /// The leader has to show that batch first.
+    /// The leader must confirm the last batch first.
     is_doubted: bool,
     /// A leader has told this process that everything below is committed.
     high_watermark: i64,
@@ -185,7 +182,7 @@ impl Observer {
         Ok(end)
     }
 
-    /// Another controller leads, or the same one may have begun anew.
+    /// Requires the last batch to be confirmed again: the leader has changed, or may have started over.
     pub fn doubt(&mut self) {
         self.is_doubted = true;
     }
@@ -201,7 +198,7 @@ impl Observer {
         ObserverFetch { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0), high_watermark: self.high_watermark }
     }
 
-    /// The next offset that it needs, and the epoch of its last batch; `None` when it has none.
+    /// Returns the next offset to fetch, and the epoch of the last batch, if any.
     pub fn position(&self) -> (i64, Option<i32>) {
         let end = self.log.end_offset();
         // With nothing behind the snapshot yet the log knows no epoch; the state does.
@@ -219,8 +216,8 @@ impl Observer {
         self.replayed.control.kraft_version
     }
 
-    /// Takes over batches that follow its own, and everything that is committed by now. `high_watermark` is −1 from a leader that
-    /// has committed nothing yet.
+    /// Appends fetched batches, and replays everything that is committed by now. `high_watermark` is −1 from a leader
+    /// that has committed nothing yet.
     pub fn on_fetched(
         &mut self,
         leader_epoch: i32,
@@ -278,7 +275,7 @@ impl Observer {
         Ok(())
     }
 
-    /// The leader's log parts from this one: its end of the epoch that was asked for.
+    /// Handles a diverging epoch. `theirs` is the leader's end of the requested epoch.
     pub fn on_diverging(&mut self, leader_epoch: i32, theirs: OffsetAndEpoch, now: Now) -> Result<(), ObserverError> {
         let ours = self.log.log().end_offset_for_epoch(theirs.epoch);
         let end = ours.map_or(theirs.offset, |ours| ours.offset.min(theirs.offset));
@@ -317,7 +314,7 @@ impl Observer {
         Ok(())
     }
 
-    /// Takes over a snapshot of the leader's, in place of a log that does not go back as far.
+    /// Installs the leader's snapshot in place of the log.
     pub fn on_snapshot(&mut self, id: SnapshotId, bytes: &Bytes, now: Now) -> Result<(), ObserverError> {
         self.may_go_back_to(id.end_offset)?;
         let name = id.file_name();
@@ -346,7 +343,7 @@ impl Observer {
         if end < high_watermark { Err(ObserverError::TakenBack { end, high_watermark }) } else { Ok(()) }
     }
 
-    /// The state and what has changed in it, if it has since the last call.
+    /// Returns the image and its changes, if there are any since the last call.
     pub fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
         if !self.has_caught_up || !self.is_new && self.replayed_end() == self.published.last_offset() + 1 {
             return None;
@@ -372,7 +369,7 @@ fn is_ahead(id: SnapshotId, log: &KafkaMetadataLog) -> bool {
         || id.end_offset > log.start_offset() && log.epoch_at(id.end_offset - 1).is_some_and(|epoch| epoch != id.epoch)
 }
 
-/// The state in the newest of `ids`. One that is damaged is passed over if the log, which begins at `log_start`, says the same.
+/// Loads the newest snapshot of `ids`. A damaged one is skipped if the log, which starts at `log_start`, covers it.
 fn newest_snapshot(
     storage: &dyn Storage,
     dir: &Path,
@@ -406,7 +403,7 @@ pub(crate) fn whole_batches(mut bytes: &[u8]) -> impl Iterator<Item = (BatchHead
     })
 }
 
-/// The log has no batch that begins at `offset`.
+/// Returns the error for a log without a batch at `offset`.
 pub(crate) fn missing(offset: i64) -> RecoveryError {
     RecoveryError::Batch { offset, error: BatchCodecError::Build(io::ErrorKind::UnexpectedEof.into()) }
 }

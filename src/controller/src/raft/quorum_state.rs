@@ -1,6 +1,7 @@
-//! `quorum-state`: KRaft's election file, one line of JSON (`FileQuorumStateStore`). Raft's own votes are in the entry log;
-//! this file is read for the highest epoch that Apache Kafka may have seen since, and written so that Apache Kafka can
-//! take the directory over. A second line tells that Ottla has written it, and so a lost entry log from Kafka's directory.
+//! `quorum-state`: KRaft's election file, one line of JSON (`FileQuorumStateStore`). Raft's own votes are in the entry
+//! log; this file is read for the highest epoch that Apache Kafka may have seen since, and written so that Apache Kafka
+//! can take the directory over. A second line marks the file as Ottla's, which tells a lost entry log from a directory
+//! that Kafka wrote.
 
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
 use std::fmt::Write;
@@ -63,7 +64,7 @@ impl QuorumState {
         out
     }
 
-    /// Reads what Kafka (or we) wrote. `None` when it is not that: the log then says what is known.
+    /// Parses the file; `None` if it is malformed, in which case only the log counts.
     pub fn parse(text: &str) -> Option<QuorumState> {
         let line = text.lines().next()?;
         if !line.trim().starts_with('{') || !line.trim().ends_with('}') {

@@ -1,5 +1,4 @@
-//! What a metadata directory says at start: the state up to the metadata log's end, the voters, and the raft state that
-//! belongs to it.
+//! Recovers a metadata directory at startup: the state up to the end of the metadata log, the voters, and raft's state.
 //!
 //! The entry log names the point of the metadata log that it goes on from. When it is missing, or Apache Kafka has written
 //! since (the metadata log goes on differently, or `quorum-state` knows a higher epoch), raft starts anew behind the
@@ -37,16 +36,12 @@ const FROM_THE_OTHERS: &str = "Only if the other controllers run Ottla and have 
 /// Why a metadata directory cannot be used.
 #[derive(Debug, Error)]
 pub enum RecoveryError {
-    /// The disk.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The log.
     #[error(transparent)]
     Log(#[from] MetadataLogError),
-    /// A batch of the log.
     #[error("the metadata log at offset {offset}: {error}")]
     Batch { offset: i64, error: BatchCodecError },
-    /// A snapshot.
     #[error("snapshot {name}: {error}")]
     Checkpoint { name: String, error: CheckpointError },
     /// A record that does not fit the state before it.
@@ -106,9 +101,7 @@ pub enum RecoveryError {
 /// Metadata state with what control records say.
 #[derive(Clone, Debug, Default)]
 pub struct Replayed {
-    /// Metadata.
     pub loader: MetadataLoader,
-    /// The quorum.
     pub control: ControlState,
     /// Where the last batch of the log begins that was replayed; none behind a snapshot.
     pub last_batch: Option<i64>,
@@ -171,13 +164,12 @@ pub struct Recovery {
     pub replayed: Replayed,
     /// The last snapshot.
     pub snapshot: Option<SnapshotId>,
-    /// Raft's entries.
     pub store: Store,
     /// Index of the last entry that is in the metadata log.
     pub applied: u64,
     /// Raft's file, open.
     pub entry_log: EntryLog,
-    /// This voter does not take part yet.
+    /// This voter does not vote yet.
     pub joining: bool,
     /// The quorum: as the log has it, or as it is configured.
     pub control: ControlState,
@@ -202,7 +194,7 @@ pub fn replay(
                 snapshot = Some(id);
                 break;
             }
-            // The log says the same, if it goes back to the one before. (Nothing else says what is in the first.)
+            // Fall back on the log if it reaches the previous snapshot. (Nothing can replace the bootstrap snapshot.)
             Err(error)
                 if !matches!(error, CheckpointError::Io(_))
                     && id.end_offset > 0
@@ -292,7 +284,7 @@ pub fn recover(
     let voters = &control.voters;
     let is_static = control.kraft_version < 1 && !static_voters.is_empty();
     let is_voter = voters.is_voter(identity.node_id, identity.directory_id);
-    // A dynamic quorum may let it in; but not one of which it is what is left.
+    // A dynamic quorum may still add this node, unless the only voter is its own lost directory.
     if !is_voter && (is_static || voters.is_only(identity.node_id)) {
         return Err(RecoveryError::NotAVoter(identity.node_id));
     }
@@ -333,7 +325,7 @@ pub fn recover(
         }
         if let Some(applied) = applied? {
             let mut vote = found.vote;
-            // Files of the first version told it before the entries that it speaks of.
+            // Files of version 1 recorded the commit index before its entries.
             vote.commit = vote.commit.min(found.last_index()).max(applied);
             if let Some(told) = told_epoch.filter(|told| *told > vote.term) {
                 // Kafka has held elections and left the log as it was. This node may have voted in the last.
@@ -385,7 +377,7 @@ pub fn recover(
     Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining: false, control, static_voters })
 }
 
-/// The quorum of a log that says `control` of it.
+/// Returns the quorum that `control` describes, or else the static one.
 pub(super) fn quorum_of(control: &ControlState, static_voters: &VoterSet) -> ControlState {
     let is_in_log = control.kraft_version >= 1 && !control.voters.is_empty();
     ControlState { voters: if is_in_log { &control.voters } else { static_voters }.clone(), ..*control }
@@ -393,7 +385,7 @@ pub(super) fn quorum_of(control: &ControlState, static_voters: &VoterSet) -> Con
 
 /// The index up to which a sole voter's metadata log holds the entries; `None` when another program has written since.
 fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) -> Result<Option<u64>, RecoveryError> {
-    // Whoever else writes here notes its epoch first. What the log says of epochs may be damaged.
+    // Any other writer notes its epoch in `quorum-state` first. The epochs in the log may be damaged.
     let is_written_since = told_epoch.is_none_or(|told| told > found.vote.term);
     if is_written_since && told_epoch.unwrap_or(0).max(term_of(end.epoch)) > found.vote.term {
         return Ok(None);
@@ -447,9 +439,9 @@ fn finish_kafkas_install(
     Ok(())
 }
 
-/// Settles what a stop has left of the installation of a leader's snapshot (`RaftNode::install`): a checkpoint beyond the end of
-/// the log. With raft's file behind it, or without one (`KafkaMetadataLog.recover`; an observer has none), it counts and the log begins
-/// anew. Without that it was only begun.
+/// Finishes an interrupted `RaftNode::install`, which left a checkpoint beyond the end of the log. If raft's file
+/// starts after it, or there is none (`KafkaMetadataLog.recover`; an observer has none), the checkpoint counts and the
+/// log restarts. Otherwise the installation had only begun.
 pub(super) fn finish_install(
     storage: &dyn Storage,
     dir: &Path,
@@ -495,7 +487,7 @@ fn applied_index(found: &Recovered, end: SnapshotId) -> Result<Option<u64>, Reco
     Ok(None)
 }
 
-/// A raft log that begins behind the metadata log.
+/// Returns the marker of a raft log that starts after the metadata log.
 pub(super) fn seed(end: SnapshotId, term: u64, identity: Identity, voters: &VoterSet, incarnation: u64) -> Marker {
     let peers: Vec<Peer> =
         voters.iter().map(|v| Peer { raft_id: raft_id(v.id), node_id: v.id, directory_id: v.directory_id }).collect();

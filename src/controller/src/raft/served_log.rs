@@ -143,7 +143,7 @@ impl ServedLog {
             _ if end.epoch == epoch && end.offset >= offset => None,
             // The reader has just read it, and the log may know nothing of its epoch.
             Some(id) if (id.end_offset, id.epoch) == (offset, epoch) => None,
-            // It could not go back to where both logs part.
+            // The observer could not truncate to the point of divergence.
             Some(id) if end.offset < self.log.log_start_offset => Some(ObserverFetchResult::Snapshot(id)),
             _ => Some(ObserverFetchResult::Diverging(end)),
         }

@@ -1,5 +1,5 @@
-//! The leader's state as it travels to a voter that is too far behind for entries: which part of the metadata log it replaces,
-//! then a checkpoint, byte for byte as it lies on a disk.
+//! The snapshot that a leader sends to a voter that is too far behind for entries: its id, then the bytes of the
+//! checkpoint file.
 
 use crate::raft::checkpoint::{self, CheckpointError, SnapshotId};
 use crate::raft::recovery::{RecoveryError, Replayed};
@@ -13,11 +13,10 @@ pub struct Received {
     pub id: SnapshotId,
     /// The checkpoint's file.
     pub checkpoint: Bytes,
-    /// The state.
     pub replayed: Replayed,
 }
 
-/// Puts a checkpoint into the form that travels.
+/// Encodes a checkpoint for the wire.
 pub fn pack(id: SnapshotId, checkpoint: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(12 + checkpoint.len());
     out.put_i64(id.end_offset);
@@ -26,7 +25,7 @@ pub fn pack(id: SnapshotId, checkpoint: &[u8]) -> Bytes {
     out.freeze()
 }
 
-/// The id alone.
+/// Reads only the id.
 pub fn id_of(data: &[u8]) -> Option<SnapshotId> {
     let r = &mut Reader::new(data);
     Some(SnapshotId { end_offset: r.get_i64().ok()?, epoch: r.get_i32().ok()? })

@@ -1,5 +1,4 @@
-//! What raft-rs asks for: the entries that are not cut yet, in memory, beside the file that has them too, and a snapshot for
-//! voters that need older ones.
+//! raft-rs's storage: the uncompacted entries in memory, and a snapshot for voters that need older ones.
 
 use crate::raft::entry_log::{Marker, Vote};
 use ottla_record::batch::BatchHeader;
@@ -25,7 +24,7 @@ pub struct Store {
     marker: Marker,
     entries: VecDeque<Held>,
     vote: Vote,
-    /// At the start.
+    /// The configuration at startup.
     conf: ConfState,
     snapshot: Option<Snapshot>,
     /// raft-rs has asked for a snapshot that was not there.
@@ -50,7 +49,7 @@ impl Store {
         store
     }
 
-    /// Takes entries over; one replaces those from its index on.
+    /// Appends entries; each replaces those from its index on.
     pub fn append(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             let keep = entry.index.saturating_sub(self.marker.index + 1);
@@ -65,12 +64,10 @@ impl Store {
         }
     }
 
-    /// Notes the vote.
     pub fn set_vote(&mut self, vote: Vote) {
         self.vote = vote;
     }
 
-    /// The vote as it was noted last.
     pub fn vote(&self) -> Vote {
         self.vote
     }
@@ -139,18 +136,17 @@ impl Store {
         })
     }
 
-    /// Index of the last entry.
     pub fn last(&self) -> u64 {
         self.marker.index + self.entries.len() as u64
     }
 
-    /// Forgets entries up to and with `marker.index`.
+    /// Drops the entries up to and including `marker.index`.
     pub fn compact(&mut self, marker: Marker) {
         let gone = marker.index.saturating_sub(self.marker.index);
         let gone = usize::try_from(gone).unwrap_or(usize::MAX).min(self.entries.len());
         self.entries.drain(..gone);
         self.marker = marker;
-        // What follows it is no longer whole.
+        // Drop a snapshot whose following entries are gone.
         self.snapshot = self.snapshot.take().filter(|snapshot| snapshot.get_metadata().index >= self.marker.index);
     }
 
@@ -178,7 +174,7 @@ impl Store {
         self.wants_snapshot.set(false);
     }
 
-    /// Nobody needs a snapshot now.
+    /// Drops the snapshot once no voter needs it.
     pub fn drop_snapshot(&mut self) {
         self.snapshot = None;
         self.wants_snapshot.set(false);

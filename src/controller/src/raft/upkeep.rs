@@ -28,7 +28,7 @@ use std::sync::Arc;
 const COMMITTED_FILE: &str = "ottla-committed";
 /// Nothing is synced for so long after a leader is found: a start or a failover is waiting for its records.
 const SETTLE_MS: u64 = 1_000;
-/// Until what the disk has refused is tried again.
+/// The delay before a failed write is retried.
 const RETRY_MS: u64 = 60_000;
 /// The first batch of a snapshot, with all voters, is shorter.
 const HEADER_BYTES_MAX: usize = 64 << 10;
@@ -51,7 +51,7 @@ pub struct Upkeep {
     config: UpkeepConfig,
     /// Id and epoch of the last leader that was known.
     leader: Option<(i32, i32)>,
-    /// Nothing is synced before.
+    /// Nothing is synced before this time.
     pause_until_ms: u64,
     next_snapshot_ms: u64,
     written_state: Option<String>,
@@ -59,7 +59,8 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
-    /// For the observer in `log_dir` (`metadata.log.dir`). `disk` must refuse a write when it is full, and not wait for room.
+    /// Creates the upkeep for `log_dir` (`metadata.log.dir`). `disk` must fail a write when it is full, and not wait
+    /// for space.
     pub fn new(disk: Arc<dyn Storage>, log_dir: &Path, config: UpkeepConfig, now: Now) -> Upkeep {
         Upkeep {
             disk,

@@ -1,4 +1,4 @@
-//! Who votes (`VoterSet`, KIP-853).
+//! The voters of the quorum (`VoterSet`, KIP-853).
 
 use crate::raft::batches::{self, BatchCodecError, Payload};
 use ottla_base::ids::Uuid;
@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 /// A voter: a node id and the directory that its vote belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voter {
-    /// Node id.
     pub id: i32,
     /// Id of the metadata directory; zero in a static quorum, where it is not known.
     pub directory_id: Uuid,
@@ -63,7 +62,7 @@ impl VoterSet {
         set
     }
 
-    /// Without a voter.
+    /// Returns the set without a voter.
     #[must_use]
     pub fn without(&self, id: i32) -> VoterSet {
         VoterSet { voters: self.voters.iter().filter(|voter| voter.id != id).cloned().collect() }
@@ -74,22 +73,19 @@ impl VoterSet {
         self.get(id).is_some_and(|voter| voter.directory_id.is_nil() || voter.directory_id == directory_id)
     }
 
-    /// By id.
     pub fn get(&self, id: i32) -> Option<&Voter> {
         self.voters.binary_search_by_key(&id, |v| v.id).ok().and_then(|at| self.voters.get(at))
     }
 
-    /// In order of ids.
+    /// Iterates in the order of ids.
     pub fn iter(&self) -> impl Iterator<Item = &Voter> {
         self.voters.iter()
     }
 
-    /// How many.
     pub fn len(&self) -> usize {
         self.voters.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.voters.is_empty()
     }
@@ -99,7 +95,6 @@ impl VoterSet {
         self.voters.len() == 1 && self.get(id).is_some()
     }
 
-    /// From the log.
     pub fn from_record(record: &VotersRecord) -> VoterSet {
         VoterSet::new(record.voters.iter().map(|v| Voter {
             id: v.voter_id,
@@ -112,7 +107,6 @@ impl VoterSet {
         }))
     }
 
-    /// To the log.
     pub fn to_record(&self) -> VotersRecord {
         VotersRecord {
             version: 0,
@@ -155,7 +149,7 @@ impl Default for ControlState {
 }
 
 impl ControlState {
-    /// Takes over what a control record at `offset` says.
+    /// Applies the control record at `offset`.
     pub fn replay(&mut self, offset: i64, record: &ControlRecord) {
         match record {
             ControlRecord::KRaftVersion(version) => self.kraft_version = version.k_raft_version,
@@ -167,13 +161,13 @@ impl ControlState {
         }
     }
 
-    /// The records that say the same.
+    /// Returns the records that describe this state.
     pub fn to_records(&self) -> [ControlRecord; 2] {
         let version = KRaftVersionRecord { version: 0, k_raft_version: self.kraft_version };
         [ControlRecord::KRaftVersion(version), ControlRecord::KRaftVoters(self.voters.to_record())]
     }
 
-    /// Takes over what a batch says, if it is one of control records.
+    /// Applies a batch, if it is a control batch.
     pub fn replay_batch(&mut self, bytes: &[u8]) -> Result<(), BatchCodecError> {
         if !BatchHeader::parse(bytes)?.is_control() {
             return Ok(());

@@ -1,10 +1,10 @@
-//! What one voter tells another, and its bytes on the wire.
+//! The messages between voters, and their wire format.
 //!
-//! A bounded codec of our own: protobuf, which raft-rs's messages have one for, never sees bytes of the network. A message
-//! is as long as its frame; nothing in it says how much to allocate. Entries and snapshots are slices of the frame.
+//! The codec is our own, so that raft-rs's protobuf never sees bytes from the network. A message is as long as its
+//! frame; nothing in it says how much to allocate. Entries and snapshots are slices of the frame.
 //!
-//! Whose message it is has been established by the connection that it came on: that both ends belong to one cluster, and
-//! that the sender may speak for its node id.
+//! The connection has already established that both ends belong to one cluster, and that the sender may use its node
+//! id.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::ids::Uuid;
@@ -25,21 +25,18 @@ pub enum MessageKind {
     AppendResponse,
     /// A candidate asks for a vote.
     RequestVote,
-    /// Given or not.
     RequestVoteResponse,
     /// A snapshot in place of entries that the leader has no more.
     Snapshot,
     /// The leader is alive.
     Heartbeat,
-    /// So is the follower.
     HeartbeatResponse,
     /// Whether a vote would be given (KIP-996).
     RequestPreVote,
-    /// Whether it would.
     RequestPreVoteResponse,
 }
 
-/// Every kind with its number on the wire and raft-rs's name for it. What is not here raft-rs tells itself only.
+/// Every kind with its number on the wire and raft-rs's type. All other types are internal to raft-rs.
 const KINDS: [(MessageKind, u8, MessageType); 9] = [
     (MessageKind::Append, 1, MessageType::MsgAppend),
     (MessageKind::AppendResponse, 2, MessageType::MsgAppendResponse),
@@ -82,7 +79,7 @@ pub enum VoterStatus {
     /// The voter knows of nothing that was ever committed.
     #[default]
     New,
-    /// The quorum is older than its disk: it follows, and has no voice.
+    /// The quorum is older than the voter's disk: it follows, but does not vote.
     Joining,
     /// The voter takes full part.
     Member,
@@ -123,9 +120,8 @@ pub struct PeerMessage {
     pub to_directory: Uuid,
     /// The sender's metadata directory.
     pub directory_id: Uuid,
-    /// Another one for every disk that the sender had.
+    /// Differs for every disk that the sender has had.
     pub incarnation: u64,
-    /// Whether the sender takes part.
     pub standing: VoterStatus,
     pub kind: MessageKind,
     /// The sender's term.
@@ -139,10 +135,10 @@ pub struct PeerMessage {
     pub commit: u64,
     /// Term of the entry at `commit`, in votes. In an AppendResponse, 1 asks for a snapshot.
     pub commit_term: u64,
-    /// A response says no. In a request: see [`PeerMessage::is_from_survivor`].
+    /// A response rejects the request. In a request, this marks the survivor of `ottla recover-quorum`.
     pub reject: bool,
-    /// Where the sender's log may agree with the receiver's. Where nothing is rejected: a checksum of what the sender has at `index`, of a
-    /// candidate at `commit`; 0 when it does not say.
+    /// In a rejection: where the sender's log may match the receiver's. Otherwise: a checksum of the sender's batch at
+    /// `index`, or a candidate's at `commit`; 0 if absent.
     pub reject_hint: u64,
     /// Entries after `index`.
     pub entries: Vec<Entry>,
@@ -229,7 +225,7 @@ impl PeerMessage {
         if count > ENTRIES_MAX as u64 {
             return Err(WireError::Invalid(format!("{count} entries in a voter's message")));
         }
-        // Nothing is reserved: a count says less than the bytes that follow.
+        // Reserve nothing: the count is untrusted.
         for _ in 0..count {
             let entry_type = entry_type_from(r.get_u8()?)?;
             let mut entry = Entry { entry_type, index: r.get_uvarlong()?, term: r.get_uvarlong()?, ..Entry::default() };

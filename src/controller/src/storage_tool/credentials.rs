@@ -17,7 +17,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_padding_mode(DecodePaddingMode::Indifferent)
         .with_decode_allow_trailing_bits(true),
 );
-/// Java's word on a password of no characters.
+/// Java's error message for an empty password.
 const EMPTY: &str = "Empty key";
 const DEFAULT_ITERATIONS: i32 = 4_096;
 

@@ -43,7 +43,7 @@ pub struct Formatter {
 }
 
 impl Formatter {
-    /// Formats. What there is to say is appended to `out`, also before a refusal; what could not be read to `log`.
+    /// Formats the directories. Output is appended to `out`, even before a refusal; read errors go to `log`.
     pub fn run(
         &self,
         storage: &dyn Storage,

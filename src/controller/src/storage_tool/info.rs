@@ -5,7 +5,7 @@ use ottla_storage::log_dirs::meta_properties::{META_PROPERTIES, MetaProperties};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-/// Appends what there is to say to `out`; false when something is wrong.
+/// Appends the report to `out`. Returns false if it found problems.
 pub fn info(storage: &dyn Storage, directories: &[PathBuf], out: &mut String) -> bool {
     let mut directories: Vec<&PathBuf> = directories.iter().collect();
     directories.sort();

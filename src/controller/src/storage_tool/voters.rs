@@ -6,7 +6,6 @@ use ottla_base::ids::{Uuid, uuid_from_text};
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
-/// One voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DynamicVoter {
     pub node_id: i32,
@@ -20,7 +19,6 @@ pub struct DynamicVoter {
 pub struct DynamicVoters(pub BTreeMap<i32, DynamicVoter>);
 
 impl DynamicVoters {
-    /// Parses the list.
     pub fn parse(text: &str) -> Result<DynamicVoters, Refused> {
         let parts = text.trim().split(',').filter(|part| !part.is_empty());
         let parsed: Vec<DynamicVoter> = parts.map(DynamicVoter::parse).collect::<Result<_, _>>()?;

@@ -23,7 +23,6 @@ pub const DEFAULT_RETENTION_TIME_MS: i64 = -1;
 /// The sender of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requester {
-    /// Version of the request.
     pub api_version: i16,
     /// Client id; empty when the header had none, as Kafka does.
     pub client_id: String,
@@ -42,11 +41,9 @@ pub enum GroupRequest {
     LeaveGroup(LeaveGroupRequest),
     /// An operation on a share group.
     Share(Box<share::Request>),
-    /// ConsumerGroupHeartbeat.
     ConsumerHeartbeat(Requester, Box<consumer::Heartbeat>),
     /// The topics of a consumer group's regular expressions, which the result of a heartbeat has asked for.
     ResolvedRegexes(consumer::ResolvedRegexes),
-    /// StreamsGroupHeartbeat.
     StreamsHeartbeat(Requester, Box<streams::Heartbeat>),
     OffsetCommit(Requester, OffsetCommitRequest),
     /// TxnOffsetCommit, answered like an OffsetCommit. The offsets count once the transaction commits.
@@ -134,7 +131,6 @@ pub struct JoinGroupProtocol {
     pub metadata: Bytes,
 }
 
-/// JoinGroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinGroupRequest {
     pub group_id: String,
@@ -162,7 +158,6 @@ pub struct JoinGroupMember {
     pub metadata: Bytes,
 }
 
-/// The answer to JoinGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinGroupResponse {
     pub error: KafkaError,
@@ -183,7 +178,6 @@ pub struct JoinGroupResponse {
 }
 
 impl JoinGroupResponse {
-    /// An answer that is only an error.
     pub fn error(error: KafkaError, member_id: &str) -> JoinGroupResponse {
         JoinGroupResponse {
             error,
@@ -198,7 +192,6 @@ impl JoinGroupResponse {
     }
 }
 
-/// SyncGroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SyncGroupRequest {
     pub group_id: String,
@@ -213,7 +206,6 @@ pub struct SyncGroupRequest {
     pub assignments: Vec<(String, Bytes)>,
 }
 
-/// The answer to SyncGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncGroupResponse {
     pub error: KafkaError,
@@ -223,13 +215,11 @@ pub struct SyncGroupResponse {
 }
 
 impl SyncGroupResponse {
-    /// An answer that is only an error.
     pub fn error(error: KafkaError) -> SyncGroupResponse {
         SyncGroupResponse { error, protocol_type: None, protocol_name: None, assignment: Bytes::new() }
     }
 }
 
-/// Heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HeartbeatRequest {
     pub group_id: String,
@@ -245,7 +235,6 @@ pub struct LeaveGroupRequest {
     pub members: Vec<LeavingMember>,
 }
 
-/// A member in a LeaveGroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeavingMember {
     /// The member id is empty when an administrator removes a static member.
@@ -255,7 +244,6 @@ pub struct LeavingMember {
     pub reason: Option<String>,
 }
 
-/// The answer to LeaveGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaveGroupResponse {
     /// The error of the request as a whole.
@@ -287,7 +275,6 @@ pub struct OffsetCommitRequest {
     pub topics: Vec<OffsetCommitTopic>,
 }
 
-/// A topic of an OffsetCommit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitTopic {
     /// In version 10 the broker resolves the name from the id.
@@ -297,7 +284,6 @@ pub struct OffsetCommitTopic {
     pub partitions: Vec<OffsetCommitPartition>,
 }
 
-/// A partition of an OffsetCommit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitPartition {
     pub partition: i32,
@@ -309,7 +295,6 @@ pub struct OffsetCommitPartition {
     pub metadata: Option<String>,
 }
 
-/// The answer to OffsetCommit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitResponse {
     /// The topics in the order of the request.
@@ -338,7 +323,6 @@ pub struct OffsetFetchRequest {
     pub topics: Option<Vec<OffsetFetchTopic>>,
 }
 
-/// A topic of an OffsetFetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OffsetFetchTopic {
     /// In version 10 the broker resolves the name from the id.
@@ -360,7 +344,6 @@ pub struct OffsetFetchResponse {
     pub topics: Vec<FetchedTopic>,
 }
 
-/// A topic of an OffsetFetch answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedTopic {
     pub name: String,
@@ -382,7 +365,6 @@ pub struct FetchedOffset {
     pub error: KafkaError,
 }
 
-/// OffsetDelete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OffsetDeleteRequest {
     pub group_id: String,
@@ -390,7 +372,6 @@ pub struct OffsetDeleteRequest {
     pub topics: Vec<(String, Vec<i32>)>,
 }
 
-/// The answer to OffsetDelete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetDeleteResponse {
     /// The error of the request as a whole. With an error, `topics` is empty.
@@ -399,7 +380,6 @@ pub struct OffsetDeleteResponse {
     pub topics: Vec<(String, Vec<(i32, KafkaError)>)>,
 }
 
-/// A topic that has been deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeletedTopic {
     pub name: String,

@@ -1,4 +1,4 @@
-//! What the share coordinator is asked, and what it answers.
+//! The requests and responses of the share coordinator.
 
 use ottla_base::errors::ApiError;
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// The start offset of a share partition that has never been read. `share.auto.offset.reset` decides it.
 pub const UNINITIALIZED_START_OFFSET: i64 = -1;
-/// Where it is not known how many records above the start offset are done.
+/// The count of finished records above the start offset is unknown.
 pub const UNINITIALIZED_DELIVERY_COMPLETE_COUNT: i32 = -1;
 
 /// A partition, as one share group reads it.
@@ -37,7 +37,7 @@ impl fmt::Display for SharePartitionKey {
     }
 }
 
-/// Records side by side with the same state. Both offsets belong to it.
+/// A range of records with the same state. Both offsets are inclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateBatch {
     pub first_offset: i64,
@@ -94,7 +94,7 @@ impl ShareState {
 pub struct StateUpdate {
     pub state_epoch: i32,
     pub leader_epoch: i32,
-    /// One that is lower than the recorded one, such as −1, changes nothing.
+    /// A start offset below the recorded one, such as −1, changes nothing.
     pub start_offset: i64,
     pub delivery_complete_count: i32,
     /// For each offset the highest delivery count stays, and then the highest state. So updates may come twice, and in any order.
@@ -113,7 +113,7 @@ pub struct StateSummary {
 /// An operation on one share partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Begins it anew, whatever it has had. Fences writers with a lower state epoch.
+    /// Resets the state, and fences writers with a lower state epoch.
     Initialize {
         state_epoch: i32,
         start_offset: i64,
@@ -130,16 +130,14 @@ pub enum Operation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShareStateRequest {
     Operation(SharePartitionKey, Operation),
-    /// The state of all groups for these topics goes.
+    /// Deletes the state of all groups for these topics.
     TopicsDeleted(Vec<Uuid>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     Done,
-    /// To [`Operation::Read`].
     State(ShareState),
-    /// To [`Operation::Summary`].
     Summary(StateSummary),
 }
 

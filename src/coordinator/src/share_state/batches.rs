@@ -1,4 +1,4 @@
-//! Lays state batches over each other (`PersisterStateBatchCombiner`).
+//! Merges overlapping state batches (`PersisterStateBatchCombiner`).
 //!
 //! Where they overlap the higher delivery count wins, and then the higher state. Neighbours that are alike become one.
 

@@ -35,7 +35,7 @@ use std::sync::Arc;
 
 /// About a million share partitions.
 const BYTES_MAX: usize = 256 << 20;
-/// Until it is looked again whether what allows a pruning is committed.
+/// The interval at which a pending prune checks whether its records are committed.
 const COMMIT_CHECK_MS: u64 = 1_000;
 
 /// The `share.coordinator.…` settings, with Kafka's defaults.
@@ -84,11 +84,11 @@ struct Kept {
     /// The highest epochs in its records, which fence. A new beginning has the leader epoch 0.
     leader_epoch: i32,
     state_epoch: i32,
-    /// Since the last snapshot that was written because of their number.
+    /// The number of updates since the last snapshot that their number triggered.
     updates: u32,
-    /// Where the records begin that it needs.
+    /// The offset of the first record that this state needs.
     snapshot_offset: i64,
-    /// For how many batches memory is held, and that memory.
+    /// The number of batches that memory is reserved for, and the reservation.
     room: Option<(usize, Held)>,
 }
 

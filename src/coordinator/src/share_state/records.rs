@@ -44,7 +44,7 @@ pub struct Snapshot {
     pub progress: Progress,
     pub state_epoch: i32,
     pub create_timestamp: i64,
-    /// Later than the other one if it was written again only so that the log can be pruned.
+    /// Later than `create_timestamp` if the snapshot was rewritten only so that the log can be pruned.
     pub write_timestamp: i64,
 }
 

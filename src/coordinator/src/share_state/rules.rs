@@ -1,4 +1,5 @@
-//! What an operation is answered, and which record it needs: Kafka's checks in Kafka's order (`ShareCoordinatorShard`). Nothing is changed here.
+//! Decides each operation's response and record, with Kafka's checks in Kafka's order (`ShareCoordinatorShard`).
+//! Nothing is changed here.
 
 use super::api::*;
 use super::batches::combine;

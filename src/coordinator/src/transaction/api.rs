@@ -1,4 +1,4 @@
-//! What the transaction coordinator is asked, what it answers, and what it asks of others. Without wire versions.
+//! The transaction coordinator's requests, responses and outgoing calls, free of wire versions.
 
 use crate::entries::Marker;
 use crate::runtime::{RequestToken, TransactionResult};
@@ -41,7 +41,7 @@ pub enum Operation {
 #[derive(Clone, Debug)]
 pub enum TransactionRequest {
     Operation(Arc<str>, Operation),
-    /// The same without waiting for markers.
+    /// An operation that does not wait for markers.
     Impatient(Arc<str>, Operation),
     /// The result of [`Call::WriteMarkers`], for each of its partitions.
     MarkersWritten(MarkerCall, Vec<KafkaError>),

@@ -1,4 +1,4 @@
-//! What the transaction coordinator reads from the broker's configuration. Kafka's defaults.
+//! The transaction coordinator's settings, with Kafka's defaults.
 
 use crate::memory::Memory;
 use std::sync::Arc;

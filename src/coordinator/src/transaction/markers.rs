@@ -7,7 +7,7 @@ use ottla_base::errors::KafkaError;
 use ottla_metadata::MetadataImage;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The pause before a failed marker is sent again doubles from the one to the other.
+/// The backoff before a failed marker is resent doubles from the minimum to the maximum.
 const BACKOFF_MS_MIN: u64 = 4;
 const BACKOFF_MS_MAX: u64 = 250;
 

@@ -34,7 +34,8 @@ use ottla_metadata::features::TRANSACTION_VERSION;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Until a transaction that has timed out is aborted again, if the log refused it or a producer id was missing.
+/// The delay before the abort of a timed-out transaction is retried, if the log refused it or a producer id was
+/// missing.
 const ABORT_RETRY_MS: u64 = 1_000;
 /// Tombstones in one batch, at first: with the longest ids it stays below the default of `max.message.bytes`.
 const TOMBSTONES_AT_ONCE: usize = 30;
@@ -68,7 +69,7 @@ struct Known {
     transaction: Transaction,
     /// The offset of the last record.
     offset: i64,
-    /// From when its decision is committed until it is complete.
+    /// Present from the commit of the decision until the transaction is complete.
     markers: Option<Box<Markers>>,
     _memory: Held,
 }
@@ -90,7 +91,6 @@ pub enum Followup {
     Expiry(usize),
 }
 
-/// Names a timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TimerKey {
     /// The periodic removal of unused ids.

@@ -1,4 +1,5 @@
-//! What is known of one transactional id (`TransactionMetadata`), and its record in `__transaction_state` (`TransactionLog`).
+//! The state of one transactional id (`TransactionMetadata`), and its record in `__transaction_state`
+//! (`TransactionLog`).
 
 use super::api::{EPOCH_BUMP_VERSION, TopicPartition};
 use crate::entries::Record;
@@ -133,7 +134,6 @@ impl Transaction {
     }
 }
 
-/// A record of `__transaction_state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionRecord {
     pub transactional_id: Arc<str>,

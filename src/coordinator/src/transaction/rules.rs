@@ -1,4 +1,5 @@
-//! What an operation makes of a transactional id: the rules of Kafka's `TransactionCoordinator`, with its codes in its order.
+//! The state transitions of a transactional id: the rules of Kafka's `TransactionCoordinator`, with its codes in its
+//! order.
 
 use super::api::{Answer, EPOCH_BUMP_VERSION, Operation, TopicPartition};
 use super::records::Transaction;

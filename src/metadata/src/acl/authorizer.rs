@@ -1,4 +1,4 @@
-//! Who may do what: Kafka's `StandardAuthorizer` over the entries of an image.
+//! Kafka's `StandardAuthorizer`, over the ACLs of an image.
 //!
 //! Invariant: a decision looks at the entries of its own resource and principal only, however many others there are.
 
@@ -100,7 +100,7 @@ impl Authorizer {
         Authorizer { super_users, allows_if_no_acl, ..Authorizer::default() }
     }
 
-    /// Takes over the entries of `image`. The work is that of the difference.
+    /// Updates to the ACLs of `image`, in time proportional to the difference.
     pub fn follow(&mut self, image: &MetadataImage) {
         let before = std::mem::replace(&mut self.records, image.acls.clone());
         for difference in before.diff(&image.acls) {

@@ -59,7 +59,7 @@ impl Hosts {
         Ok(Hosts::Range(Ipv4Addr::new(a?, b?, c?, d?).into(), number(bits, 2, 32)?))
     }
 
-    /// `address` is canonical: one of IPv4 is not written as one of IPv6.
+    /// `address` must be canonical: no IPv4-mapped IPv6 address.
     pub fn contains(self, address: IpAddr) -> bool {
         match (self, address) {
             (Hosts::All, _) => true,

@@ -7,8 +7,8 @@
 //! Invariants
 //! - Which quota holds is decided as in Kafka: the most specific of user and client id, and clients that share a quota
 //!   share its sensor. A quota of a user alone is shared by all its clients; any other is each client's own.
-//! - What is remembered is bounded: a client that was quiet for all windows is as one that never came, and is forgotten; above
-//!   [`SENSORS_MAX`] or [`NAME_BYTES_MAX`] those that were quiet longest are forgotten too.
+//! - The sensors are bounded: one that was idle for all windows is dropped, and above `SENSORS_MAX` or `NAME_BYTES_MAX`
+//!   so are the least recently used.
 
 mod replication;
 mod stats;
@@ -22,17 +22,16 @@ use std::collections::BTreeMap;
 const SENSORS_MAX: usize = 20_000;
 /// The limit on the total size of the sensors' names.
 const NAME_BYTES_MAX: usize = 16 << 20;
-/// With fewer, nothing is looked for that could be forgotten.
+/// Below this many sensors, no sweep runs.
 const SWEEP_FROM: usize = 1_000;
 
-/// One half of what a quota applies to.
+/// The user or the client id of a quota entity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Entity {
     /// The quota does not name this part of the entity.
     Any,
     /// The default, for users or clients without a quota of their own.
     Default,
-    /// This one.
     Name(String),
 }
 
@@ -42,7 +41,7 @@ impl Entity {
     }
 }
 
-/// How a kind of quota counts, and how long it lets wait.
+/// How a kind of quota measures, and how long it throttles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Bytes per second.
@@ -98,12 +97,11 @@ impl ClientQuotas {
         }
     }
 
-    /// Whether anybody is limited.
     pub fn is_enabled(&self) -> bool {
         !self.limits.is_empty()
     }
 
-    /// Takes over what is set: (user, client id) → limit. What was counted stays.
+    /// Sets the limits, by (user, client id). Recorded usage is kept.
     pub fn set_limits(&mut self, limits: BTreeMap<(Entity, Entity), f64>) {
         let mut users = false;
         let mut clients = false;
@@ -263,7 +261,7 @@ impl ClientQuotas {
             let middle = used.len() / 2;
             let (_, median, _) = used.select_nth_unstable(middle);
             let median = *median;
-            // Of those that came at the same moment any may stay; half of all go in any case.
+            // Among sensors last used at the same time any may stay; half of all are dropped in any case.
             let mut left = middle;
             self.sensors.retain(|_, sensor| {
                 let stays = sensor.used_ms >= median && left > 0;

@@ -1,7 +1,7 @@
 //! Replication quotas: what throttled replicas may move between brokers (`ReplicationQuotaManager`). A broker has one as a leader and
 //! one as a follower.
 //!
-//! Who is in sync is never held back, so that a throttle does not shrink an ISR; what it moves counts all the same.
+//! An in-sync replica is never throttled, so that a throttle does not shrink an ISR, but its bytes count.
 
 use super::{Rate, Windows};
 use std::collections::BTreeSet;
@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 /// Which replicas of a topic a broker throttles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ThrottledReplicas {
-    /// All that it has.
     All,
     /// The replicas of these partitions.
     Of(BTreeSet<i32>),
@@ -29,7 +28,6 @@ impl ThrottledReplicas {
         ThrottledReplicas::Of(value.split(',').filter_map(partition).collect())
     }
 
-    /// Whether the replica of this partition is one of them.
     pub fn contains(&self, partition: i32) -> bool {
         match self {
             ThrottledReplicas::All => true,
@@ -37,7 +35,6 @@ impl ThrottledReplicas {
         }
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         matches!(self, ThrottledReplicas::Of(partitions) if partitions.is_empty())
     }
@@ -57,7 +54,7 @@ impl ReplicationQuota {
         ReplicationQuota { windows, bytes_per_second: f64::MAX, rate: Rate::default() }
     }
 
-    /// Takes over a limit; what was counted stays.
+    /// Sets the limit. Recorded usage is kept.
     pub fn set_limit(&mut self, bytes_per_second: i64) {
         self.bytes_per_second = bytes_per_second as f64;
     }

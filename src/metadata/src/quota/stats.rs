@@ -1,4 +1,4 @@
-//! What Kafka's quotas measure with: a rate over a row of windows (`Rate` over a `WindowedSum`), and a bucket of tokens
+//! The statistics behind Kafka's quotas: a windowed rate (`Rate` over a `WindowedSum`), and a token bucket
 //! (`TokenBucket`).
 //!
 //! The same numbers as Kafka's classes, to the last bit: see the recording beside the tests.
@@ -15,7 +15,6 @@ pub struct Windows {
 }
 
 impl Windows {
-    /// From the two keys.
     pub fn new(samples: usize, seconds: u64) -> Windows {
         Windows { samples: samples.max(1), window_ms: seconds.max(1).saturating_mul(1_000) }
     }
@@ -52,7 +51,6 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// Counts.
     pub fn record(&mut self, value: f64, now_ms: u64, windows: Windows) {
         if self.samples.is_empty() {
             self.samples.push(Sample::new(now_ms));

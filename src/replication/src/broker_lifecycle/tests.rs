@@ -224,7 +224,7 @@ fn a_registration_of_a_former_life_that_comes_late_is_answered_by_another_one() 
     assert_eq!((after_ms, heartbeat.broker_epoch), (0, EPOCH + 9), "it is fenced until then");
     life.answer(number, Ok(Response::BrokerHeartbeat(IN_SERVICE)), EPOCH + 9);
     // Later somebody wants it so.
-    life.pass(FORMER_LIFE_MS_MAX);
+    life.pass(STALE_REQUEST_MS_MAX);
     life.reply(Err(KafkaError::StaleBrokerEpoch));
     assert_eq!(life.heartbeat().0, LIMITS.heartbeat_ms);
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The eviction order: followers' sessions rank higher, then those with more partitions.
 type Worth = (bool, usize, i32);
 
-/// A session that wants to be.
+/// A session that is about to be created.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NewSession {
     pub(super) privileged: bool,
@@ -27,7 +27,7 @@ pub(super) struct CacheShard<H> {
     slots: usize,
     sessions: BTreeMap<i32, Session<H>>,
     last_used: BTreeSet<(u64, i32)>,
-    /// Sessions that anybody may evict.
+    /// Sessions that any new session may evict.
     evictable_by_all: BTreeSet<Worth>,
     /// Sessions that a follower's session may evict.
     evictable_by_privileged: BTreeSet<Worth>,

@@ -13,7 +13,7 @@ use ottla_base::ids::Uuid;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// So many more slots may be free than in use, before a session gives their memory back.
+/// A session is compacted once its free slots exceed its used ones by this many.
 const FREE_SLOTS_SLACK: usize = 64;
 
 /// A partition of a session (`FetchSession.CachedPartition`).

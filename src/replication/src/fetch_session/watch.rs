@@ -1,4 +1,4 @@
-//! Where replicas tell a fetcher which of its partitions have changed, so that it reads only those.
+//! Lets replicas tell a fetcher which of its partitions have changed, so that it reads only those.
 //!
 //! Shared by a session, or by a fetch without one, and the replicas that it has read. The lock is held for a few
 //! instructions. Invariant: a slot is listed once, however often it is marked.

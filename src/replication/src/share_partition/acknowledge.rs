@@ -14,7 +14,7 @@ pub(super) const RELEASE: i8 = 2;
 pub(super) const REJECT: i8 = 3;
 pub(super) const RENEW: i8 = 4;
 
-/// Into how many pieces with different fates the records in flight may fall. Kafka has no bound for it.
+/// The most runs that the in-flight records may be split into. Kafka has no bound.
 const RUNS_MAX: usize = 50_000;
 
 /// `AcknowledgementBatch`.

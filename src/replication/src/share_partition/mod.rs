@@ -1,13 +1,14 @@
 //! One partition as one share group consumes it, at the partition's leader (KIP-932): which records are available,
-//! acquired by whom, or finished.
+//! acquired by which member, or finished.
 //!
 //! Reading order: `settings`, `in_flight`, `acquire`, `acknowledge`, `recorded`, `invariants`, [`sessions`]. This file
 //! has the writes to the share coordinator. The broker reads the log, keeps the time, and carries out
 //! [`SharePartition::take_write`] and [`SharePartition::take_dead_letters`] after every call.
 //!
 //! Invariants
-//! - A record is held by one member at a time. That it is held is not recorded, as in Kafka: a new leader hands it out again.
-//! - A record leaves its member only when the coordinator has that, or when its lock has run out and the coordinator has failed.
+//! - A record is held by one member at a time. The lock is not persisted, as in Kafka: a new leader hands it out again.
+//! - A member loses a record only once the coordinator has persisted that, or when its lock has expired and the write
+//!   has failed.
 //! - One write is under way at a time, so the coordinator hears of everything in order. What comes meanwhile goes into the next one.
 
 mod acknowledge;
@@ -107,7 +108,6 @@ impl SharePartition {
         (!self.is_writing).then_some(self.recorded)
     }
 
-    /// Whether something waits for the next write.
     pub fn needs_write(&self) -> bool {
         self.needs_write
     }
@@ -169,7 +169,7 @@ impl SharePartition {
             return None;
         }
         self.is_writing = true;
-        self.next_write = self.next_write + 1;
+        self.next_write += 1;
         let mut batches = Vec::new();
         let mut complete = 0;
         for run in self.in_flight.runs() {

@@ -1,8 +1,8 @@
 //! The coordinator's state of a share partition, as its leader judges it: is it still the one that the leader has
 //! loaded, and does it fit the log?
 //!
-//! Nobody tells a leader that a group was reset or deleted, and state epochs repeat: two resets may have the same one,
-//! and a group that is made again counts from the beginning. So the epoch alone does not show a new beginning.
+//! A leader is not told that a group was reset or deleted, and state epochs repeat: two resets may share one, and a
+//! recreated group counts from the start. So the epoch alone does not reveal a reset.
 
 use ottla_coordinator::share_state::{ShareState, StateUpdate};
 
@@ -12,7 +12,7 @@ pub struct Recorded {
     state_epoch: i32,
     /// The start offset, and whether there are batches above it. Writes only raise this pair.
     confirmed: (i64, bool),
-    /// The same of the last write, which may have taken effect although it has failed.
+    /// The same pair for the last write, which may have taken effect even if it failed.
     sent: (i64, bool),
 }
 

@@ -25,12 +25,12 @@ pub struct MemberKey {
 
 #[derive(Debug)]
 struct Session {
-    /// That of the next request.
+    /// The epoch of the next request.
     epoch: i32,
     connection: u64,
     /// Counts its fetches. Each begins with another partition, so that none is starved.
     turn: usize,
-    /// With whether the next answer has to name it, even without news.
+    /// Each partition, with whether the next response must include it even without news.
     partitions: IndexMap<PartitionId, bool>,
 }
 
@@ -58,7 +58,7 @@ impl ShareSessions {
         (self.sessions.len(), self.partitions)
     }
 
-    /// A ShareFetch. Says what it reads, in which order.
+    /// Handles a ShareFetch. Returns the partitions to read, in order.
     pub fn fetch(
         &mut self,
         key: &MemberKey,
@@ -105,7 +105,7 @@ impl ShareSessions {
         named.iter().copied().filter(|id| session.is_none_or(|it| !it.partitions.contains_key(id))).collect()
     }
 
-    /// A ShareAcknowledge.
+    /// Handles a ShareAcknowledge.
     pub fn acknowledge(&mut self, key: &MemberKey, epoch: i32) -> Result<(), KafkaError> {
         match self.sessions.get_mut(key) {
             _ if epoch == OPEN_EPOCH => return Err(KafkaError::InvalidShareSessionEpoch),
@@ -129,7 +129,7 @@ impl ShareSessions {
         must.is_some_and(|must| std::mem::replace(must, has_error)) || has_records || has_error
     }
 
-    /// Says which partitions the session had.
+    /// Closes a session, and returns its partitions.
     pub fn close(&mut self, key: &MemberKey) -> Vec<PartitionId> {
         let partitions = self.sessions.remove(key).map(|session| session.partitions).unwrap_or_default();
         self.partitions -= partitions.len();

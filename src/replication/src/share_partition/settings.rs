@@ -1,4 +1,4 @@
-//! What a share partition goes by: the broker's `group.share.*`, and a group's own `share.*` over them.
+//! A share partition's settings: the broker's `group.share.*`, overridden by a group's own `share.*`.
 
 use crate::partition::ReadBound;
 use ottla_base::clock::Now;
@@ -7,7 +7,7 @@ use ottla_base::config::{BrokerConfig, keys};
 use ottla_coordinator::group::modern::{Bounded, group_setting};
 use ottla_metadata::MetadataImage;
 
-/// The broker's.
+/// The broker's defaults and bounds.
 #[derive(Clone, Debug)]
 pub struct SharePartitionConfig {
     lock_ms: Bounded,
@@ -33,7 +33,7 @@ pub struct Settings {
 pub enum Reset {
     Latest,
     Earliest,
-    /// So many milliseconds ago.
+    /// This many milliseconds ago.
     Ago(i64),
 }
 

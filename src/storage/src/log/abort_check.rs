@@ -3,7 +3,7 @@
 //! A `.txnindex` has no checksum, and a segment without aborts has none, so only the batches can tell that one is lost
 //! or wrong. That costs a walk over their headers. Compaction pays it before it removes anything. A start pays it for
 //! the log's last few KiB, which consumers that had caught up read next, and for all of the log if those disagree. The
-//! first read_committed reader of old transactional batches pays it for those, unless the background pass has.
+//! first read_committed reader of old transactional batches pays it for those, unless the scrubber has.
 
 use super::check::SegmentCheck;
 use super::error::{LogError, ReadError, StorageError, log_error_of_read};
@@ -57,12 +57,12 @@ pub(super) struct Compared {
 }
 
 impl LogSnapshot {
-    /// Makes sure that the indexes are right for the old transactional batches among `offsets` that checks have met.
+    /// Verifies the transaction indexes for the old transactional batches within `offsets` that checks have seen.
     pub(super) fn check_old_aborts(&self, offsets: Range<i64>) -> Result<(), ReadError> {
         self.unchecked_aborts(offsets).try_for_each(|(check, offsets)| self.check_aborts(&check, offsets).map(drop))
     }
 
-    /// Has the indexes compared anew for the segments with `offsets`, before a read_committed reader gets any of them.
+    /// Marks the indexes of the segments with `offsets` for another comparison before a read_committed read.
     pub(super) fn doubt_aborts(&self, offsets: Range<i64>) {
         for check in self.segment_checks(offsets) {
             let mut checked = check.segment.checked();
@@ -124,7 +124,7 @@ impl LogSnapshot {
 }
 
 impl Log {
-    /// After a clean stop. Reads nothing of a log that knows of no transactions.
+    /// Checks the end of the log after a clean stop. Reads nothing if the log has no known transactions.
     pub(super) fn check_newest_aborts(&mut self) -> Result<(), LogError> {
         let Some(index) = self.segments.iter().rposition(|s| s.size() > 0) else { return Ok(()) };
         let segment = Arc::clone(&self.segments[index]);
@@ -260,7 +260,7 @@ fn compare_segment<E: From<ReadError>>(
     Ok(done_at.is_none().then_some(possible.start))
 }
 
-/// The transactions of which a walk has met batches. They may have begun earlier than it can tell.
+/// The transactions whose batches a walk has seen. They may have begun before its start.
 #[derive(Default)]
 struct SeenTxns {
     /// Producer → the first batch of its open transaction.
@@ -272,7 +272,7 @@ struct SeenTxns {
 }
 
 impl SeenTxns {
-    /// The entry that a marker needs: `indexed`, if that fits all that was met.
+    /// Returns the index entry that a marker needs: `indexed`, if that agrees with what was seen.
     fn on_marker(
         &mut self,
         header: &BatchHeader,

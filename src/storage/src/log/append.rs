@@ -55,9 +55,7 @@ pub struct AppendRequest<'a> {
 /// Where an append ended up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AppendInfo {
-    /// Offset of the first record.
     pub first_offset: i64,
-    /// Offset of the last record.
     pub last_offset: i64,
     /// Largest timestamp of its batches.
     pub max_timestamp: i64,
@@ -138,7 +136,7 @@ impl Log {
             };
             results.push(staged);
         }
-        // Whoever is concerned has the error in its result.
+        // The affected requests get the error in their results.
         let _ = self.write_stage(&mut stage, now, &mut results);
         results
     }
@@ -384,7 +382,8 @@ impl Log {
         let written = self.try_write_stage(stage, now);
         if let Err(error) = &written {
             if epochs != self.epochs {
-                // With those of what was not written, an epoch that is in the log already would begin anew with the next append.
+                // Roll the epochs back. Otherwise an epoch that is already in the log would start again with the next
+                // append.
                 self.epochs = epochs;
                 self.epochs_unwritten = true;
             }
@@ -410,7 +409,7 @@ impl Log {
             headers.extend_from_slice(&batch.header.to_bytes());
         }
         let headers = headers.freeze();
-        // A full disk has to refuse the marker: once that is written, its entry in the index must be.
+        // Reserve index space first: a full disk must reject the marker, since a written one needs its index entry.
         let aborts = stage.pending.completed.iter().filter(|txn| txn.aborted).count();
         let reserved = if aborts == 0 {
             Ok(())
@@ -437,7 +436,7 @@ impl Log {
                 let first = stage.batches.first().map_or(0, |batch| batch.header.size_in_bytes() as u64);
                 match file.len().and_then(|len| file.set_len(start).map(|()| len)) {
                     Ok(len) => {
-                        // Part of a batch is known for what it is, whole ones are not.
+                        // Recovery recognises a partial batch, but would accept whole ones.
                         self.cut_unsynced |= len >= start + first;
                         // Everything else may be flushed, and a clean stop may follow: the next start would not look.
                         self.note_change(Some(segment.log_name()));
@@ -519,8 +518,8 @@ impl Log {
         self.check_online()
     }
 
-    /// Opens and reads all that is needed once `stage` has been written: a process without descriptors has to hear of it while the append can
-    /// still be refused.
+    /// Opens and reads everything needed after `stage` is written, so that a lack of file descriptors can still fail
+    /// the append.
     fn open_files_for(&mut self, stage: &Stage, segment: &Segment) -> Result<(), StorageError> {
         let ends_aborted = stage.pending.completed.iter().any(|txn| txn.aborted);
         segment.with_indexes(|indexes, files| {
@@ -541,8 +540,9 @@ impl Log {
         end.saturating_sub(self.flushed_end_offset) >= self.config.flush_messages
     }
 
-    /// The checkpoint is written when the recovery point is to pass the data: what lies above that is read again after a crash. (Kafka
-    /// writes it before the data. When many partitions change their leader, all their producers wait for that.)
+    /// Adds the batches' epochs to the cache. The checkpoint is written only before the recovery point passes the data,
+    /// since everything above it is reread after a crash. (Kafka writes it before the data, so producers wait when many
+    /// partitions change their leader.)
     fn assign_epochs<'a>(&mut self, headers: impl Iterator<Item = &'a BatchHeader>) {
         for header in headers {
             let epoch = header.partition_leader_epoch;
@@ -571,7 +571,7 @@ impl Log {
         Ok(())
     }
 
-    /// Where no data depends on it yet: on a full disk the next flush, or a clean stop, writes the file.
+    /// Writes the epoch checkpoint while no data depends on it. On a full disk, the next flush or a clean stop does.
     pub(super) fn write_epochs_if_room(&mut self) -> Result<(), StorageError> {
         match self.write_epochs() {
             Err(error) if error.is_disk_full() => Ok(()),

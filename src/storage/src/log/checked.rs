@@ -1,4 +1,4 @@
-//! What is known of the bytes of a segment: which have been checked, and which are damaged.
+//! Which bytes of a segment have been checked, and which are damaged.
 //!
 //! Any reader of the log adds to it ([`super::check`]). The log's owner takes the findings over ([`super::findings`]).
 //!
@@ -114,7 +114,7 @@ impl Checked {
         self.spans.push((start, end));
     }
 
-    /// False if that was known.
+    /// Records damage. Returns false if it was known.
     pub fn add_damage(&mut self, new: DamagedBytes) -> bool {
         let at = self.damage.partition_point(|known| known.bytes.start <= new.bytes.start);
         let is_full = self.damage.len() >= DAMAGES_MAX;
@@ -154,7 +154,7 @@ impl Checked {
         self.rebuilt = None;
         self.transactional = 0..0;
         self.aborts = LostOffsets::default();
-        // A check of the bytes is what tells of transactions.
+        // Only a new check of the bytes finds the transactions again.
         self.spans.clear();
     }
 }

@@ -51,7 +51,7 @@ use std::sync::{Arc, Mutex};
 use thiserror::Error;
 use transactions::Transactions;
 
-/// Bytes between two looks at the pace.
+/// The bytes between two calls of the throttle.
 const PACE_BYTES: usize = 256 << 10;
 
 /// Bytes that are gathered before they are written.
@@ -78,7 +78,7 @@ pub enum CleanError {
     /// The cleaning was aborted, or the log was truncated, closed or deleted meanwhile.
     #[error("aborted")]
     Aborted,
-    /// The disk. Nothing was lost; on a full disk it may be tried again.
+    /// A disk error. Nothing was lost; on a full disk the cleaning may be retried.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// A sync failed: the log must leave service.
@@ -89,7 +89,7 @@ pub enum CleanError {
     Uncleanable(String),
 }
 
-/// Where the log is still as it was: a file that could not even be opened for lack of descriptors is no failed sync.
+/// Classifies a failed sync. A file that could not be opened for lack of descriptors leaves the log unchanged.
 fn of_sync(error: StorageError) -> CleanError {
     if error.damage() == Damage::None { CleanError::Storage(error) } else { CleanError::Sync(error) }
 }
@@ -125,7 +125,7 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Looks at a log. `checkpoint` is where its last cleaning ended.
+    /// Computes a log's cleanable range. `checkpoint` is where its last cleaning ended.
     pub fn of(
         log: &LogSnapshot,
         config: &LogConfig,
@@ -181,7 +181,7 @@ impl Candidate {
         }
     }
 
-    /// Whether it is worth it.
+    /// Whether the log needs cleaning.
     pub fn is_due(&self, config: &LogConfig) -> bool {
         (self.need_compaction_now && self.cleanable_bytes > 0)
             || self.cleanable_ratio() > config.min_cleanable_dirty_ratio
@@ -214,7 +214,7 @@ pub(super) struct Guard {
 pub struct AbortFlag(Arc<Guard>);
 
 impl AbortFlag {
-    /// Whether it does.
+    /// Whether the cleaning must stop.
     pub fn is_set(&self) -> bool {
         self.0.aborted.load(Ordering::Acquire)
     }
@@ -334,7 +334,7 @@ impl Log {
         }
     }
 
-    /// Whoever cleans the log stops. What had not taken its place yet is gone when this returns.
+    /// Aborts a cleaning in progress. Segments that it had not swapped in are removed before this returns.
     pub fn abort_cleaning(&mut self) {
         self.manifest.iter_mut().for_each(|manifest| manifest.replacing = None);
         let Some(guard) = self.cleaning.upgrade() else { return };
@@ -403,7 +403,7 @@ impl Cleaning {
         self.candidate
     }
 
-    /// To see from outside whether it is to end.
+    /// Returns a flag that shows other threads whether the cleaning must stop.
     pub fn abort_flag(&self) -> AbortFlag {
         AbortFlag(self.guard.clone())
     }
@@ -673,7 +673,7 @@ impl Cleaning {
         let written = group.last().map(|s| s.written()).unwrap_or_default();
         new.set_written(written);
         new.sync().and_then(|()| self.sync_dir()).map_err(of_sync)?;
-        // Without it the time of the cleaning counts where records have no time. Cosmetic, so no reason to fail.
+        // Retention uses this time for records without timestamps. A failure is cosmetic.
         let _ = writer.file.set_modified_ms(written.wall_ms);
         new.close_files();
         self.check()
@@ -722,7 +722,7 @@ impl Cleaning {
 
 impl Drop for Cleaning {
     fn drop(&mut self) {
-        // Nobody will put it in its place any more.
+        // Remove a segment that will never be swapped in.
         if let Some(segment) = lock(&self.guard.pending).take()
             && let Err(error) = segment.remove_files()
         {

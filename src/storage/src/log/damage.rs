@@ -1,4 +1,4 @@
-//! Bytes of a log that are no batch: where it goes on behind them, and how what is cut off with them is kept.
+//! Finds the next batch after damaged bytes, and keeps truncated bytes aside.
 //!
 //! What is set aside lies in the partition's directory as `aside-<offset>.<n>`, which neither Kafka nor Ottla takes for part of
 //! the log. It goes with the directory, or when a person removes it.
@@ -25,8 +25,8 @@ pub(super) fn next_whole_batch(
     next_offset: i64,
     reach: u64,
 ) -> io::Result<Option<u64>> {
-    // Mostly the damaged batch says rightly where it ends. Whole batches before that are only the content of its records, unless they lead
-    // there: then its length is what is damaged.
+    // Usually the damaged batch's length is right, and intact batches before its end are just record contents. But if
+    // they lead exactly to that end, the length is what is damaged.
     let stated = match stated_end(file, position, size)? {
         Some(end) if end == size || whole_batch_at(file, end, size, next_offset)?.is_some() => Some(end),
         _ => None,
@@ -37,7 +37,7 @@ pub(super) fn next_whole_batch(
     while start + LEAST_BATCH <= end {
         buffer.resize(PIECE.min(usize::try_from(end - start).unwrap_or(PIECE)), 0);
         file.read_exact_at(&mut buffer, start)?;
-        // Files that Kafka allocated ahead end with a lot of them.
+        // Skip zeros: files that Kafka preallocated end with many.
         if buffer.iter().any(|byte| *byte != 0) {
             for (i, magic) in buffer.iter().skip(HEADER_SIZE_UP_TO_MAGIC - 1).enumerate() {
                 let at = start + i as u64;
@@ -88,7 +88,7 @@ pub(super) fn header_at(file: &dyn File, position: u64, size: u64) -> io::Result
     Ok(BatchHeader::parse_stored(head).ok())
 }
 
-/// A cheap look at the offset and the length.
+/// Checks the offset and the length cheaply.
 fn is_plausible(bytes: &[u8], next_offset: i64) -> bool {
     let Some(offset) = bytes.first_chunk().map(|b| i64::from_be_bytes(*b)) else { return false };
     let length = bytes.get(LENGTH_OFFSET..).and_then(|b| b.first_chunk()).map_or(0, |b| i32::from_be_bytes(*b));
@@ -136,7 +136,7 @@ pub(super) fn copy_aside(
     offset: i64,
 ) -> Result<(), StorageError> {
     let name = free_name(files, offset);
-    // A start removes what ends like that, Kafka's too.
+    // Startup, Kafka's too, removes files with this suffix.
     let unfinished = "aside.deleted";
     let copy = || -> io::Result<()> {
         let to = files.open(unfinished, OpenMode::Create)?;

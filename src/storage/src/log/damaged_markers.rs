@@ -43,7 +43,7 @@ pub(super) fn end_transactions(
         let marker = EndTxnMarker::read(&header, records).ok().flatten().filter(|_| remains.is_whole);
         ended.extend(producers.end_unread(header.producer_id, offset, marker.is_some_and(|marker| marker.abort)));
         if marker.is_some() {
-            // For the epochs in it. A marker that can be read is not refused.
+            // Replay for the producer epochs only. A readable marker is never rejected.
             let _ = producers.replay(&header, records, &segment.files.label());
         }
     }

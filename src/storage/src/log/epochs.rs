@@ -8,7 +8,6 @@ use std::fmt::Write;
 /// An epoch and its first offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct EpochEntry {
-    /// The leader epoch.
     pub epoch: i32,
     pub start_offset: i64,
 }
@@ -17,7 +16,6 @@ pub struct EpochEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct OffsetAndEpoch {
     pub offset: i64,
-    /// The leader epoch.
     pub epoch: i32,
 }
 
@@ -95,12 +93,10 @@ impl EpochCache {
         }
     }
 
-    /// All entries in order.
     pub fn entries(&self) -> &[EpochEntry] {
         &self.entries
     }
 
-    /// The newest epoch.
     pub fn latest_epoch(&self) -> Option<i32> {
         self.entries.last().map(|e| e.epoch)
     }
@@ -156,7 +152,6 @@ impl EpochCache {
         changed
     }
 
-    /// Forgets everything.
     pub fn clear(&mut self) {
         self.entries.clear();
     }

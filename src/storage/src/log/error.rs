@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use thiserror::Error;
 
-/// A disk said no. Decides between "this directory is full" (it goes on serving reads) and "this directory is broken".
+/// A disk error. It tells a full directory, which still serves reads, from a broken one.
 #[derive(Debug, Error)]
 pub enum StorageError {
     /// No room is left. Nothing was changed; the same append may be tried again later.
@@ -26,23 +26,16 @@ pub enum StorageError {
     },
     /// An earlier error left the files of this log in a state that only a restart can judge.
     #[error("the log in {path} is offline after an earlier error")]
-    Offline {
-        /// The partition's directory.
-        path: PathBuf,
-    },
+    Offline { path: PathBuf },
     /// The log's state in memory cannot be trusted. The disk is not at fault, so only this replica leaves service.
     #[error("{path}: {violation}")]
-    Violated {
-        /// The partition's directory.
-        path: PathBuf,
-        violation: Violation,
-    },
+    Violated { path: PathBuf, violation: Violation },
 }
 
 /// The scope of the damage that an error indicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Nothing: the process lacks descriptors or memory, or the error has been told before.
+    /// No damage: the process lacks descriptors or memory, or the error was reported before.
     None,
     /// The directory has no room.
     Full,
@@ -68,7 +61,7 @@ impl StorageError {
         }
     }
 
-    /// Whether the same may succeed later, in this process.
+    /// Whether the error is transient, so that a retry in this process may succeed.
     pub fn passes(&self) -> bool {
         match self {
             StorageError::DiskFull { .. } => true,
@@ -77,7 +70,7 @@ impl StorageError {
         }
     }
 
-    /// Wraps what the system said about `path`.
+    /// Wraps an I/O error on `path`.
     pub fn new(path: impl Into<PathBuf>, source: io::Error) -> StorageError {
         let path = path.into();
         match Failure::of(&source) {
@@ -86,7 +79,6 @@ impl StorageError {
         }
     }
 
-    /// Whether the directory is merely full.
     pub fn is_disk_full(&self) -> bool {
         matches!(self, StorageError::DiskFull { .. })
     }
@@ -112,7 +104,6 @@ impl StorageError {
 /// Why a log could not be opened or changed as a whole.
 #[derive(Debug, Error)]
 pub enum LogError {
-    /// The disk.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// Bytes inside the log are not batches. The replica must not serve.
@@ -123,7 +114,6 @@ pub enum LogError {
         "Tried to assign topic ID {wanted} to log for topic partition {dir}, but log already contained topic ID {found}"
     )]
     InconsistentTopicId {
-        /// The partition's directory.
         dir: String,
         /// From the metadata.
         wanted: String,
@@ -138,27 +128,13 @@ pub enum LogError {
         "Cannot increment the log start offset to {offset} of partition {dir} since it is larger than the high \
          watermark {high_watermark}"
     )]
-    AboveHighWatermark {
-        /// The partition's directory.
-        dir: String,
-        offset: i64,
-        /// The bound.
-        high_watermark: i64,
-    },
+    AboveHighWatermark { dir: String, offset: i64, high_watermark: i64 },
     /// A negative offset was handed in.
     #[error("Cannot truncate partition {dir} to a negative offset ({offset}).")]
-    NegativeOffset {
-        /// The partition's directory.
-        dir: String,
-        offset: i64,
-    },
+    NegativeOffset { dir: String, offset: i64 },
     /// A leader or a file names an offset above [`MAX_OFFSET`].
     #[error("Offset {offset} of partition {dir} is above the highest offset of a log, {MAX_OFFSET}.")]
-    OffsetOverflow {
-        /// The partition's directory.
-        dir: String,
-        offset: i64,
-    },
+    OffsetOverflow { dir: String, offset: i64 },
 }
 
 /// Refuses an offset at which the log in `dir` can neither start nor end.
@@ -171,7 +147,7 @@ pub(super) fn check_offset(dir: &str, offset: i64) -> Result<(), LogError> {
 }
 
 impl LogError {
-    /// The disk, if it is the cause.
+    /// Returns the disk error, if that is the cause.
     pub fn storage(&self) -> Option<&StorageError> {
         match self {
             LogError::Storage(error) => Some(error),
@@ -184,7 +160,7 @@ impl LogError {
         }
     }
 
-    /// Whether the same may succeed later, in this process.
+    /// Whether the error is transient, so that a retry in this process may succeed.
     pub fn passes(&self) -> bool {
         self.storage().is_some_and(StorageError::passes)
     }
@@ -199,7 +175,7 @@ pub(super) fn log_error_of_read(error: ReadError) -> LogError {
 }
 
 impl ReadError {
-    /// The disk, if it is the cause.
+    /// Returns the disk error, if that is the cause.
     pub fn storage(&self) -> Option<&StorageError> {
         match self {
             ReadError::Storage(error) => Some(error),
@@ -223,7 +199,6 @@ pub enum AppendError {
          size of {limit}."
     )]
     RecordBatchTooLarge {
-        /// The partition's directory.
         dir: String,
         /// Bytes of the append.
         size: u64,
@@ -238,11 +213,7 @@ pub enum AppendError {
     OutOfOrderSequence(String),
     /// REQUEST_TIMED_OUT: the batch may be in the log, further back than one request may look. The next try goes on looking.
     #[error("Still looking in partition {dir} for the batch that producer {producer_id} has sent again")]
-    StillLooking {
-        /// The partition's directory.
-        dir: String,
-        producer_id: i64,
-    },
+    StillLooking { dir: String, producer_id: i64 },
     /// INVALID_TXN_STATE.
     #[error("{0}")]
     InvalidTxnState(String),
@@ -255,7 +226,6 @@ pub enum AppendError {
     /// UNKNOWN_SERVER_ERROR: the log would end above [`MAX_OFFSET`].
     #[error("An append at offset {offset} would take partition {dir} above the highest offset of a log, {MAX_OFFSET}.")]
     OffsetOverflow {
-        /// The partition's directory.
         dir: String,
         /// The base offset of the batch.
         offset: i64,
@@ -263,7 +233,6 @@ pub enum AppendError {
     /// Offsets of an append that keeps its offsets do not increase.
     #[error("Out of order offsets found in append to {dir}: {previous} then {next}")]
     OffsetsOutOfOrder {
-        /// The partition's directory.
         dir: String,
         /// Last offset of the batch before.
         previous: i64,
@@ -274,13 +243,7 @@ pub enum AppendError {
     #[error(
         "Unexpected offset in append to {dir}. First offset {first_offset} is less than the next offset {log_end_offset}."
     )]
-    UnexpectedAppendOffset {
-        /// The partition's directory.
-        dir: String,
-        first_offset: i64,
-        last_offset: i64,
-        log_end_offset: i64,
-    },
+    UnexpectedAppendOffset { dir: String, first_offset: i64, last_offset: i64, log_end_offset: i64 },
 }
 
 /// Why a read was refused.
@@ -313,11 +276,7 @@ pub enum ReadError {
     },
     /// This replica should have these offsets, and cannot serve them until it is repaired.
     #[error("offsets {} to {} of {dir} are missing or damaged", offsets.start, offsets.end - 1)]
-    Lost {
-        /// The partition's directory.
-        dir: String,
-        offsets: Range<i64>,
-    },
+    Lost { dir: String, offsets: Range<i64> },
 }
 
 #[cfg(test)]

@@ -72,7 +72,6 @@ impl<const N: usize> IndexFile<N> {
         Ok(file)
     }
 
-    /// The file has another name from now on.
     pub fn set_name(&mut self, name: String) {
         self.name = name;
     }
@@ -120,7 +119,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Removes the file, and has `entries` in memory alone.
+    /// Removes the file, and keeps `entries` in memory only.
     pub fn withdraw(&mut self, files: &LogFiles, entries: &[[u8; N]]) -> io::Result<()> {
         if self.exists {
             remove_if_exists(files.storage.as_ref(), &files.path(&self.name))?;
@@ -207,14 +206,12 @@ impl<const N: usize> IndexFile<N> {
 /// A search reads its last entries at once.
 const PAGE_BYTES: usize = 4096;
 
-/// Outcome of [`IndexFile::search`].
 #[derive(Debug)]
 pub(crate) enum Search<const N: usize> {
-    /// In memory.
     Found([u8; N]),
     /// No entry qualifies.
     Nothing,
-    /// Look in the file's first so many entries.
+    /// Search this many entries at the start of the file.
     InFile(Arc<dyn File>, u32),
 }
 

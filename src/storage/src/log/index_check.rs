@@ -5,7 +5,7 @@ use super::index::{OffsetEntry, TimeEntry};
 use super::segment::Segment;
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 
-/// See [`index_is_whole`].
+/// The most bytes after the last entry of an index that [`index_is_whole`] accepts.
 const MAX_UNINDEXED_BYTES: u64 = 4 << 20;
 
 /// Whether a segment's indexes can be used as they are. `next` is where the next segment begins; offsets and times

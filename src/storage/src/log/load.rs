@@ -1,9 +1,9 @@
 //! Opening a log (`LogLoader`): leftovers of interrupted operations are cleared away, what is derived is rebuilt where it
 //! is missing or damaged, and after an unclean stop everything from the recovery point on is checked batch by batch.
 //!
-//! Nothing is cut that had been flushed: after a clean stop that is everything, else what lies below the recovery point. Damage there
-//! is stepped over, and costs the batch that it is in. Above, a bad batch is a write that was torn, and ends the log; whole batches
-//! behind it are set aside first ([`super::damage`]).
+//! Flushed data is never truncated: after a clean stop that is everything, otherwise what lies below the recovery
+//! point. Damage there is stepped over, and costs only its batch. Above it, a bad batch is a torn write and ends the
+//! log; intact batches after it are set aside first (`damage`).
 
 use super::checked::Checked;
 use super::damage::copy_aside;
@@ -129,7 +129,8 @@ impl Log {
             unsynced: Vec::new(),
             dir_changes: u64::from(loaded.dir_changed),
             dir_changes_synced: 0,
-            // Another one each time: syncs of an earlier log of the same partition do not count for this one.
+            // Start at a random generation, so that flushes of an earlier log of this partition do not count for this
+            // one.
             generation: params.rng.clone().next_u64() >> 1,
             rng: params.rng.clone(),
             epochs_unwritten: false,
@@ -197,7 +198,7 @@ pub(super) struct Loader<'a> {
     pub(super) label: &'a str,
     pub(super) files: Arc<LogFiles>,
     pub(super) removed: Vec<PathBuf>,
-    /// Segments are not part of the log any more.
+    /// Segments were removed from the log.
     pub(super) gave_up: bool,
     /// The base offset of the last segment that was recovered, and where it ends.
     pub(super) recovered: Option<(i64, SegmentEnd)>,
@@ -207,7 +208,7 @@ pub(super) struct Loader<'a> {
 }
 
 impl Loader<'_> {
-    /// Whether the log keeps account of lost offsets. For the metadata log its quorum does that.
+    /// Whether the log tracks lost offsets. The quorum does that for the metadata log.
     pub(super) fn is_watched(&self) -> bool {
         self.params.topic_id != Some(METADATA_TOPIC_ID)
     }
@@ -325,7 +326,7 @@ impl Loader<'_> {
             producers.take_snapshot(&self.files).map_err(|e| self.io("producer snapshot", e))?;
         }
         if self.gave_up {
-            // Else another power cut could bring back what is given up here, behind what the log ends with from now on.
+            // Otherwise another power cut could bring the removed segments back, after the new end of the log.
             let dir = self.files.dir();
             self.files.storage.sync_dir(&dir).map_err(|e| self.io("", e))?;
         }
@@ -523,7 +524,7 @@ impl Loader<'_> {
                 return Ok((whole, changed));
             }
         }
-        // Missing, empty or damaged: the batches know.
+        // The checkpoint is missing, empty or damaged: rebuild it from the batches.
         let cache = epochs_of_batches(segments, flushed_end);
         let changed = !cache.entries().is_empty();
         Ok((cache, changed))

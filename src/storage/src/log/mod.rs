@@ -206,7 +206,6 @@ pub struct Log {
 }
 
 impl Log {
-    /// The partition's directory.
     pub fn dir(&self) -> PathBuf {
         self.files.dir()
     }
@@ -216,7 +215,6 @@ impl Log {
         self.topic_id
     }
 
-    /// The configuration in force.
     pub fn config(&self) -> &LogConfig {
         &self.config
     }
@@ -224,7 +222,7 @@ impl Log {
     /// Replaces the configuration; the next append and the next retention pass obey it.
     pub fn set_config(&mut self, config: LogConfig) {
         if !config.compact {
-            // Nothing more goes because of its key.
+            // No more records may be removed because of their key.
             self.abort_cleaning();
         }
         if config.tiering.is_some() != self.config.tiering.is_some() {
@@ -258,7 +256,6 @@ impl Log {
         self.high_watermark
     }
 
-    /// Leader epochs.
     pub fn epochs(&self) -> &EpochCache {
         &self.epochs
     }
@@ -278,7 +275,6 @@ impl Log {
         self.producers.producers()
     }
 
-    /// One producer's state.
     pub fn producer(&self, producer_id: i64) -> Option<&ProducerStateEntry> {
         self.producers.get(producer_id)
     }
@@ -309,7 +305,7 @@ impl Log {
         clamped
     }
 
-    /// For simulations that plant a bug: no rule holds.
+    /// Sets the high watermark without any check, for simulations that plant a bug.
     #[doc(hidden)]
     pub fn misplace_high_watermark(&mut self, high_watermark: i64) {
         self.high_watermark = high_watermark;
@@ -369,7 +365,7 @@ impl Log {
         self.producers.forget_beyond(kept);
     }
 
-    /// Takes over a changed `producer.id.expiration.ms`.
+    /// Sets `producer.id.expiration.ms`.
     pub fn set_producer_id_expiration_ms(&mut self, ms: i64) {
         self.producers.set_expiration_ms(ms);
     }

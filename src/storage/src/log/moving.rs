@@ -35,13 +35,13 @@ pub const CHUNK_BYTES: u32 = 1 << 20;
 /// A file in a partition's directory: if the partition is live in another log directory too, that one has replaced this one.
 /// Kafka ignores files that it does not know.
 pub const REPLACED: &str = ".ottla-replaced";
-/// The same the other way round: if the partition is live in another log directory too, that one has never been in use.
+/// The opposite marker: if the partition is live in another log directory too, that copy has never been in use.
 pub const KEPT: &str = ".ottla-kept";
 
 /// Why a move does not go on.
 #[derive(Debug, Error)]
 pub enum MoveError {
-    /// The disk of the current log.
+    /// The current log could not be read.
     #[error("the current log cannot be read: {0}")]
     Source(ReadError),
     /// The disk of the future log. When it is full nothing was changed, and the move may go on later.
@@ -79,12 +79,11 @@ pub struct FutureLog {
 }
 
 impl FutureLog {
-    /// `log` is the log in the `-future` directory; not in use by anybody else.
+    /// `log` is the log in the `-future` directory, which nothing else may use.
     pub fn new(log: Log) -> FutureLog {
         FutureLog { log, source: None }
     }
 
-    /// The log.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -166,8 +165,9 @@ impl FutureLog {
         Ok(bytes.len() as u64)
     }
 
-    /// Where compaction has taken the first batches of an epoch, those that are left do not tell where it began: the next look would
-    /// take that for a parting of the logs. And what was cut off while it was read is found by what the view said of it.
+    /// Copies the current log's epochs. Where compaction has removed an epoch's first batches, the rest do not show
+    /// where it began, and the next comparison would see a divergence. The view's epochs also reveal data that was
+    /// truncated while it was read.
     fn take_epochs(&mut self, current: &LogSnapshot) {
         let mut epochs = current.epochs.clone();
         if epochs.latest().is_some_and(|latest| latest.start_offset >= self.log.log_end_offset) {
@@ -183,7 +183,7 @@ impl FutureLog {
     /// Syncs the future log. An error belongs to the target directory, and a sync is not retried.
     pub fn flush(&mut self, now: Now) -> Result<(), StorageError> {
         if let Some(request) = self.log.flush_request(self.log.log_end_offset)? {
-            // Not for lack of room either: what the kernel could not write is gone.
+            // Even a full disk counts as an I/O error here: the kernel has dropped what it could not write.
             request.run().map_err(|source| StorageError::Io { path: self.log.dir(), source })?;
             self.log.on_flushed(request.token(), now);
         }

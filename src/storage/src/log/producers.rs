@@ -1,7 +1,7 @@
-//! What a partition knows about the producers that write to it (`ProducerStateManager`, `ProducerAppendInfo`):
-//! sequences of the last five batches of each, open transactions, and the producer snapshots (`.snapshot`).
+//! The state of the producers that write to a partition (`ProducerStateManager`, `ProducerAppendInfo`): the sequences
+//! of each one's last five batches, open transactions, and the producer snapshots (`.snapshot`).
 //!
-//! Owned by the log. An append first works on copies ([`Pending`]) which are put in place after the bytes have been
+//! Owned by the log. An append first works on copies (`Pending`) which are put in place after the bytes have been
 //! written, so a failed write changes nothing.
 
 mod restore;
@@ -142,7 +142,6 @@ impl ProducerStateEntry {
 /// The marker that ends a transaction, read from a control batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndTxnMarker {
-    /// Abort, not commit.
     pub abort: bool,
     pub coordinator_epoch: i32,
     pub timestamp: i64,
@@ -186,7 +185,6 @@ pub struct CompletedTxn {
     pub first_offset: i64,
     /// The offset of the marker.
     pub last_offset: i64,
-    /// Aborted, not committed.
     pub aborted: bool,
 }
 
@@ -452,7 +450,7 @@ impl ProducerStateManager {
         ended
     }
 
-    /// Replays one batch of the log, without objections. Precondition: it has a producer id.
+    /// Replays one batch of the log without validation. Precondition: it has a producer id.
     pub fn replay(
         &mut self,
         header: &BatchHeader,
@@ -476,7 +474,7 @@ impl ProducerStateManager {
         self.verifications.remove_until(i64::MAX);
     }
 
-    /// Forgets everybody and every snapshot; the log starts anew at `offset`.
+    /// Drops all producers and snapshots; the log restarts at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, files: &LogFiles, offset: i64) -> io::Result<()> {
         self.clear();
         self.remove_snapshots(files, ..)?;
@@ -623,7 +621,7 @@ fn check_sequence(
     }
     let last_seq = entry.last_seq();
     let in_sequence = i64::from(first_seq) == i64::from(last_seq) + 1 || (first_seq == 0 && last_seq == i32::MAX);
-    // Nothing is known (retention or DeleteRecords took it): any sequence is welcome.
+    // No state is left (retention or DeleteRecords removed it), so any sequence is accepted.
     if original_epoch == NO_PRODUCER_EPOCH || in_sequence {
         return Ok(());
     }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 /// The next item of a [`BatchReader`].
 pub(super) enum Next {
     End,
-    /// No batch, and why.
+    /// The bytes are not a batch, for this reason.
     Bad(String),
-    /// A whole one; see [`BatchReader::batch`].
+    /// An intact batch; see [`BatchReader::batch`].
     Batch(BatchPosition),
 }
 
@@ -57,7 +57,7 @@ impl BatchReader {
         self.current = 0;
     }
 
-    /// The batch that [`Self::next`] returned is good.
+    /// Advances past the batch that [`Self::next`] returned.
     pub(super) fn accept(&mut self) {
         self.position += self.current;
         self.current = 0;
@@ -110,7 +110,7 @@ impl BatchReader {
         self.at_position().get(..size).unwrap_or(&[])
     }
 
-    /// The header of what follows the current batch, if it is one. Nobody has looked at the rest of that.
+    /// Returns the header after the current batch, if there is one. The rest of that batch is unchecked.
     pub(super) fn peek(&mut self) -> io::Result<Option<BatchHeader>> {
         let left = self.size - self.position;
         let current = self.current;

@@ -1,8 +1,8 @@
-//! What a start does with segments that may not be as they were written: batch by batch it finds what is whole, makes indexes, epochs and
-//! producer state anew, and cuts a torn write ([`super::load`] says when).
+//! Recovers segments that may be torn or damaged: checks them batch by batch, rebuilds indexes, epochs and producer
+//! state, and truncates a torn write ([`super::load`] says when).
 //!
-//! A batch is whole if its CRC is right. That says nothing of its offset and its leader epoch, which lie outside: what is around the batch does
-//! ([`super::walk`]).
+//! A batch is intact if its CRC is right. The CRC covers neither its offset nor its leader epoch, which are checked
+//! against the neighbouring batches ([`super::walk`]).
 
 use super::EpochCache;
 use super::damage::{copy_aside, header_at, rename_aside};
@@ -99,7 +99,7 @@ impl Loader<'_> {
         }
         finish_segment(producers, segments, end)?;
         if end > segment.base_offset && producers.has_snapshot(end) {
-            // It knows what compaction or damage has taken from the segment since.
+            // Prefer the existing snapshot: it still has what compaction or damage removed from the segment.
             producers.invalidate();
         } else {
             producers.take_snapshot(&files).map_err(failed)?;
@@ -156,7 +156,8 @@ impl Loader<'_> {
         self.params.clean_shutdown || (self.knows_recovery_point() && next_offset < self.params.recovery_point)
     }
 
-    /// One at the log's start says nothing: its checkpoint may be lost, and deleting records raises it without a flush.
+    /// Whether the recovery point is meaningful. One at the log's start is not: its checkpoint may be lost, and
+    /// deleting records raises it without a flush.
     fn knows_recovery_point(&self) -> bool {
         self.params.recovery_point > self.params.log_start_offset
     }
@@ -359,7 +360,7 @@ impl Loader<'_> {
             }
             walk.file.set_len(valid).map_err(|e| segment.error(e))?;
             segment.set_size(valid);
-            // Before anything is written behind it.
+            // Sync the truncation before anything is written after it.
             walk.file.sync().map_err(|e| segment.error(e))?;
         }
         if self.config.tiering.is_some() {

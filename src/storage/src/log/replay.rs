@@ -1,4 +1,4 @@
-//! What batches that are in the log say of producers and leader epochs, read again.
+//! Rebuilds producer state and leader epochs from the batches in the log.
 
 use super::EpochCache;
 use super::damaged_markers::end_transactions;

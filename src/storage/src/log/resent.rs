@@ -1,5 +1,5 @@
-//! Bytes that go bad after this process has written or checked them are served as they are. A follower refuses them and
-//! asks for the same offset again, which has them checked once more.
+//! Rechecks bytes that a follower asks for twice. Bytes that go bad after this process has written or checked them are
+//! served unchecked; a follower rejects them and fetches the same offset again.
 
 use super::error::ReadError;
 use super::files::lock;

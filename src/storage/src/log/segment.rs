@@ -51,7 +51,6 @@ pub(crate) struct Indexes {
     is_rebuilding: bool,
 }
 
-/// One segment of a log.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub base_offset: i64,
@@ -316,7 +315,7 @@ impl Segment {
     /// The first batch that reaches `offset`, within the first `limit` bytes; `None` when all of it lies below. Damage is an error only
     /// where `offset` may lie in it.
     pub fn locate(&self, offset: i64, limit: u64) -> Result<Option<BatchPosition>, ReadError> {
-        // An index that cannot be read or lies costs a scan, not the read.
+        // An unreadable or wrong index costs a scan, but does not fail the read.
         let indexed = self.index_entry(offset).ok().flatten().and_then(|entry| u64::try_from(entry.position).ok());
         let start = indexed.filter(|position| *position < limit).unwrap_or(0);
         match self.locate_by_headers(offset, (start, limit))? {
@@ -352,7 +351,7 @@ impl Segment {
         }
     }
 
-    /// As [`Self::locate`], for certain.
+    /// As [`Self::locate`], checking every batch's CRC.
     pub fn locate_by_batches(
         &self,
         offset: i64,
@@ -701,7 +700,6 @@ pub(crate) struct SegmentEnd {
     pub next_offset: i64,
     /// Something follows that is no batch.
     pub is_damaged: bool,
-    /// The last batch.
     pub last: Option<BatchPosition>,
 }
 

@@ -1,8 +1,8 @@
-//! What readers see of a log: an immutable view that its owner publishes after each change. Reading takes no lock of
-//! the writer; a view stays usable (files and all) after segments of it were deleted.
+//! An immutable view of a log, which its owner publishes after each change. Reading takes no lock of the writer; a view
+//! stays usable (files and all) after its segments were deleted.
 //!
 //! A read yields a *plan*: bytes that are in memory, or a range of a file, for the caller to send. A plan has no
-//! unchecked bytes ([`super::check`]), and ends before a lost offset.
+//! unchecked bytes (`check`), and ends before a lost offset.
 
 use super::check::SegmentCheck;
 use super::checked::Checked;
@@ -37,7 +37,6 @@ pub struct LogSnapshot {
     pub log_end_offset: i64,
     pub high_watermark: i64,
     pub last_stable_offset: i64,
-    /// Leader epochs.
     pub epochs: Arc<EpochCache>,
     /// Offsets that cannot be read until they are repaired.
     pub lost: Arc<LostOffsets>,
@@ -48,15 +47,11 @@ pub struct LogSnapshot {
 /// A piece of a fetch.
 #[derive(Clone, Debug)]
 pub enum PlanPart {
-    /// In memory.
     Bytes(Bytes),
     /// To be read or sent from a file.
     FileRange {
-        /// An open file.
         file: Arc<dyn File>,
-        /// First byte.
         position: u64,
-        /// Bytes.
         len: u64,
     },
 }
@@ -64,7 +59,6 @@ pub enum PlanPart {
 /// The result of a read. It starts with the batch that holds the fetch offset; the last batch may be partial.
 #[derive(Clone, Debug, Default)]
 pub struct FetchPlan {
-    /// In order.
     pub parts: SmallVec<[PlanPart; 4]>,
     /// Bytes of all parts.
     pub size: u64,
@@ -89,9 +83,9 @@ impl FetchPlan {
             };
             let skipped = from.min(whole);
             let taken = len.min(whole.saturating_sub(from));
-            from = from - skipped;
-            len = len - taken;
-            slice.size = slice.size + taken;
+            from -= skipped;
+            len -= taken;
+            slice.size += taken;
             slice.parts.push(match part {
                 _ if taken == 0 => continue,
                 PlanPart::Bytes(bytes) => PlanPart::Bytes(bytes.slice(skipped as usize..(skipped + taken) as usize)),
@@ -154,7 +148,7 @@ struct Wanted {
 #[allow(clippy::large_enum_variant)] // A box would cost each read an allocation.
 enum Planned {
     Plan(FetchPlan),
-    /// All its batches lie below the offset.
+    /// All batches of the segment lie below the offset.
     Nothing,
     Unchecked,
 }
@@ -472,7 +466,6 @@ impl LogSnapshot {
         (0..self.segments.len()).map(|i| self.size_of(i)).sum()
     }
 
-    /// How many segments there are.
     pub fn segment_count(&self) -> usize {
         self.segments.len()
     }
@@ -489,7 +482,7 @@ impl LogSnapshot {
         self.unchecked_aborts(from..to).next().is_none().then(|| self.indexed_aborts(from, to)).transpose()
     }
 
-    /// The same as the indexes have it.
+    /// Returns the aborted transactions according to the indexes, unchecked.
     pub(super) fn indexed_aborts(&self, from: i64, to: i64) -> Result<Vec<AbortedTxn>, ReadError> {
         let first = self.segments.partition_point(|s| s.base_offset <= from).saturating_sub(1);
         let mut out = Vec::new();
@@ -640,7 +633,7 @@ pub(crate) fn first_record(
     let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, MAX_DECOMPRESSED_BYTES)).transpose()?;
     let batch = upgraded.as_deref().unwrap_or(batch);
     let header = BatchHeader::parse(batch)?;
-    // Only a piece is in memory at a time, so what Kafka has taken may be larger than what is taken here.
+    // Records are streamed, so batches that Kafka accepted above this broker's size limit can be searched too.
     let mut records = RecordStream::new(batch, usize::MAX)?;
     while let Some(record) = records.next_meta() {
         let record = record?;

@@ -1,4 +1,4 @@
-//! Whose log it is: the topic's id, in `partition.metadata`.
+//! The topic id of a log, in `partition.metadata`.
 
 use super::Log;
 use super::error::{LogError, StorageError};
@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// The text before the id in `partition.metadata`.
 const BEFORE_ID: &str = "version: 0\ntopic_id: ";
-/// So many of the 22 characters of two ids are the same once in ten million pairs.
+/// This many of the 22 characters of two ids match by chance once in ten million pairs.
 const TELLING: usize = 8;
 
 impl Log {

@@ -168,7 +168,8 @@ impl Log {
         self.truncate_fully(offset, log_start_offset, None, now)
     }
 
-    /// The same; the log then knows the leader epochs and the producers (as a snapshot's bytes) of what lies below `offset`.
+    /// As [`Self::truncate_fully_and_start_at`]. `below` supplies the leader epochs and the producer snapshot for the
+    /// records below `offset`.
     pub(super) fn truncate_fully(
         &mut self,
         offset: i64,

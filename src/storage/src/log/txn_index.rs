@@ -10,7 +10,6 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Bytes of an entry.
 pub(crate) const ABORTED_TXN_SIZE: usize = 34;
 
 /// A transaction that was aborted (`AbortedTxn`).
@@ -65,7 +64,6 @@ impl AbortedTxn {
     }
 }
 
-/// The index of one segment.
 #[derive(Debug)]
 pub(crate) struct TxnIndex {
     name: String,
@@ -91,7 +89,6 @@ impl TxnIndex {
         Ok(file)
     }
 
-    /// The file has another name from now on.
     pub fn set_name(&mut self, name: String) {
         self.name = name;
     }
@@ -151,8 +148,8 @@ impl TxnIndex {
         Ok(())
     }
 
-    /// Takes the room for so many more entries, which are then appended or [given up](Self::unreserve). What a crash leaves of it is of no
-    /// version, so the next start makes the index anew.
+    /// Reserves space for `count` more entries, which are then appended or [released](Self::unreserve). The filler has
+    /// an invalid version, so after a crash the index is rebuilt.
     pub fn reserve(&mut self, files: &LogFiles, count: usize) -> io::Result<()> {
         let end = self.entries(files)?.len() * ABORTED_TXN_SIZE;
         self.open(files)?.write_all_at(&vec![0x7f; count * ABORTED_TXN_SIZE], end as u64)
@@ -192,7 +189,7 @@ impl TxnIndex {
         Ok(decode_all(&self.read(files)?).flatten().collect())
     }
 
-    /// These are its entries from now on. The file stays as it is until [`Self::write_out`].
+    /// Replaces the entries in memory. The file is unchanged until [`Self::write_out`].
     pub fn replace(&mut self, entries: Vec<AbortedTxn>) {
         self.loaded = Some(Arc::new(entries));
         self.is_unwritten = true;

@@ -1,4 +1,5 @@
-//! Keeps a transaction from beginning in a partition without its coordinator's knowledge (KIP-890). Nobody would end it.
+//! Transaction verification (KIP-890): keeps a transaction from beginning in a partition without its coordinator's
+//! knowledge, where it would hang for ever.
 //!
 //! Before the first batch of a transaction the leader takes a guard here, and then asks the coordinator. A marker that comes in between
 //! makes the guard worthless. Owned by the state of producers; nothing of it is stored.
@@ -6,7 +7,7 @@
 use ottla_record::batch::BatchHeader;
 use std::collections::BTreeMap;
 
-/// The newest so many verifications of a partition are kept at least, and twice as many at most.
+/// A partition keeps at least this many of its newest verifications, and at most twice as many.
 const KEPT: u64 = 10_000;
 
 /// A producer in one of its epochs (`ProducerIdAndEpoch`).
@@ -36,7 +37,7 @@ pub struct VerificationGuard {
 /// The check that a transactional batch must pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TxnCheck {
-    /// Nothing: it is of no transaction, or verification is off.
+    /// No check: the batch is not transactional, or verification is off.
     None,
     /// The transaction must be open in this partition.
     Ongoing,
@@ -50,7 +51,7 @@ pub enum TxnCheck {
 #[derive(Debug)]
 pub(super) struct Verification {
     pub guard: VerificationGuard,
-    /// The batch that was asked for first may have been sent away. No later one may overtake it.
+    /// The first batch may have been rejected. No later one may overtake it.
     pub lowest_sequence: i32,
     /// Each transaction of this producer has an epoch of its own.
     pub bumps_epoch: bool,

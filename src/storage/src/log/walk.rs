@@ -1,8 +1,9 @@
 //! Iterates over a segment's batches and steps over damage. It serves callers that cannot trust headers: recovery after
 //! a crash, and reads that meet gaps.
 //!
-//! A batch is whole if its CRC is right. Offset and leader epoch lie outside of that, so what may be believed of them is told by what is around
-//! the batch: offsets and epochs increase, the next segment's name says where that begins, and a log that was closed knows its end.
+//! A batch is intact if its CRC is right. The CRC covers neither offset nor leader epoch, so those are checked against
+//! their surroundings: offsets and epochs increase, the next segment's name gives its base offset, and a closed log
+//! knows its end.
 
 use super::damage::{next_whole_batch, whole_batch_at};
 use super::error::StorageError;
@@ -12,7 +13,7 @@ use ottla_base::storage::File;
 use ottla_record::batch::BatchHeader;
 use std::sync::Arc;
 
-/// How many batches behind one with a gap before it are asked whether that is where it belongs.
+/// The number of later batches that are consulted about the offset of a batch after a gap.
 const WITNESSES: usize = 3;
 
 /// An iterator over the batches of a segment that may be damaged.
@@ -30,12 +31,12 @@ pub(super) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Over all of a segment.
+    /// Walks a whole segment.
     pub fn new(segment: &'a Segment, bound: Option<i64>) -> Result<Walk<'a>, StorageError> {
         Walk::within(segment, (0, segment.size()), u64::MAX, segment.base_offset, bound)
     }
 
-    /// From the start of a batch on, which is at `next_offset` or above.
+    /// Walks from the start of a batch whose offset is at least `next_offset`.
     pub fn within(
         segment: &'a Segment,
         (start, size): (u64, u64),
@@ -52,7 +53,7 @@ impl<'a> Walk<'a> {
         self.reader.next().map_err(|e| self.segment.error(e))
     }
 
-    /// The current batch is where it belongs.
+    /// Accepts the current batch as in sequence, and advances.
     pub fn accept(&mut self, header: &BatchHeader) {
         self.next_offset = header.next_offset();
         self.reader.accept();
@@ -68,7 +69,7 @@ impl<'a> Walk<'a> {
     /// Goes on behind what is no batch, or does not belong here. False when nothing follows.
     pub fn step_over(&mut self) -> Result<bool, StorageError> {
         let next = match self.reader.end_of_current() {
-            // One that is whole says where it ends.
+            // An intact batch's length can be trusted.
             Some(end) => Some(end),
             None => self.next_whole(self.reader.position())?,
         };

@@ -1,5 +1,5 @@
-//! What a log directory says of its logs: offset checkpoints (`recovery-point-offset-checkpoint` and its siblings),
-//! `.kafka_cleanshutdown`, and whether a truncation is under way.
+//! A log directory's files about its logs: offset checkpoints (`recovery-point-offset-checkpoint` and its siblings),
+//! `.kafka_cleanshutdown`, and the truncation marker.
 //!
 //! A checkpoint is replaced as a whole: written aside, synced, renamed. One that cannot be read is an error; what that
 //! means is decided by the caller (for the recovery point: recover everything).
@@ -22,7 +22,7 @@ pub const CLEANER_OFFSET: &str = "cleaner-offset-checkpoint";
 /// Present only between a clean stop and the next start.
 pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 
-/// Ours alone; Kafka looks at no file that it does not know. Present while logs are cut that have not been synced since.
+/// Present while truncated logs are unsynced. Kafka ignores files that it does not know.
 pub const TRUNCATING: &str = "ottla-truncating";
 
 /// (topic, partition) → offset.
@@ -31,39 +31,16 @@ pub type Offsets = BTreeMap<(String, i32), i64>;
 /// Why a checkpoint could not be read.
 #[derive(Debug, Error)]
 pub enum CheckpointError {
-    /// The disk.
     #[error("{path}: {source}")]
-    Io {
-        /// The file.
-        path: PathBuf,
-        source: io::Error,
-    },
-    /// Another version.
+    Io { path: PathBuf, source: io::Error },
     #[error("Unrecognised version:{version}, expected version: 0 in checkpoint file at: {path}")]
-    Version {
-        /// The file.
-        path: PathBuf,
-        /// From the file.
-        version: String,
-    },
+    Version { path: PathBuf, version: String },
     /// A line that is not topic, partition, offset.
     #[error("Malformed line in checkpoint file [{path}]: {line}")]
-    Malformed {
-        /// The file.
-        path: PathBuf,
-        /// From the file.
-        line: String,
-    },
+    Malformed { path: PathBuf, line: String },
     /// Fewer or more lines than announced.
     #[error("Expected [{expected}] entries in checkpoint file [{path}], but found only [{found}]")]
-    Count {
-        /// The file.
-        path: PathBuf,
-        /// Announced.
-        expected: usize,
-        /// Counted.
-        found: usize,
-    },
+    Count { path: PathBuf, expected: usize, found: usize },
 }
 
 /// Reads the checkpoint `name` of a log directory. A missing or empty file holds nothing.
@@ -154,7 +131,7 @@ pub fn read_clean_shutdown(storage: &dyn Storage, dir: &Path) -> CleanShutdown {
 pub fn remove_clean_shutdown(storage: &dyn Storage, dir: &Path, has_logs: bool) -> io::Result<()> {
     match storage.remove_file(&dir.join(CLEAN_SHUTDOWN)) {
         Ok(()) => {}
-        // Whoever removed it may have been killed before that was synced, and a power cut would bring it back.
+        // The process that removed it may have been killed before the sync, and a power cut would bring it back.
         Err(e) if e.kind() == io::ErrorKind::NotFound && has_logs => {}
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(e) => return Err(e),

@@ -12,7 +12,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// The file's name.
 pub const META_PROPERTIES: &str = "meta.properties";
 
 /// Directory ids below this are reserved.
@@ -32,7 +31,6 @@ pub struct MetaProperties {
 }
 
 impl MetaProperties {
-    /// Version 1.
     pub fn new(cluster_id: &str, node_id: i32, directory_id: Uuid) -> MetaProperties {
         MetaProperties {
             version: 1,
@@ -177,7 +175,6 @@ pub enum MetaState {
     Empty,
     /// The file could not be read; the directory is broken.
     Error(String),
-    /// Formatted.
     Formatted(MetaProperties),
 }
 
@@ -189,41 +186,22 @@ pub enum MetaPropertiesError {
     NoneReadable,
     #[error("Invalid cluster.id in: {path}. Expected {expected}, but read {found}")]
     ClusterId {
-        /// The file.
         path: String,
         /// The configured id, or that of the other directories.
         expected: String,
-        /// In the file.
         found: String,
     },
     #[error(
         "Stored node id {found} doesn't match previous node id {expected} in {path}. If you moved your data, make sure your \
          configured node id matches. If you intend to create a new node, you should remove all data in your data directories."
     )]
-    NodeId {
-        /// The file.
-        path: String,
-        /// Configured.
-        expected: i32,
-        /// In the file.
-        found: i32,
-    },
-    /// An id that means something else.
+    NodeId { path: String, expected: i32, found: i32 },
+    /// A directory id is in the reserved range.
     #[error("Invalid reserved directory ID {id} found in {dir}")]
-    ReservedId {
-        /// As text.
-        id: String,
-        dir: String,
-    },
+    ReservedId { id: String, dir: String },
     /// A directory was copied.
     #[error("Duplicate directory ID Optional[{id}] found. It was the ID of {first}, but also of {second}")]
-    DuplicateId {
-        /// As text.
-        id: String,
-        first: String,
-        /// And where.
-        second: String,
-    },
+    DuplicateId { id: String, first: String, second: String },
     /// The metadata directory cannot be read.
     #[error("Encountered I/O error in metadata log directory {dir}. Cannot continue.")]
     MetadataDir { dir: String },
@@ -241,15 +219,11 @@ pub enum MetaPropertiesError {
     #[error(
         "Found unexpected metadata location in data directory `{found}` (the configured metadata directory is {configured})."
     )]
-    UnexpectedMetadata {
-        found: String,
-        /// Where it should be.
-        configured: String,
-    },
+    UnexpectedMetadata { found: String, configured: String },
     /// An id could not be written.
     #[error("Error while writing meta.properties to {dir}: {reason}")]
     Write { dir: String, reason: String },
-    /// Listed twice.
+    /// A directory is listed twice.
     #[error("Duplicate log directory found: {dirs}")]
     DuplicateDir {
         /// All that were listed.
@@ -260,9 +234,7 @@ pub enum MetaPropertiesError {
 /// The files of all log directories together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaPropertiesEnsemble {
-    /// By directory.
     pub dirs: BTreeMap<PathBuf, MetaState>,
-    /// Where the metadata log is.
     pub metadata_dir: PathBuf,
 }
 
@@ -314,12 +286,10 @@ impl MetaPropertiesEnsemble {
         })
     }
 
-    /// The cluster that they belong to.
     pub fn cluster_id(&self) -> Option<&str> {
         self.formatted().find_map(|(_, properties)| properties.cluster_id.as_deref())
     }
 
-    /// The id of a directory.
     pub fn directory_id(&self, dir: &Path) -> Option<Uuid> {
         match self.dirs.get(dir)? {
             MetaState::Formatted(properties) => properties.directory_id,

@@ -22,7 +22,6 @@ pub struct PartitionDir {
      for deletion).\nKafka's log directories (and children) should only contain Kafka topic data."
 )]
 pub struct NotAPartition {
-    /// The whole path.
     pub path: String,
     /// The last component of the path.
     pub name: String,

@@ -1,4 +1,4 @@
-//! What lies in a log directory at start: the logs to open, and what is known of each.
+//! Scans a log directory at startup for the logs to open, and their checkpoints.
 
 use super::checkpoints::{
     self, CLEAN_SHUTDOWN, CLEANER_OFFSET, CheckpointError, CleanShutdown, LOG_START_OFFSET, Offsets, RECOVERY_POINT,
@@ -48,12 +48,9 @@ pub struct LogToOpen {
     pub cleaned_offset: Option<i64>,
 }
 
-/// One log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogDirScan {
-    /// The directory.
     pub path: PathBuf,
-    /// Whether it was closed cleanly.
     pub clean_shutdown: CleanShutdown,
     /// The logs, sorted by directory name, without `__cluster_metadata`.
     pub logs: Vec<LogToOpen>,
@@ -64,12 +61,8 @@ pub struct LogDirScan {
 pub enum ScanError {
     /// The disk: the directory goes offline.
     #[error("Error while loading log dir {path}: {source}")]
-    Io {
-        /// The directory.
-        path: PathBuf,
-        source: io::Error,
-    },
-    /// A stranger in it: the node does not start.
+    Io { path: PathBuf, source: io::Error },
+    /// A directory that is not a partition's: the node does not start.
     #[error(transparent)]
     NotAPartition(#[from] NotAPartition),
     /// A partition in two places: the node does not start.
@@ -79,13 +72,7 @@ pub enum ScanError {
          failure by moving one of the two directories for this partition out of the log directories: the one in the log \
          directory that is known to have failed recently. Keep it until you have seen that the other has all records."
     )]
-    Duplicate {
-        /// topic-partition.
-        partition: String,
-        first: PathBuf,
-        /// And where.
-        second: PathBuf,
-    },
+    Duplicate { partition: String, first: PathBuf, second: PathBuf },
 }
 
 /// Reads checkpoints and the names of partition directories. Changes nothing; remove the clean-shutdown file

@@ -9,23 +9,22 @@ use std::path::{Path, PathBuf};
 
 /// The free space that a full directory needs before it takes appends again: one large request.
 const PROBE_BYTES: usize = 1 << 20;
-/// The file that is written and removed to see that. Kafka ignores files that it does not know.
+/// The file that is written and removed to probe for free space. Kafka ignores files that it does not know.
 const PROBE_FILE: &str = ".ottla-room";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DirState {
-    /// In service.
     Online,
     /// Reads and deletes only, until there is room.
     Full,
-    /// Out of service; why.
+    /// Out of service, for this reason.
     Offline(String),
 }
 
 /// The consequence of a disk error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nothing that was not known.
+    /// Nothing changes.
     AsBefore,
     /// The error concerns one log only, whose replica must go offline.
     ReplicaFailed,
@@ -38,15 +37,13 @@ pub enum Outcome {
 /// One directory of `log.dirs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogDir {
-    /// As configured.
     pub path: PathBuf,
     /// From its `meta.properties`; none if that could not be read.
     pub id: Option<Uuid>,
-    /// Where it stands.
     pub state: DirState,
 }
 
-/// All of them, in the order of the configuration.
+/// All log directories, in the order of the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
     dirs: Vec<LogDir>,
@@ -65,22 +62,18 @@ impl LogDirs {
         LogDirs { dirs, ..LogDirs::default() }
     }
 
-    /// All directories.
     pub fn iter(&self) -> impl Iterator<Item = &LogDir> {
         self.dirs.iter()
     }
 
-    /// The directory with this index.
     pub fn at(&self, index: usize) -> Option<&LogDir> {
         self.dirs.get(index)
     }
 
-    /// The directory at `path`.
     pub fn get(&self, path: &Path) -> Option<&LogDir> {
         self.dirs.iter().find(|d| d.path == path)
     }
 
-    /// The directory with this id.
     pub fn by_id(&self, id: Uuid) -> Option<&LogDir> {
         self.dirs.iter().find(|d| d.id == Some(id))
     }
@@ -97,7 +90,6 @@ impl LogDirs {
         self.dirs.iter().all(LogDir::is_offline)
     }
 
-    /// Ids of directories that have failed.
     pub fn offline_ids(&self) -> Vec<Uuid> {
         self.dirs.iter().filter(|d| d.is_offline()).filter_map(|d| d.id).collect()
     }
@@ -107,12 +99,12 @@ impl LogDirs {
         self.dirs.iter().filter(|d| d.is_full()).filter_map(|d| d.id).collect()
     }
 
-    /// The metadata log begins or ends to wait for room. True when that is news.
+    /// Sets whether the metadata log waits for space. Returns true if that changed.
     pub fn set_metadata_waits(&mut self, waits: bool) -> bool {
         std::mem::replace(&mut self.metadata_waits, waits) != waits
     }
 
-    /// Takes over what the watchdog has found (`ottla_replication::progress::Verdict`). True when that is news.
+    /// Applies the watchdog's verdict (`ottla_replication::progress::Verdict`). Returns true if it changed.
     pub fn set_hung(&mut self, hung: &[usize], is_metadata_blocked: bool) -> bool {
         let is_news = self.hung != hung || self.is_metadata_blocked != is_metadata_blocked;
         self.hung = hung.to_vec();
@@ -192,12 +184,10 @@ impl LogDirs {
 }
 
 impl LogDir {
-    /// Whether it takes no appends until there is room.
     pub fn is_full(&self) -> bool {
         self.state == DirState::Full
     }
 
-    /// Whether it is out of service.
     pub fn is_offline(&self) -> bool {
         matches!(self.state, DirState::Offline(_))
     }

@@ -1,14 +1,15 @@
-//! What the files of a log directory say of its logs, kept true while logs come and go, are cut and move (`OffsetCheckpoints`).
+//! Keeps a log directory's checkpoints valid while logs are created, deleted, truncated and moved
+//! (`OffsetCheckpoints`).
 //!
 //! Owner: the log manager, one call at a time. Synchronous. After an error each file is in its old or its new state,
 //! and the next call rereads it.
 //!
 //! Invariants
-//! - A log is made only when no checkpoint names an earlier one of its name: it would be taken to start, and to be flushed, where that did.
-//! - A log is cut only when no checkpoint says more of it than what is left.
-//! - A log is opened only when nothing says any more that all were closed cleanly.
+//! - A log is created only when no checkpoint names an earlier log of its name, whose offsets it would inherit.
+//! - A log is truncated only when no checkpoint has an offset beyond its new end.
+//! - A log is opened only after the clean shutdown marker is removed.
 //! - As long as a cut may be unsynced, the next start is told to sync everything.
-//! - What the files hold is known, or read before it is changed: what could not be read is not taken for nothing.
+//! - A file is read before it is changed, unless its contents are known. An unreadable one is not treated as empty.
 
 use crate::log::{Log, StorageError};
 use crate::log_dirs::checkpoints::{
@@ -18,14 +19,11 @@ use ottla_base::storage::Storage;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// One of the checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checkpoint {
-    /// Where logs start.
     LogStart,
     /// The offsets up to which logs are synced.
     RecoveryPoint,
-    /// High watermarks.
     HighWatermark,
 }
 
@@ -34,7 +32,6 @@ impl Checkpoint {
     /// log start offset.
     pub const ALL: [Checkpoint; 3] = [Checkpoint::LogStart, Checkpoint::RecoveryPoint, Checkpoint::HighWatermark];
 
-    /// The file.
     pub fn name(self) -> &'static str {
         match self {
             Checkpoint::LogStart => LOG_START_OFFSET,
@@ -89,7 +86,7 @@ impl LogCheckpoints {
         LogCheckpoints { dir: dir.into(), written: None, is_untouched: true, has_logs: true, unsynced: BTreeSet::new() }
     }
 
-    /// Before a log is opened here: a crash from now on counts as one. After an error none may be.
+    /// Removes the clean shutdown marker. No log may be opened here until this has succeeded.
     pub fn enter(&mut self, storage: &dyn Storage) -> Result<(), StorageError> {
         if self.is_untouched {
             let removed = checkpoints::remove_clean_shutdown(storage, &self.dir, self.has_logs);
@@ -99,7 +96,6 @@ impl LogCheckpoints {
         Ok(())
     }
 
-    /// The log directory.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
@@ -134,13 +130,13 @@ impl LogCheckpoints {
         Ok(self.written(storage)?.of(checkpoint).get(partition).copied())
     }
 
-    /// Has a checkpoint say `now`, if it does not yet.
+    /// Writes `now` to a checkpoint, unless it is unchanged.
     pub fn write(&mut self, storage: &dyn Storage, checkpoint: Checkpoint, now: Offsets) -> Result<(), StorageError> {
         if *self.written(storage)?.of(checkpoint) == now {
             return Ok(());
         }
         if let Err(error) = checkpoints::write(storage, &self.dir, checkpoint.name(), &now) {
-            // It may have been replaced all the same.
+            // The file may have been replaced despite the error.
             self.written = None;
             return Err(StorageError::new(self.dir.join(checkpoint.name()), error));
         }
@@ -148,7 +144,7 @@ impl LogCheckpoints {
         Ok(())
     }
 
-    /// Leaves only the partitions in that are to be kept. All checkpoints are tried; the first error is told.
+    /// Removes the partitions that `keep` rejects. All checkpoints are tried; the first error is returned.
     pub fn retain(&mut self, storage: &dyn Storage, keep: impl Fn(&(String, i32)) -> bool) -> Result<(), StorageError> {
         let mut result = Ok(());
         for checkpoint in Checkpoint::ALL {
@@ -159,7 +155,7 @@ impl LogCheckpoints {
         result
     }
 
-    /// Before a log is made, or after logs were deleted: takes partitions out.
+    /// Removes partitions, before their logs are created or after they were deleted.
     pub fn forget(&mut self, storage: &dyn Storage, partitions: &BTreeSet<(String, i32)>) -> Result<(), StorageError> {
         self.unsynced.retain(|partition| !partitions.contains(partition));
         let written = self.written(storage)?;
@@ -170,7 +166,7 @@ impl LogCheckpoints {
         if is_named { self.retain(storage, |partition| !partitions.contains(partition)) } else { Ok(()) }
     }
 
-    /// Before a log takes its place here: says of it what the values are, in the order of [`Checkpoint::ALL`].
+    /// Sets a partition's offsets, in the order of [`Checkpoint::ALL`], before its log is moved here.
     pub fn insert(
         &mut self,
         storage: &dyn Storage,
@@ -185,8 +181,8 @@ impl LogCheckpoints {
         Ok(())
     }
 
-    /// Before logs are cut: lowers what a checkpoint says of them to these offsets. Of others it says what it did: a recovery point alone would
-    /// run ahead of its log's start.
+    /// Lowers the offsets of logs that are about to be truncated. Other entries keep their old values: a newer recovery
+    /// point alone would run ahead of its log's start.
     pub fn lower(&mut self, storage: &dyn Storage, checkpoint: Checkpoint, cuts: &Offsets) -> Result<(), StorageError> {
         let written = self.written(storage)?.of(checkpoint);
         if !cuts.iter().any(|(partition, offset)| written.get(partition).is_some_and(|known| known > offset)) {

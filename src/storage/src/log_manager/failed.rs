@@ -10,13 +10,12 @@ use std::sync::Arc;
 /// A log that failed, or could not be opened.
 #[derive(Clone, Debug)]
 pub struct FailedLog {
-    /// Name of the topic.
     pub topic: Arc<str>,
     /// The offsets to keep in the checkpoints, and for the next attempt to open the log.
     pub known: KnownLog,
     /// The log was open when it failed, so only a restart can tell what its files hold.
     pub was_open: bool,
-    /// The process lacked something that it may have by now. (A full directory is looked after as such.)
+    /// The failure was a lack of resources, which may have passed. (A full directory is handled separately.)
     pub lacked: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What a start finds in the log directories, and how a log is opened that metadata places here.
+//! The logs found at startup, and how one is opened when metadata assigns it to this broker.
 
 use super::checkpoints::{Checkpoint, LogCheckpoints};
 use super::{ByDirectory, LogManager};
@@ -66,7 +66,7 @@ impl KnownLog {
         end < known_end
     }
 
-    /// Opens it in the partition's directory `dir`, or makes it, for this topic. `params` say what is not known here.
+    /// Opens or creates the topic's log in `dir`. `params` supplies the remaining settings.
     pub fn open(
         &self,
         storage: Arc<dyn Storage>,
@@ -103,7 +103,8 @@ pub fn has_no_segment(storage: &dyn Storage, dir: &Path, recovery_point: i64) ->
     storage.read_dir(dir).is_ok_and(|entries| !entries.iter().any(is_segment))
 }
 
-/// Opens a log with `open`. One of another topic of that name is set aside, and another made: `set_aside` returns what is known of that.
+/// Opens a log with `open`. A log of an earlier topic with this name is set aside, and a new one created: `set_aside`
+/// returns the new one's state.
 pub fn open_or_replace(
     known: &mut KnownLog,
     mut open: impl FnMut(&KnownLog) -> Result<Log, LogError>,
@@ -123,7 +124,7 @@ pub fn open_or_replace(
 /// A replica on its way to another log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundFuture {
-    /// Where it goes.
+    /// The index of the target log directory.
     pub directory: usize,
     /// The future log's own directory.
     pub path: PathBuf,
@@ -136,13 +137,14 @@ pub struct FoundFuture {
 pub struct Found {
     /// Logs, until metadata claims them.
     pub logs: BTreeMap<(String, i32), KnownLog>,
-    /// Up to where they have been compacted.
+    /// The cleaner's checkpoints.
     pub cleaned: Offsets,
     /// There may be several of a partition, where one was left behind.
     pub futures: BTreeMap<(String, i32), Vec<FoundFuture>>,
     /// Directories of deleted logs, still to be removed.
     pub deleted: Vec<PathBuf>,
-    /// Where checkpoints may go on naming logs that are gone. They are taken out before others of their names are made.
+    /// Directories whose checkpoints may still name deleted logs. Those are removed before logs of the same names are
+    /// created.
     pub unforgotten: ByDirectory<StorageError>,
 }
 
@@ -211,7 +213,7 @@ impl LogManager {
             if let Some(scan) = scan {
                 checkpoints.has_logs = !scan.logs.is_empty();
                 found.add(directory, scan);
-                // The process may have ended when it had put a log away.
+                // The previous process may have ended just after it renamed a log.
                 if let Err(error) = checkpoints.retain(storage, |name| found.has(directory, name)) {
                     found.unforgotten.insert(directory, error);
                 }

@@ -1,5 +1,5 @@
-//! The logs of a node's directories as a whole (`LogManager`): what a start makes of what it finds, and in which order logs are checkpointed,
-//! cut, put away and closed.
+//! All logs of a node (`LogManager`): what happens at startup, and in which order logs are checkpointed, truncated,
+//! deleted and closed.
 //!
 //! Reading order: [`checkpoints`] (what a directory says of its logs), this file, [`found`] (what a start finds, and how a log is opened),
 //! [`recreated`], [`failed`], [`truncation`], [`stop`].
@@ -36,7 +36,7 @@ use ottla_base::storage::Storage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// Something of log directories, by their indexes.
+/// Values by the index of a log directory.
 pub type ByDirectory<T> = BTreeMap<usize, T>;
 
 /// The checkpoints and shutdown markers of all log directories.
@@ -51,13 +51,13 @@ impl LogManager {
         &mut self.dirs[directory]
     }
 
-    /// Before logs are opened, see [`LogCheckpoints::enter`]. Returns the directories where none may be yet, and why.
+    /// Calls [`LogCheckpoints::enter`] for all directories. Returns those where no log may be opened yet, and why.
     pub fn enter(&mut self, storage: &dyn Storage) -> ByDirectory<StorageError> {
         let entered = self.dirs.iter_mut().enumerate().map(|(directory, known)| (directory, known.enter(storage)));
         entered.filter_map(|(directory, entered)| Some((directory, entered.err()?))).collect()
     }
 
-    /// Before a log is opened; after an error it must not be.
+    /// Prepares to open a log. After an error it must not be opened.
     pub fn prepare(
         &mut self,
         storage: &dyn Storage,
@@ -66,12 +66,13 @@ impl LogManager {
     ) -> Result<(), StorageError> {
         let checkpoints = self.of(known.directory);
         checkpoints.enter(storage)?;
-        // A full disk, or a process without descriptors, may have kept an earlier one of its name in them.
+        // A full disk or a lack of descriptors may have left an earlier log of this name in the checkpoints.
         if known.is_new { checkpoints.forget(storage, &BTreeSet::from([name.clone()])) } else { Ok(()) }
     }
 
-    /// Has these checkpoints say what holds now: `now` tells it of one, by directory, and what it leaves out stays as it is. In the order of
-    /// [`Checkpoint::ALL`]; where one cannot be written, that directory's later ones are not either. Returns where and why.
+    /// Writes the checkpoints `which`. `now` returns one's offsets by directory; a directory that it omits is
+    /// unchanged. They are written in the order of [`Checkpoint::ALL`], and a failure skips that directory's later
+    /// ones. Returns the failures.
     pub fn checkpoint(
         &mut self,
         storage: &dyn Storage,
@@ -94,8 +95,8 @@ impl LogManager {
         failed
     }
 
-    /// After logs have been renamed because they are not of use here any more, and before others of their names can be made. Their names are
-    /// synced once for all of a directory: a power cut could bring them back. Returns where that, or forgetting them, failed.
+    /// Syncs the renames of removed logs, once per directory, and drops them from the checkpoints. Call it before logs
+    /// of the same names are created: a power cut could bring the old ones back. Returns the failures.
     pub fn settle_gone(
         &mut self,
         storage: &dyn Storage,
@@ -113,8 +114,8 @@ impl LogManager {
     }
 }
 
-/// Gives the directory of a log that is not open the name of a deleted one or of a stray, which is to be settled
-/// ([`LogManager::settle_gone`]). Returns its path.
+/// Renames a closed log's directory as deleted or stray, and returns the new path. Call [`LogManager::settle_gone`]
+/// afterwards.
 pub fn put_away(
     storage: &dyn Storage,
     dir: &Path,

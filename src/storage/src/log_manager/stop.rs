@@ -9,19 +9,18 @@ use ottla_base::clock::Now;
 use ottla_base::storage::Storage;
 use std::collections::BTreeSet;
 
-/// With so many logs the file system writes everything at once before each of them is synced.
+/// From this many logs on, the whole file system is synced first, which speeds up the sync of each log.
 const MANY: usize = 100;
 
 /// The logs that are in service, as their owner has them.
 pub trait Logs {
-    /// How many there are.
     fn count(&self) -> usize;
 
     /// Returns the current values for a checkpoint; see [`LogManager::checkpoint`].
     fn offsets(&mut self, checkpoint: Checkpoint) -> ByDirectory<Offsets>;
 
-    /// Does this with each log, to which nothing is appended from then on, side by side if that helps. Returns the directories where it
-    /// failed.
+    /// Runs `act` on each log, in parallel if that helps; no more is appended afterwards. Returns the directories where
+    /// it failed.
     fn each(&mut self, act: &(dyn Fn(&mut Log, Now) -> Result<(), StorageError> + Sync)) -> BTreeSet<usize>;
 }
 
@@ -37,8 +36,8 @@ impl LogManager {
         broker_epoch: i64,
     ) -> ByDirectory<StorageError> {
         if logs.count() >= MANY {
-            // What goes wrong here does so again below. What is written is written whether its files are open or not, and there may be more
-            // logs than the process can have open.
+            // Errors are ignored here, since they recur below. Files are closed at once, because there may be more logs
+            // than descriptors.
             logs.each(&|log, _| {
                 let _ = log.seal();
                 log.release_idle();

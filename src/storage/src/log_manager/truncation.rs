@@ -1,7 +1,7 @@
-//! Logs are cut: many at once, because each waits for the disk.
+//! Truncates many logs at once, because each truncation waits for the disk.
 //!
-//! What a log had behind the cut may come back in a power cut, amid what was appended since, and look right. Each log is synced before its first
-//! append; for the time between, the directory notes that the next process has to do so.
+//! A power cut could bring a truncated tail back amid later appends. Each log is synced before its first append; until
+//! then, a marker in the directory tells the next process to do so.
 
 use super::checkpoints::Checkpoint;
 use super::{ByDirectory, LogManager};
@@ -19,9 +19,9 @@ pub struct Truncation {
 }
 
 impl LogManager {
-    /// Before logs are cut at these offsets: lowers what the checkpoints say of them, which does not hold for what comes in place of the part
-    /// that goes. (Start and high watermark lie above the offset after an unclean election only.) After an error, told with its directory, nothing
-    /// may be cut.
+    /// Lowers the checkpoints of logs that are about to be truncated to these offsets, since the old values do not hold
+    /// for the records that replace the tail. (Start offset and high watermark are higher only after an unclean
+    /// election.) After an error, returned with its directory, nothing may be truncated.
     pub fn begin_truncation(
         &mut self,
         storage: &dyn Storage,

@@ -1,10 +1,11 @@
-//! Messages of other voters, in and out: raft ids ↔ node ids, and what raft-rs may be given.
+//! Validates and translates the messages between voters: raft ids ↔ node ids.
 //!
-//! raft-rs trusts what it is told and panics where that cannot be. So whatever does not come from a voter, does not fit the
-//! log, or is something that raft-rs tells only itself is dropped here, as if the network had lost it.
+//! raft-rs trusts its input and panics on impossible messages. So a message that is not from a voter, does not fit the
+//! log, or is internal to raft-rs is dropped here, as if the network had lost it.
 //!
-//! What is committed, everybody has alike. A voter whose committed entries are others has a history of its own: that happens when voters
-//! lose their disks and begin anew without those that still had theirs. Neither may follow or elect the other; people have to decide.
+//! All voters have the same committed entries. One with others has a different history, which happens when voters lose
+//! their disks and start over without those that kept theirs. Neither may follow or elect the other; an operator must
+//! decide.
 
 use super::membership::{conf_state, node_id};
 use super::{RaftError, RaftNode, ReplicaState, TERM_MAX, has_possible_offsets};
@@ -25,7 +26,7 @@ use raft::{SnapshotStatus, StateRole};
 const INDEX_MAX: u64 = u64::MAX / 2;
 
 impl RaftNode {
-    /// Takes a message of another voter. One that does not fit is dropped.
+    /// Handles a message from another voter. An invalid one is dropped.
     pub fn step(&mut self, mut message: PeerMessage, now: Now) -> Result<(), RaftError> {
         self.check()?;
         let Some(from) = self.sender(&message) else {
@@ -87,8 +88,8 @@ impl RaftNode {
         }
     }
 
-    /// The process of a node has ended. If it led, this voter tries to lead within a few ticks; in turn, so that they do not
-    /// split the votes.
+    /// Notes that a node's process has ended. If it led, the voters campaign within a few ticks, in turn so that they
+    /// do not split the vote.
     pub fn gone(&mut self, node_id: i32) {
         let own = self.identity.node_id;
         if self.is_leader() || self.leader_id() != Some(node_id) {
@@ -102,7 +103,7 @@ impl RaftNode {
         raft.election_elapsed = raft.randomized_election_timeout().saturating_sub(1 + 3 * turn);
     }
 
-    /// A snapshot has left for a node, or could not. Raft sends it nothing else before it is told.
+    /// Reports whether a snapshot was sent to a node. Raft sends it nothing else until then.
     pub fn snapshot_sent(&mut self, node_id: i32, ok: bool) {
         for id in self.raft_ids(node_id) {
             self.raw.report_snapshot(id, if ok { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
@@ -115,8 +116,8 @@ impl RaftNode {
         ids.filter(|id| node_id(*id) == Some(node)).collect()
     }
 
-    /// Raft's id of the node that a message is of, if it may have one for this node. Leaders and candidates may be voters that this
-    /// node has not heard of yet; but in a static quorum all are known.
+    /// Returns the sender's raft id, if the message is acceptable for this node. Leaders and candidates may be voters
+    /// that this node has not heard of yet, except in a static quorum.
     fn sender(&self, message: &PeerMessage) -> Option<u64> {
         let Identity { node_id: own, directory_id } = self.identity;
         let is_for_this = message.to_directory.is_nil() || message.to_directory == directory_id;
@@ -155,7 +156,7 @@ impl RaftNode {
         if known.is_some()
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(from)
         {
-            // Raft would hold it to what its former disk had.
+            // Reset the progress, which was that of the lost disk.
             progress.snapshot_failure();
             progress.matched = 0;
             progress.committed_index = 0;
@@ -163,7 +164,7 @@ impl RaftNode {
         }
     }
 
-    /// Whether a message shows that its sender has another history than this node, and tells people so.
+    /// Whether a message shows that its sender has another history than this node. Logs it for the operator.
     fn has_diverged(&mut self, from: u64, message: &PeerMessage) -> bool {
         let is_known = self.replicas.get(&from).is_some_and(|replica| replica.has_diverged);
         let Some(index) = self.diverging_index(message) else {
@@ -207,7 +208,7 @@ impl RaftNode {
         };
         let PeerMessage { index, log_term, commit, commit_term, reject_hint, .. } = *message;
         match message.kind {
-            // A leader has what is committed. A former one may not have it.
+            // A current leader has every committed entry. A deposed one may not.
             MessageKind::Append if message.term >= self.term() => {
                 let is_entry_other = |entry: &&Entry| {
                     let own = log.store().entry(entry.index).filter(|_| entry.index <= self.applied);
@@ -227,8 +228,8 @@ impl RaftNode {
         }
     }
 
-    /// Has a message say what this node knows to be committed, in fields that raft-rs does not need: terms are alike in two histories that
-    /// have begun alike.
+    /// Adds a checksum of the committed log to a message, in fields that raft-rs ignores: terms alone cannot tell two
+    /// histories apart.
     fn show_history(&self, kind: MessageKind, message: &mut Message) {
         let log = &self.raw.raft.raft_log;
         let index = match kind {
@@ -273,7 +274,7 @@ impl RaftNode {
         match message.kind {
             MessageKind::Append => self.is_acceptable_append(message),
             MessageKind::AppendResponse if message.wants_snapshot() => message.index <= last,
-            // A rejection of what is known to match came late.
+            // Drop a late rejection of entries that are known to match.
             MessageKind::AppendResponse if message.reject => {
                 let matched = self.raw.raft.prs().get(from).map_or(0, |progress| progress.matched);
                 message.index <= last && message.index > matched && message.reject_hint <= message.index
@@ -287,7 +288,7 @@ impl RaftNode {
                     has_all && voters.iter().all(|voter| voter.id >= 0)
                 })
             }),
-            // Nobody can have answered a request that has not left. raft-rs would panic.
+            // No voter can have answered a request that was not sent yet. raft-rs would panic.
             MessageKind::RequestVoteResponse => !self.unsynced.is_any(),
             MessageKind::Heartbeat
             | MessageKind::HeartbeatResponse
@@ -297,7 +298,7 @@ impl RaftNode {
         }
     }
 
-    /// Entries follow each other, and the batches in them follow what this log holds.
+    /// Whether the entries are consecutive, and their batches continue this log.
     fn is_acceptable_append(&self, message: &PeerMessage) -> bool {
         let mut index = message.index;
         let mut term = message.log_term;
@@ -342,7 +343,7 @@ impl RaftNode {
         })
     }
 
-    /// For raft-rs.
+    /// Converts a message for raft-rs.
     fn incoming(&self, from: u64, message: PeerMessage) -> Message {
         let mut out = Message::default();
         out.set_msg_type(message.kind.to_raft());
@@ -382,7 +383,7 @@ impl RaftNode {
         conf
     }
 
-    /// For another node.
+    /// Converts a message of raft-rs for the network.
     pub(super) fn outgoing(&self, mut message: Message) -> Option<PeerMessage> {
         let marker = self.raw.store().marker();
         let to = node_id(message.to)?;
@@ -398,7 +399,7 @@ impl RaftNode {
             message.index = message.index.min(self.raw.raft.raft_log.committed);
         }
         if matches!(kind, MessageKind::AppendResponse | MessageKind::HeartbeatResponse) {
-            // The leader takes it for what this node will know after a power cut, as far as voters are concerned.
+            // The leader takes this as the voter changes that this node will still know after a power cut.
             message.commit = if self.is_inheriting() { 0 } else { message.commit.min(self.applied) };
         }
         let snapshot = message.snapshot.take().map(|snapshot| PeerSnapshot {

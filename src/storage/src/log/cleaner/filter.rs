@@ -1,4 +1,4 @@
-//! What stays of one batch (`MemoryRecords.filterTo` with the cleaner's filter).
+//! Decides which records of a batch are kept (`MemoryRecords.filterTo` with the cleaner's filter).
 //!
 //! A record stays if its key has no newer one; a tombstone also has to be younger than its batch's delete horizon, which
 //! is set when a cleaning first meets it (KIP-534: in the base timestamp). A batch that is left without records stays, as
@@ -38,9 +38,9 @@ pub(super) struct Filter<'a> {
 #[derive(Debug)]
 pub(super) enum Kept<'a> {
     Nothing,
-    /// As it was.
+    /// The batch is unchanged.
     Whole(&'a [u8]),
-    /// Written anew, with so many records.
+    /// The batch was rewritten with this many records.
     Part(Bytes, i32),
 }
 

@@ -1,4 +1,4 @@
-//! Which offset is the newest of each key (`SkimpyOffsetMap`): hashes of keys in a table of fixed size.
+//! The latest offset of each key (`SkimpyOffsetMap`): hashes of keys in a table of fixed size.
 //!
 //! Owned by one cleaning. Memory is bounded by its number of slots, and taken when they are written to. Two keys are
 //! told apart by 128 bits of a hash that is seeded per cleaning, so a client cannot craft keys that collide.
@@ -28,7 +28,6 @@ impl OffsetMap {
         OffsetMap { slots: vec![[0; 3]; slots.max(2)], entries: 0, latest_offset: -1, seed }
     }
 
-    /// Makes it as it was at first.
     pub fn clear(&mut self) {
         self.slots.fill([0; 3]);
         self.entries = 0;
@@ -40,12 +39,10 @@ impl OffsetMap {
         self.slots.len()
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.entries
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.entries == 0
     }

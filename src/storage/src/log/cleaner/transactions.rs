@@ -1,4 +1,5 @@
-//! Which transactions a walk over the log is in, and whether what it meets may go (`CleanedTransactionMetadata`).
+//! Tracks transactions during a cleaning, to decide which batches and markers may be removed
+//! (`CleanedTransactionMetadata`).
 //!
 //! Fed with the log's batches in order and the aborted transactions of the indexes. A marker may go once no batch of its
 //! transaction was met before it; batches of aborted transactions may always go.
