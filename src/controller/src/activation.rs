@@ -17,7 +17,8 @@ pub fn bootstrap_records_of(release: MetadataVersion) -> Vec<VersionedRecord> {
     level_records(release, FEATURES.iter().map(|feature| (feature.name, feature.default_level(release))))
 }
 
-/// `BootstrapMetadata.fromVersions`: `metadata.version` first, then by name the features that are on and have such records.
+/// `BootstrapMetadata.fromVersions`: `metadata.version` first, then by name the features that are on and have such
+/// records.
 pub(crate) fn level_records<'a>(
     release: MetadataVersion,
     levels: impl Iterator<Item = (&'a str, i16)>,
@@ -54,8 +55,8 @@ fn abort() -> VersionedRecord {
 
 /// Records to append on becoming active, one atomic batch; empty when there is nothing to do.
 ///
-/// `open_transaction` says whether replay ended inside a metadata transaction; `min_insync_replicas` is the node's static
-/// value.
+/// `open_transaction` says whether replay ended inside a metadata transaction; `min_insync_replicas` is the node's
+/// static value.
 pub fn activation_records(
     image: &MetadataImage,
     open_transaction: bool,

@@ -115,8 +115,9 @@ impl Candidates<'_> {
 }
 
 impl Candidate {
-    /// Whether this log has committed records that `other` lacks, and `other` has none in their place. Epochs do not show
-    /// that where a leader has committed its predecessor's records without writing any, or where all records are deleted.
+    /// Whether this log has committed records that `other` lacks, and `other` has none in their place. Epochs do not
+    /// show that where a leader has committed its predecessor's records without writing any, or where all records are
+    /// deleted.
     fn outdoes(&self, other: &Candidate) -> bool {
         let common = common_end(&self.end, &other.end);
         if self.unknown_from.is_some_and(|start| start <= common) && self.end.offset <= other.end.offset {

@@ -1,7 +1,7 @@
 //! AlterClientQuotas (`ClientQuotaControlManager`) and DescribeClientQuotas (`ClientQuotasImage.describe`).
 //!
-//! Pure decisions over an image. Whether the host name of an `ip` entity is known is found out before a request gets here.
-//! Deliberately not here: enforcement (`ottla_metadata::quota`).
+//! Pure decisions over an image. Whether the host name of an `ip` entity is known is found out before a request gets
+//! here. Deliberately not here: enforcement (`ottla_metadata::quota`).
 
 use crate::decide::{Context, Decision};
 use crate::requests::{AlterClientQuotas, ClientQuotaAlteration, Response};
@@ -26,7 +26,8 @@ pub const CONTROLLER_MUTATION_RATE: &str = "controller_mutation_rate";
 /// New connections per second.
 pub const CONNECTION_CREATION_RATE: &str = "connection_creation_rate";
 
-/// An entity as a request names it: type → name, `None` for the default. Later entries of a type have replaced earlier ones.
+/// An entity as a request names it: type → name, `None` for the default. Later entries of a type have replaced earlier
+/// ones.
 pub type Entity = BTreeMap<String, Option<String>>;
 
 fn refused(text: impl Into<String>) -> ApiError {

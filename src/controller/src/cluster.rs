@@ -1,5 +1,5 @@
-//! Registration of nodes, heartbeats, fencing (`ClusterControlManager` and the parts of `ReplicationControlManager` that
-//! belong to them).
+//! Registration of nodes, heartbeats, fencing (`ClusterControlManager` and the parts of `ReplicationControlManager`
+//! that belong to them).
 
 use crate::decide::{Context, Decision};
 use crate::elections::{PartitionsOf, change, leader_and_isr_updates};
@@ -273,7 +273,8 @@ pub(crate) fn broker_heartbeat(
         directories_cordoned(ctx, request, &mut records);
     }
     if records.is_empty() {
-        // Each record is made from the image, so a partition must not change twice. The next heartbeat has the reports again.
+        // Each record is made from the image, so a partition must not change twice. The next heartbeat has the reports
+        // again.
         records = act_on_reports(ctx, id);
     }
     let reply = BrokerHeartbeatReply {

@@ -1,7 +1,8 @@
 //! Changes to dynamic configs, and their validation (`ConfigurationControlManager`,
 //! `ControllerConfigurationValidator`).
 //!
-//! Deliberately not here: the checks that a broker makes before it forwards a request (`ConfigAdminManager`), and policies.
+//! Deliberately not here: the checks that a broker makes before it forwards a request (`ConfigAdminManager`), and
+//! policies.
 
 use crate::decide::{Context, Decision};
 use crate::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Response, Via};
@@ -345,7 +346,8 @@ fn validate_alter(
     ctx.config.configs.validate(resource, &all, &old)?;
     if new_resource == NewResource::No {
         check_existence(ctx, resource)?;
-        // A new topic is not checked: Kafka and earlier releases may make this one with a retention, which brokers ignore.
+        // A new topic is not checked: Kafka and earlier releases may make this one with a retention, which brokers
+        // ignore.
         let mut of_topic = altered.iter().filter(|_| resource.resource_type == ConfigResource::TOPIC);
         if let Some(why) =
             of_topic.find_map(|(key, value)| metadata_topic::refusal(&resource.name, key, value.as_ref()?))
@@ -356,7 +358,8 @@ fn validate_alter(
     Ok(())
 }
 
-/// Whether `new` names only directories that `current` names: a controller knows no paths, and cannot tell what others are.
+/// Whether `new` names only directories that `current` names: a controller knows no paths, and cannot tell what others
+/// are.
 fn is_subset(new: Option<&str>, current: Option<&str>) -> bool {
     let parts = |text: &str| text.trim().split(',').map(|part| part.trim().to_owned()).collect::<BTreeSet<String>>();
     let current = current.map(parts).unwrap_or_default();

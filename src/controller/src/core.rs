@@ -1,9 +1,9 @@
 //! One node's controller as a whole: quorum, decisions, images. Pure: the controller thread calls it, and does only
 //! what [`Outputs`] says.
 //!
-//! Inputs: [`ControllerCore::request`], [`ControllerCore::step`], [`ControllerCore::tick`]. They decide and propose; then
-//! [`ControllerCore::drive`] writes once for all of them, and returns the answers that have become final, the new committed image, the
-//! messages for other voters, and a sync that is to be run meanwhile. A sole voter has synced.
+//! Inputs: [`ControllerCore::request`], [`ControllerCore::step`], [`ControllerCore::tick`]. They decide and propose;
+//! then [`ControllerCore::drive`] writes once for all of them, and returns the answers that have become final, the new
+//! committed image, the messages for other voters, and a sync that is to be run meanwhile. A sole voter has synced.
 //!
 //! Invariants
 //! - The active controller decides on a speculative image: what is committed and everything proposed. That image is
@@ -109,8 +109,8 @@ pub struct Completed {
 pub struct Outputs {
     /// Answers, in no particular order.
     pub completed: Vec<Completed>,
-    /// The new committed image and what changed since the last one. To be published before answers are sent. A new voter has
-    /// none before it hears of something committed.
+    /// The new committed image and what changed since the last one. To be published before answers are sent. A new
+    /// voter has none before it hears of something committed.
     pub image: Option<(Arc<MetadataImage>, Changes)>,
     /// Messages for other voters, in order per receiver. The caller reports the outcome to
     /// [`ControllerCore::unreachable`] or [`ControllerCore::snapshot_sent`].
@@ -588,7 +588,8 @@ impl ControllerCore {
     fn maybe_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
         let due = self.snapshots.interval_ms > 0 && now.mono_ms >= self.next_snapshot_ms;
         let wanted = self.bytes_since_snapshot > self.snapshots.bytes_max || (due && self.bytes_since_snapshot > 0);
-        // Later snapshots take the place of the first one, whose bootstrap records are needed until they are in the log.
+        // Later snapshots take the place of the first one, whose bootstrap records are needed until they are in the
+        // log.
         let is_founded = self.image().metadata_version().is_some();
         if wanted && is_founded && self.committed.loader.transaction_start_offset().is_none() {
             self.write_snapshot(now)?;

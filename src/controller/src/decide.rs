@@ -55,7 +55,8 @@ pub struct Decision {
     pub response: Response,
     /// Whether they must be one batch. Otherwise they may be split.
     pub atomic: bool,
-    /// The broker enters or stays in controlled shutdown: tell `Controller::note_shutdown_offset` where the records end.
+    /// The broker enters or stays in controlled shutdown: tell `Controller::note_shutdown_offset` where the records
+    /// end.
     pub controlled_shutdown_of: Option<i32>,
     /// The level that `kraft.version` is raised to, by control records that precede these.
     pub kraft_version: Option<i16>,

@@ -41,7 +41,8 @@ impl PartitionsOf {
 }
 
 /// `generateLeaderAndIsrUpdates`. Each broker argument is [`NO_LEADER`] when it does not apply: `remove` leaves ISR and
-/// leadership, `add` counts as able to lead though the image still shows it fenced, `unclean` lost what it had not flushed.
+/// leadership, `add` counts as able to lead though the image still shows it fenced, `unclean` lost what it had not
+/// flushed.
 pub(crate) fn leader_and_isr_updates(
     ctx: &Context<'_>,
     remove: i32,
@@ -70,14 +71,14 @@ pub(crate) fn leader_and_isr_updates(
     }
 }
 
-/// Builds one change record, after `wish` has set the targets.
+/// Builds one change record, after `set_targets` has set the targets.
 pub(crate) fn change(
     ctx: &Context<'_>,
     topic: &TopicImage,
     index: i32,
     partition: &PartitionRegistration,
     acceptable: &dyn Fn(i32) -> bool,
-    wish: impl FnOnce(&mut PartitionChange<'_>),
+    set_targets: impl FnOnce(&mut PartitionChange<'_>),
 ) -> Option<VersionedRecord> {
     // `LeaderAcceptor`: a leader also needs its directory.
     let is_acceptable_leader = |broker: i32| {
@@ -99,7 +100,7 @@ pub(crate) fn change(
         ctx.image.is_elr_enabled(),
     );
     builder.logs = &logs;
-    wish(&mut builder);
+    set_targets(&mut builder);
     builder.build()
 }
 

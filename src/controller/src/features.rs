@@ -1,7 +1,8 @@
-//! UpdateFeatures: finalized levels of features (`FeatureControlManager`, `ConfigurationControlManager.updateFeatures`).
+//! UpdateFeatures: finalized levels of features (`FeatureControlManager`,
+//! `ConfigurationControlManager.updateFeatures`).
 //!
-//! Pure decisions over an image. All updates of a request take place, or none. `kraft.version` is not in the image: a decision that
-//! raises it says so, and the quorum writes its own control records.
+//! Pure decisions over an image. All updates of a request take place, or none. `kraft.version` is not in the image: a
+//! decision that raises it says so, and the quorum writes its own control records.
 
 use crate::configs::{MIN_INSYNC_REPLICAS, config_record};
 use crate::decide::{Context, Decision};

@@ -1,5 +1,5 @@
-//! A leader that its followers do not reach proposes an ISR without itself (`ottla_replication::progress`). Kafka's controllers,
-//! and those of older releases, refuse that as an invalid request.
+//! A leader that its followers do not reach proposes an ISR without itself (`ottla_replication::progress`). Kafka's
+//! controllers, and those of older releases, refuse that as an invalid request.
 //!
 //! Run by: the controller thread. What it remembers is soft: a new active controller may try such a leader once more.
 

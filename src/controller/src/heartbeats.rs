@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// `BrokerControlState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerControlState {
-    /// Not shown to clients, leads nothing.
+    /// The broker leads nothing, and is not shown to clients.
     Fenced,
     Unfenced,
     /// Hands its partitions over.

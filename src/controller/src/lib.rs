@@ -13,7 +13,8 @@
 //!
 //! Invariants
 //! - A decision reads an image and returns records; it changes no metadata. State changes by replaying the records.
-//! - The only state of its own is soft: broker sessions, their log reports and an index of tokens, rebuilt from the image when a controller becomes active.
+//! - The only state of its own is soft: broker sessions, their log reports and an index of tokens, rebuilt from the
+//!   image when a controller becomes active.
 //! - Codes and texts are Kafka's (`ReplicationControlManager`, `ClusterControlManager`, `ConfigurationControlManager`,
 //!   `ControllerApis` of 4.3.1). Authorisation and quotas happen before a request gets here.
 

@@ -1,7 +1,8 @@
 //! Keeps the brokers' log reports ([`LogReport`]) and acts on them: elects the best log, removes a replica from the ISR
 //! while it is repaired, and replaces a leader that is damaged or lacks committed records.
 //!
-//! Soft state of the active controller. Each heartbeat has all reports of its broker, so a new controller needs no history.
+//! Soft state of the active controller. Each heartbeat has all reports of its broker, so a new controller needs no
+//! history.
 //!
 //! Invariant: damage moves leadership only to a replica with fewer lost offsets, so it does not circle.
 

@@ -1,5 +1,5 @@
-//! Which brokers get a new partition's replicas (`StripedReplicaPlacer`): racks take turns, leaders are spread first, and
-//! a fenced broker is chosen only after the unfenced ones of its rack, never as the first replica.
+//! Which brokers get a new partition's replicas (`StripedReplicaPlacer`): racks take turns, leaders are spread first,
+//! and a fenced broker is chosen only after the unfenced ones of its rack, never as the first replica.
 
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED, Uuid};

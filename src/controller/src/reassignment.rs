@@ -90,8 +90,8 @@ fn reassign(
     };
     let removing = difference(&partition.replicas, target);
     let replicas: Vec<i32> = target.iter().chain(&removing).copied().collect();
-    // This one takes the place of one that is under way, and cancelling it leads back to where that began. (Kafka keeps those
-    // lists of the first that are empty in the second, which then never completes, or completes as the first.)
+    // This one takes the place of one that is under way, and cancelling it leads back to where that began. (Kafka keeps
+    // those lists of the first that are empty in the second, which then never completes, or completes as the first.)
     let original = difference(&partition.replicas, &partition.adding_replicas);
     let adding = difference(&replicas, &original);
     Ok(change(ctx, topic, index, partition, &|b| ctx.is_active(b), |builder| {

@@ -1,8 +1,7 @@
 //! AlterUserScramCredentials (`ScramControlManager`) and DescribeUserScramCredentials (`ScramImage.describe`).
 //!
-//! Pure decisions over an image. Clients send the password salted and hashed; kept is what a server needs to check a client's proof,
-//! from which the password cannot be had.
-//! Deliberately not here: authentication.
+//! Pure decisions over an image. Clients send the password salted and hashed; kept is what a server needs to check a
+//! client's proof, from which the password cannot be had. Deliberately not here: authentication.
 
 use crate::decide::{Context, Decision};
 use crate::requests::{AlterUserScramCredentials, Response, ScramUpsertion};

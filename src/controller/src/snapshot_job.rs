@@ -1,7 +1,7 @@
 //! The encoding of the committed state as a checkpoint, apart from the controller.
 //!
-//! With hundreds of thousands of partitions it outlasts an election. A leader that encoded a snapshot for a voter on its own thread
-//! would be replaced before it could send it, and so would each successor.
+//! With hundreds of thousands of partitions it outlasts an election. A leader that encoded a snapshot for a voter on
+//! its own thread would be replaced before it could send it, and so would each successor.
 
 use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId};
 use crate::raft::voters::VoterSet;

@@ -1,5 +1,5 @@
-//! CreateTopics, DeleteTopics, CreatePartitions: checks in Kafka's order with Kafka's texts (`ReplicationControlManager`,
-//! and the duplicate checks of `ControllerApis`).
+//! CreateTopics, DeleteTopics, CreatePartitions: checks in Kafka's order with Kafka's texts
+//! (`ReplicationControlManager`, and the duplicate checks of `ControllerApis`).
 
 use crate::configs::{NewResource, alter_resource, clear_elr_records_as_needed};
 use crate::decide::{Context, Decision};
@@ -104,8 +104,8 @@ fn validate_total_partitions(ctx: &Context<'_>, topics: &[&CreatableTopic]) -> R
     Ok(())
 }
 
-/// Invalid, colliding and taken names, then configurations without a value; a later finding replaces an earlier one only
-/// where it does in Kafka.
+/// Invalid, colliding and taken names, then configurations without a value; a later finding replaces an earlier one
+/// only where it does in Kafka.
 fn name_errors(ctx: &Context<'_>, topics: &[&CreatableTopic]) -> BTreeMap<String, ApiError> {
     let mut errors = BTreeMap::new();
     for topic in topics {

@@ -1,5 +1,6 @@
 //! Changes of the quorum's voters as they are asked for from outside: AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter
-//! (`KafkaRaftClient.handleAddVoterRequest` and its like, `AddVoterHandler`, `RemoveVoterHandler`, `UpdateVoterHandler`).
+//! (`KafkaRaftClient.handleAddVoterRequest` and its like, `AddVoterHandler`, `RemoveVoterHandler`,
+//! `UpdateVoterHandler`).
 //!
 //! Owner: the controller thread. Pure: the caller asks a new voter for its versions, and reports the result.
 //!

@@ -1,8 +1,8 @@
 //! Coordinators: replicated state machines over internal topics.
 //!
-//! Modules in reading order: [`runtime`] (how any of them runs), [`entries`] (what it appends), [`loading`], [`timers`], [`memory`],
-//! [`group`] (`__consumer_offsets`), [`transaction`] (`__transaction_state`), [`share_state`] (`__share_group_state`). One shard per
-//! partition of an internal topic; nothing here waits, sends or appends.
+//! Modules in reading order: [`runtime`] (how any of them runs), [`entries`] (what it appends), [`loading`],
+//! [`timers`], [`memory`], [`group`] (`__consumer_offsets`), [`transaction`] (`__transaction_state`), [`share_state`]
+//! (`__share_group_state`). One shard per partition of an internal topic; nothing here waits, sends or appends.
 
 pub mod entries;
 pub mod group;

@@ -18,7 +18,8 @@ use ottla_record::control::ControlRecord;
 use ottla_storage::log::{LogSnapshot, ReadError};
 use thiserror::Error;
 
-/// How long followers may take until a coordinator goes on without them. With too few in-sync replicas the high watermark stands.
+/// How long followers may take until a coordinator goes on without them. With too few in-sync replicas the high
+/// watermark stands.
 const PATIENCE_MS: u64 = 2_000;
 /// The limit on one decompressed batch.
 const DECOMPRESSED_MAX: usize = 512 << 20;
@@ -38,8 +39,8 @@ pub enum LoadError {
 }
 
 impl LoadError {
-    /// Whether the load is to be tried again: a process that lacks descriptors or memory gets some, and a log that leaves service is led by
-    /// another node. What is wrong in the log stays so.
+    /// Whether the load is to be tried again: a process that lacks descriptors or memory gets some, and a log that
+    /// leaves service is led by another node. What is wrong in the log stays so.
     pub fn passes(&self) -> bool {
         match self {
             LoadError::Read(_, ReadError::Storage(_) | ReadError::OutOfRange { .. } | ReadError::Remote(_)) => true,
@@ -149,8 +150,8 @@ impl<S: StateMachine> Loading<S> {
     }
 }
 
-/// Loading: replays one record as it is in the log. Records of types that are not known are skipped with a warning (they
-/// stay in the log); one that cannot be read is an error, and the partition cannot be served.
+/// Loading: replays one record as it is in the log. Records of types that are not known are skipped with a warning
+/// (they stay in the log); one that cannot be read is an error, and the partition cannot be served.
 pub fn replay_encoded<S: StateMachine>(
     shard: &mut Shard<S>,
     offset: i64,

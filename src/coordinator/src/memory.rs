@@ -13,7 +13,6 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// For so many bytes.
     pub fn new(limit: usize) -> Memory {
         Memory { limit, used: AtomicUsize::new(0) }
     }
@@ -33,14 +32,15 @@ impl Memory {
         Held(Some(Arc::new(Share { memory: Arc::clone(self), bytes })))
     }
 
-    /// As [`Memory::hold`], in the place of `before`; `None` when there is no room. Who takes no more than before is never turned away.
+    /// As [`Memory::hold`], replacing `before`; `None` if the budget is spent. A request that does not grow always
+    /// succeeds.
     pub(super) fn try_hold(self: &Arc<Self>, bytes: usize, before: &Held) -> Option<Held> {
         let held = self.hold(bytes);
         (bytes <= before.bytes() || self.used().saturating_sub(before.bytes()) <= self.limit).then_some(held)
     }
 }
 
-/// Nobody has two of them.
+/// A budget equals only itself: a node has just one.
 impl PartialEq for Memory {
     fn eq(&self, other: &Memory) -> bool {
         std::ptr::eq(self, other)

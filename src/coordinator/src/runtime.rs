@@ -4,7 +4,8 @@
 //! with its shell:
 //! - Every call returns an [`Outcome`]: writes to append now, in order, and replies that may be sent now. It goes
 //!   to [`Shard::settle`] before any other call.
-//! - After each call the shell looks at [`Shard::next_deadline`]; one that is due already wants [`Shard::on_timer`] at once.
+//! - After each call the shell looks at [`Shard::next_deadline`]; one that is due already wants [`Shard::on_timer`] at
+//!   once.
 //! - Before each call it tells [`StateMachine::on_metadata`], and afterwards it carries out [`Shard::take_calls`].
 //! - It may ask how much work a call will be ([`StateMachine::steps`]), to choose the thread that makes it.
 //! - Parked requests are known by the [`RequestToken`] that the shell chose, and each token is answered at most once.
@@ -82,7 +83,7 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
         1
     }
 
-    /// The same for a timer.
+    /// Estimates the steps of a timer.
     fn timer_steps(&self, _key: &Self::TimerKey) -> usize {
         1
     }
@@ -173,7 +174,6 @@ pub fn operation_error(error: KafkaError) -> KafkaError {
 pub struct Outcome<S: StateMachine> {
     /// To be appended in this order.
     pub writes: Vec<PlannedWrite<S>>,
-    /// To be sent.
     pub replies: Vec<(RequestToken, S::Response)>,
 }
 
@@ -374,7 +374,7 @@ impl<S: StateMachine> Shard<S> {
             replies.extend(self.fail(write.waits, WriteFailure::Unloaded, now).replies);
         }
         replies.extend(self.run(now, |state, cx| state.on_unloaded(cx)).replies);
-        // Last, because a failed write may set a timer. Nobody would fire it, so it would stay due for good.
+        // Last, because a failed write may set a timer. Nothing would fire it, so it would stay due for good.
         self.timers.clear();
         self.calls.clear();
         replies
@@ -506,7 +506,7 @@ impl<S: StateMachine> Shard<S> {
         self.next_deadline().is_some_and(|deadline| deadline <= now.mono_ms)
     }
 
-    /// Appends a write, in parts if it has to and may. Who waits for it waits for the last part.
+    /// Appends a write, in parts if it must and may. Waiting requests wait for the last part.
     fn append(
         &mut self,
         mut write: PlannedWrite<S>,

@@ -59,7 +59,8 @@ impl Feature {
         self.levels.iter().rfind(|level| level.default_from <= release).map_or(0, |level| level.level)
     }
 
-    /// Whether `level` exists, and the other features have what it needs (`Feature.validateVersion`). The texts are Kafka's.
+    /// Whether `level` exists, and the other features have what it needs (`Feature.validateVersion`). The texts are
+    /// Kafka's.
     pub fn validate(&self, level: i16, level_of: impl Fn(&str) -> Option<i16>) -> Result<(), String> {
         let name = self.name;
         let known = self.level(level).ok_or_else(|| format!("No feature:{name} with feature level {level}"))?;
@@ -181,7 +182,8 @@ impl MetadataVersion {
         }
     }
 
-    /// Whether a level between `lower` and this one brought a record, or a field of one (`MetadataVersion.checkIfMetadataChanged`).
+    /// Whether a level between `lower` and this one brought a record, or a field of one
+    /// (`MetadataVersion.checkIfMetadataChanged`).
     pub fn stores_other_metadata_than(self, lower: MetadataVersion) -> bool {
         generated::METADATA_LEVELS
             .iter()

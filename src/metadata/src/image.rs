@@ -97,7 +97,8 @@ impl TopicImage {
 
 /// All metadata of a cluster at one offset.
 ///
-/// Two images are equal when their snapshots and provenance are; the offsets of registrations and of the last change do not count.
+/// Two images are equal when their snapshots and provenance are; the offsets of registrations and of the last change do
+/// not count.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataImage {
     pub(crate) provenance: Provenance,
@@ -157,8 +158,8 @@ impl MetadataImage {
         self.provenance
     }
 
-    /// Offset of the last record that has changed the state. What is derived from an image holds as long as this stays: Apache Kafka's
-    /// controllers move [`MetadataImage::last_offset`] twice a second with empty records.
+    /// Offset of the last record that has changed the state. What is derived from an image holds as long as this stays:
+    /// Apache Kafka's controllers move [`MetadataImage::last_offset`] twice a second with empty records.
     pub fn last_change_offset(&self) -> i64 {
         self.last_change_offset
     }

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 /// The leader epochs that a report names at most. Logs that part before these are compared by their last epochs alone.
 pub const EPOCHS_MAX: usize = 8;
 
-/// The reports in one heartbeat at most, some 2 MB. Damage goes first. The others follow as their partitions get leaders.
+/// The reports in one heartbeat at most, some 2 MB. Damage goes first. The others follow as their partitions get
+/// leaders.
 pub const REPORTS_MAX: usize = 20_000;
 
 /// The reports of one broker, by topic and partition.

@@ -82,30 +82,27 @@ pub enum Response {
     BrokerHeartbeat(BrokerHeartbeatReply),
     CreateTopics(Vec<CreatableTopicResult>),
     DeleteTopics(Vec<DeletableTopicResult>),
-    /// To CreatePartitions: name and result.
     CreatePartitions(Vec<(String, ApiError)>),
-    /// To IncrementalAlterConfigs and AlterConfigs.
     IncrementalAlterConfigs(Vec<(ConfigResource, ApiError)>),
     ProducerIds {
         first_producer_id: i64,
         count: i32,
     },
-    /// To ElectLeaders: topic → (partition, result).
+    /// Topic → (partition, result).
     ElectLeaders(Vec<(String, Vec<(i32, ApiError)>)>),
-    /// To AlterPartitionReassignments: per topic, per partition.
+    /// Topic → (partition, result).
     AlterPartitionReassignments(Vec<(String, Vec<(i32, ApiError)>)>),
     AlterPartition(Vec<AlterPartitionResult>),
-    /// To AssignReplicasToDirs: directory → topic → (partition, code).
+    /// Directory → topic → (partition, code).
     AssignReplicasToDirs(ByDirectory<(i32, KafkaError)>),
-    /// To AlterClientQuotas, one for each distinct entity.
+    /// One result for each distinct entity.
     AlterClientQuotas(Vec<(BTreeMap<String, Option<String>>, ApiError)>),
-    /// To AlterUserScramCredentials: user and result.
     AlterUserScramCredentials(Vec<(String, ApiError)>),
-    /// To CreateAcls, in its order.
+    /// The results in request order.
     CreateAcls(Vec<ApiError>),
-    /// To DeleteAcls: what each filter has removed.
+    /// The ACLs that each filter has removed.
     DeleteAcls(Vec<Result<Vec<Acl>, ApiError>>),
-    /// To CreateToken. Times are since the epoch.
+    /// Times are milliseconds since the Unix epoch.
     TokenCreated {
         id: String,
         hmac: Hmac,
@@ -381,7 +378,6 @@ pub struct CreatePartitions {
     pub validate_only: bool,
 }
 
-/// One topic to extend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreatePartitionsTopic {
     pub name: String,
@@ -453,7 +449,6 @@ pub struct AlterConfigs {
     pub via: Via,
 }
 
-/// One change to one key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AlterConfigOp {
     pub name: String,

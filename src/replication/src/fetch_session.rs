@@ -1,10 +1,10 @@
-//! Incremental fetch sessions (KIP-227): what a fetcher asked for is remembered, so that it names, and is told, only what
-//! changed.
+//! Incremental fetch sessions (KIP-227): what a fetcher asked for is remembered, so that it names, and is told, only
+//! what changed.
 //!
-//! Owned by the node's fetch service, one for all connections; every call is short and synchronous. A Fetch goes through
-//! three steps: [`FetchSessions::open`] takes the request's session part and gives the partitions to read, in order;
-//! the caller reads them, perhaps waiting; [`FetchSessions::finish`] takes what came out and says which partitions the
-//! response names and under which session. Follows `FetchManager`, `FetchContext`, `FetchSession` and
+//! Owned by the node's fetch service, one for all connections; every call is short and synchronous. A Fetch goes
+//! through three steps: [`FetchSessions::open`] takes the request's session part and gives the partitions to read, in
+//! order; the caller reads them, perhaps waiting; [`FetchSessions::finish`] takes what came out and says which
+//! partitions the response names and under which session. Follows `FetchManager`, `FetchContext`, `FetchSession` and
 //! `FetchSessionCacheShard` of Kafka 4.3.1.
 //!
 //! A partition that had nothing to read is *settled*: fetches pass it over until its replica marks it in the session's
@@ -19,9 +19,9 @@
 //!   sends full fetches.
 //!
 //! Where it differs from Kafka: the number of remembered partitions over all sessions is bounded
-//! ([`FetchSessions::new`]); an id that cannot be of any shard is FETCH_SESSION_ID_NOT_FOUND, not an unexpected error; a
-//! session evicted while its fetch waits answers all partitions that were not settled, changed or not.
-//! Deliberately absent: reading partitions, quotas, the response itself.
+//! ([`FetchSessions::new`]); an id that cannot be of any shard is FETCH_SESSION_ID_NOT_FOUND, not an unexpected error;
+//! a session evicted while its fetch waits answers all partitions that were not settled, changed or not. Deliberately
+//! absent: reading partitions, quotas, the response itself.
 
 mod cache;
 mod session;
@@ -148,7 +148,6 @@ pub struct SessionRequest {
     pub reader: Reader,
     /// In request order. Of duplicates the last one counts, at the place of the first.
     pub partitions: Vec<(FetchPartition, PartitionRequest)>,
-    /// To be dropped from the session.
     pub forgotten: Vec<FetchPartition>,
 }
 
@@ -156,9 +155,9 @@ pub struct SessionRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionOutcome {
     pub has_records: bool,
-    /// As it is answered; -1 on error.
+    /// -1 on an error.
     pub high_watermark: i64,
-    /// As it is answered; -1 on error.
+    /// -1 on an error.
     pub log_start_offset: i64,
     pub is_error: bool,
     /// Whether it sends the consumer to another replica.
@@ -383,9 +382,9 @@ impl<H: Clone> FetchSessions<H> {
         Ok(Kind::Incremental { session_id, expected_epoch })
     }
 
-    /// Takes the changes since the last look, for a fetch that has waited. `changed` gets the position of each partition
-    /// that has to be read anew; settled ones are appended to the context for that. Returns the heaviest change, and
-    /// `None` if the session is gone or has gone on without this fetch.
+    /// Takes the changes since the last look, for a fetch that has waited. `changed` gets the position of each
+    /// partition that has to be read anew; settled ones are appended to the context for that. Returns the heaviest
+    /// change, and `None` if the session is gone or has gone on without this fetch.
     pub fn look_again(
         &mut self,
         context: &mut FetchContext<H>,
@@ -471,8 +470,8 @@ impl<H: Clone> FetchSessions<H> {
         }
     }
 
-    /// Ends a fetch that a quota throttles: the response names nothing. What an incremental session has told is left as it
-    /// was; a full fetch gets no session.
+    /// Ends a fetch that a quota throttles: the response names nothing. What an incremental session has told is left as
+    /// it was; a full fetch gets no session.
     pub fn throttled(&mut self, context: &FetchContext<H>) -> SessionReply {
         let (error, session_id) = match context.kind {
             Kind::Incremental { session_id, expected_epoch } => match self.session(session_id) {

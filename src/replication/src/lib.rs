@@ -1,8 +1,8 @@
 //! A broker's replicas, and the state of the clients that read them.
 //!
 //! [`partition`] is one replica as leader or follower. [`fetch_session`] remembers what a consumer or follower fetches,
-//! and [`share_partition`] what a share group holds. [`broker_lifecycle`] registers the broker and sends its heartbeats.
-//! [`progress`] says when a leader must hand over.
+//! and [`share_partition`] what a share group holds. [`broker_lifecycle`] registers the broker and sends its
+//! heartbeats. [`progress`] says when a leader must hand over.
 //!
 //! Pure and synchronous: an input and `Now` go in, effects come out.
 

@@ -3,8 +3,8 @@
 //! - A log directory is full or hangs: the controller elects others there
 //!   ([`ottla_storage::log_dirs::LogDirs::stalled_ids`]), and clients get KAFKA_STORAGE_ERROR.
 //! - The node cannot store or apply metadata: the same in all directories, and it closes connections.
-//! - It hears neither controllers nor followers: it has been fenced, so it refuses writes ([`ReplicaHealth::refusal`]) and
-//!   closes connections.
+//! - It hears neither controllers nor followers: it has been fenced, so it refuses writes ([`ReplicaHealth::refusal`])
+//!   and closes connections.
 //! - No in-sync follower reaches a leader: it proposes an ISR without itself ([`Followers::take_over`]).
 //!
 //! Owner: one broker task holds the [`Watchdog`], and samples the node every [`SAMPLE_INTERVAL_MS`] while it is busy.
@@ -211,7 +211,7 @@ impl Watchdog {
 /// The health of one replica at the time of a client's request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReplicaHealth {
-    /// Its directory is in [`Verdict::out_of_service`].
+    /// The replica's directory is in [`Verdict::out_of_service`].
     pub is_out_of_service: bool,
     /// The node cannot store or apply metadata, and has told the controller to go on without it.
     pub metadata_waits: bool,

@@ -213,7 +213,8 @@ impl Following {
             Ok(ObserverFetchResult::Diverging(end)) => self.observer.on_diverging(epoch, end, now)?,
             Ok(ObserverFetchResult::Snapshot(id)) => self.snapshot = Some(id),
             Err(_) if is_news => self.observer.doubt(),
-            // A leader of Apache Kafka's that has resigned names itself until it hears of another one, which it may never do.
+            // A leader of Apache Kafka's that has resigned names itself until it hears of another one, which it may
+            // never do.
             Err(_) if now.mono_ms.saturating_sub(refused_since_ms) > self.limits.answer_ms => self.failed(now),
             // The leader may be newly elected, with nothing committed in its epoch yet.
             Err(_) => {
@@ -264,7 +265,8 @@ impl Following {
         self.observer.publish()
     }
 
-    /// Writes the files beside the log that are due. To be called after each step, when its metadata has been published.
+    /// Writes the files beside the log that are due. To be called after each step, when its metadata has been
+    /// published.
     pub fn keep_up(&mut self, now: Now) -> Result<(), ObserverError> {
         self.upkeep.run(&mut self.observer, &self.leader, now)
     }

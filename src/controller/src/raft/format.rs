@@ -1,8 +1,9 @@
 //! Writes what a new metadata directory needs besides `meta.properties` (`Formatter`): the bootstrap records, and in a
 //! dynamic quorum the initial voters.
 //!
-//! Since 4.4 both are in the snapshot 0-0 (KIP-1170), whose records are not state: the first leader appends them. Earlier releases would
-//! take them for state, and read them from `bootstrap.checkpoint`. So a directory has the layout of the release that its levels are of.
+//! Since 4.4 both are in the snapshot 0-0 (KIP-1170), whose records are not state: the first leader appends them.
+//! Earlier releases would take them for state, and read them from `bootstrap.checkpoint`. So a directory has the layout
+//! of the release that its levels are of.
 
 use crate::activation::{bootstrap_records, release_of};
 use crate::raft::checkpoint::{self, BOOTSTRAP_FILE, CheckpointError, NewCheckpoint, SnapshotId, Sync};
@@ -54,7 +55,8 @@ pub fn write_bootstrap(
     checkpoint::write(storage, log_dir, BOOTSTRAP_FILE, &checkpoint::encode(&new)?, Sync::FileOnly)
 }
 
-/// The records that an empty log starts with: those of the snapshot 0-0, else of `bootstrap.checkpoint`, else this release's defaults.
+/// The records that an empty log starts with: those of the snapshot 0-0, else of `bootstrap.checkpoint`, else this
+/// release's defaults.
 pub fn read_bootstrap(storage: &dyn Storage, log_dir: &Path) -> Result<Vec<VersionedRecord>, RecoveryError> {
     let places = [
         (metadata_partition_dir(log_dir), SnapshotId::BOOTSTRAP.file_name()),

@@ -23,7 +23,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The bits of an index below the epoch. Half of their range is for the end offset, the rest for the entries that follow.
+/// The bits of an index below the epoch. Half of their range is for the end offset, the rest for the entries that
+/// follow.
 const OFFSET_BITS: u32 = 36;
 /// The highest end offset of a log that can be inherited.
 pub const END_OFFSET_MAX: i64 = (1 << (OFFSET_BITS - 1)) - 1;

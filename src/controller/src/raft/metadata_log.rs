@@ -78,8 +78,8 @@ pub struct KafkaMetadataLog {
 }
 
 impl KafkaMetadataLog {
-    /// Opens the log in `dir`, making it if it is not there. What lies below `kept_end` had been flushed, and is not cut whatever the disk
-    /// makes of it; every batch above is checked.
+    /// Opens the log in `dir`, making it if it is not there. What lies below `kept_end` had been flushed, and is not
+    /// cut whatever the disk makes of it; every batch above is checked.
     pub fn open(
         storage: Arc<dyn Storage>,
         dir: &Path,

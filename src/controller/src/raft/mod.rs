@@ -9,8 +9,8 @@
 //! [`upkeep`] (the files beside it), [`following`] (which controller they ask). [`inspection`] reads a directory on
 //! which another process runs. [`survivor`] makes a quorum from one stopped voter.
 //!
-//! Run by: the controller thread, which owns the [`node::RaftNode`]. It carries out its disk work inline, but for the entry log's syncs where
-//! there are other voters.
+//! Run by: the controller thread, which owns the [`node::RaftNode`]. It carries out its disk work inline, but for the
+//! entry log's syncs where there are other voters.
 //!
 //! Invariants
 //! - A proposal is a finished batch: base offset, leader epoch (the raft term) and timestamp are in it, and appending a

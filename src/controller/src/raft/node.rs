@@ -166,7 +166,6 @@ impl RaftParams {
 /// A batch that is committed and in the metadata log.
 #[derive(Clone, Debug)]
 pub struct CommittedBatch {
-    /// As it is in the log.
     pub bytes: Bytes,
     /// Term in which it was proposed.
     pub term: u64,
@@ -380,8 +379,8 @@ impl RaftNode {
         &self.control.voters
     }
 
-    /// The voters with the directories that they have been heard to speak for; zero where the log names none and nothing has
-    /// been heard.
+    /// The voters with the directories that they have been heard to speak for; zero where the log names none and
+    /// nothing has been heard.
     pub fn known_voters(&self) -> &VoterSet {
         &self.known_voters
     }
@@ -580,8 +579,8 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Proposes that `voters` are kept in the log from now on: `kraft.version` goes from 0 to `level`. What they say of this
-    /// node does not count.
+    /// Proposes that `voters` are kept in the log from now on: `kraft.version` goes from 0 to `level`. What they say of
+    /// this node does not count.
     pub fn upgrade_kraft_version(&mut self, level: i16, voters: &VoterSet, now: Now) -> Result<(), RaftError> {
         self.proposed_control = ControlState {
             kraft_version: level,
@@ -627,8 +626,8 @@ impl RaftNode {
         !self.failed && self.raw.has_ready()
     }
 
-    /// Carries out everything that is due: entries and votes are written, committed batches appended to the metadata log. To be followed by
-    /// [`RaftNode::begin_sync`].
+    /// Carries out everything that is due: entries and votes are written, committed batches appended to the metadata
+    /// log. To be followed by [`RaftNode::begin_sync`].
     pub fn process(&mut self, now: Now) -> Result<Progress, RaftError> {
         self.check()?;
         let mut progress = Progress { installed: self.inherited.take(), ..Progress::default() };
@@ -819,7 +818,8 @@ impl RaftNode {
             return Ok(());
         }
         let store = self.raw.store();
-        // Without the entries behind its snapshot, a voter would need the next one, and so on for as long as much is written.
+        // Without the entries behind its snapshot, a voter would need the next one, and so on for as long as much is
+        // written.
         if store.is_snapshot_under_way() && !self.entry_log.is_large(SNAPSHOT_HOLD_FACTOR.saturating_mul(bytes_max)) {
             return Ok(());
         }

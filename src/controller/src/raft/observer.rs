@@ -362,8 +362,8 @@ impl Observer {
     }
 }
 
-/// Whether a stop has come between a snapshot and the log that goes on from it: the log ends before it, or with batches that the
-/// leader's snapshot has replaced (`KafkaRaftLog.truncateToLatestSnapshot`).
+/// Whether a stop has come between a snapshot and the log that goes on from it: the log ends before it, or with batches
+/// that the leader's snapshot has replaced (`KafkaRaftLog.truncateToLatestSnapshot`).
 fn is_ahead(id: SnapshotId, log: &KafkaMetadataLog) -> bool {
     id.end_offset > log.end_offset()
         || id.end_offset > log.start_offset() && log.epoch_at(id.end_offset - 1).is_some_and(|epoch| epoch != id.epoch)

@@ -1,9 +1,10 @@
 //! Recovers a metadata directory at startup: the state up to the end of the metadata log, the voters, and raft's state.
 //!
-//! The entry log names the point of the metadata log that it goes on from. When it is missing, or Apache Kafka has written
-//! since (the metadata log goes on differently, or `quorum-state` knows a higher epoch), raft starts anew behind the
-//! metadata log, in a term that is not below any epoch that was seen. A sole voter's log counts as it is; several voters have to agree on
-//! one of theirs (`inheritance`). One of several whose `quorum-state` is Ottla's has lost its entry log, and is refused.
+//! The entry log names the point of the metadata log that it goes on from. When it is missing, or Apache Kafka has
+//! written since (the metadata log goes on differently, or `quorum-state` knows a higher epoch), raft starts anew
+//! behind the metadata log, in a term that is not below any epoch that was seen. A sole voter's log counts as it is;
+//! several voters have to agree on one of theirs (`inheritance`). One of several whose `quorum-state` is Ottla's has
+//! lost its entry log, and is refused.
 
 use crate::raft::batches::{self, BatchCodecError, MetadataBatch, Payload};
 use crate::raft::checkpoint::{self, Checkpoint, CheckpointError, SnapshotId};
@@ -253,7 +254,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// As the voter that it is, listening at `endpoints`.
+    /// Returns this node as a voter that listens at `endpoints`.
     pub fn voter(&self, endpoints: &[(String, String, u16)]) -> Voter {
         Voter {
             id: self.node_id,
@@ -264,8 +265,8 @@ impl Identity {
     }
 }
 
-/// Reads a metadata directory. `static_voters` are those of the configuration, for a quorum whose log has none. `incarnation`
-/// names this voter if the directory is a new one.
+/// Reads a metadata directory. `static_voters` are those of the configuration, for a quorum whose log has none.
+/// `incarnation` names this voter if the directory is a new one.
 pub fn recover(
     storage: Arc<dyn Storage>,
     dir: &Path,
@@ -396,8 +397,8 @@ fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) ->
     }
 }
 
-/// The same for one of several voters. Its file counts as long as the metadata log fits it, even if Kafka has run since: the voter is then
-/// one that was away.
+/// Returns the applied index for one of several voters. Its file counts as long as the metadata log matches it, even if
+/// Kafka has run since: the voter then looks like one that was away.
 fn applied_among(
     voters: &VoterSet,
     found: &Recovered,

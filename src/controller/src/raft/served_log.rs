@@ -136,7 +136,8 @@ impl ServedLog {
         }
         let mut end = self.log.end_offset_for_epoch(epoch).unwrap_or(OffsetAndEpoch { offset: 0, epoch: 0 });
         if let Some(id) = snapshot.filter(|id| id.end_offset == end.offset) {
-            // A log that begins behind a snapshot takes any earlier epoch for its own (`KafkaRaftLog.endOffsetForEpoch`).
+            // A log that begins behind a snapshot takes any earlier epoch for its own
+            // (`KafkaRaftLog.endOffsetForEpoch`).
             end.epoch = end.epoch.min(id.epoch);
         }
         match snapshot {

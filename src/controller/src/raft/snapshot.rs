@@ -9,7 +9,6 @@ use ottla_base::wire::{Reader, Source};
 /// A snapshot that was checked.
 #[derive(Debug)]
 pub struct Received {
-    /// Which part of the metadata log it replaces.
     pub id: SnapshotId,
     /// The checkpoint's file.
     pub checkpoint: Bytes,

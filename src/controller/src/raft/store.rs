@@ -115,8 +115,8 @@ impl Store {
         self.entries.iter().map(|held| &held.entry).filter(move |entry| entry.index > index)
     }
 
-    /// Where to cut: everything up to `applied` may go, but the newest entries, `keep` bytes of them, stay for voters that are a
-    /// little behind.
+    /// Where to cut: everything up to `applied` may go, but the newest entries, `keep` bytes of them, stay for voters
+    /// that are a little behind.
     pub fn marker_to_cut_at(&self, applied: u64, keep: u64) -> Option<Marker> {
         let mut kept = 0;
         let newest = self.entries.iter().rev().take_while(|held| {

@@ -1,5 +1,6 @@
-//! The files beside an observer's log, kept as Apache Kafka's broker keeps them: snapshots (`SnapshotGenerator`), their retention
-//! (`KafkaRaftLog.maybeClean`), and `quorum-state`. One more file says up to where the log is known to be committed.
+//! The files beside an observer's log, kept as Apache Kafka's broker keeps them: snapshots (`SnapshotGenerator`), their
+//! retention (`KafkaRaftLog.maybeClean`), and `quorum-state`. One more file says up to where the log is known to be
+//! committed.
 //!
 //! Owner: [`Following`](crate::raft::following::Following).
 //!
@@ -24,7 +25,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The end of what was committed, in 20 digits. Never synced, and ignored by Apache Kafka: an older value is true as well.
+/// The end of what was committed, in 20 digits. Never synced, and ignored by Apache Kafka: an older value is true as
+/// well.
 const COMMITTED_FILE: &str = "ottla-committed";
 /// Nothing is synced for so long after a leader is found: a start or a failover is waiting for its records.
 const SETTLE_MS: u64 = 1_000;
@@ -119,7 +121,7 @@ impl Upkeep {
         self.pause_until_ms = now.mono_ms + RETRY_MS;
     }
 
-    /// With a sync: Apache Kafka does not start on a file that a power failure has left empty.
+    /// Writes and syncs `quorum-state`: Apache Kafka does not start on a file that a power failure has left empty.
     fn write_quorum_state(&mut self, observer: &Observer) -> io::Result<()> {
         let Some((leader_id, leader_epoch)) = self.leader else { return Ok(()) };
         let current_voters = self.config.static_voters.clone();
@@ -165,8 +167,8 @@ impl Upkeep {
         Ok(())
     }
 
-    /// Removes the oldest snapshots while they are too old, or too large together with the log. The newest stays. Returns where the
-    /// log is to start, if any has gone.
+    /// Removes the oldest snapshots while they are too old, or too large together with the log. The newest stays.
+    /// Returns where the log is to start, if any has gone.
     fn remove_old_snapshots(&self, observer: &mut Observer, now: Now) -> io::Result<Option<i64>> {
         let ids = checkpoint::list(&*self.disk, &self.dir)?;
         let found = ids.iter().map(|id| self.size_and_time(*id)).collect::<io::Result<Vec<_>>>()?;

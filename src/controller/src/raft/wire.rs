@@ -13,8 +13,8 @@ use raft::eraftpb::{Entry, EntryType, MessageType};
 
 const FORMAT_VERSION: u8 = 1;
 
-/// As `commit_term` of an AppendResponse that rejects: no entries will do, the sender needs a snapshot. `reject_hint` is the index of
-/// its inherited log, or 0.
+/// As `commit_term` of an AppendResponse that rejects: no entries will do, the sender needs a snapshot. `reject_hint`
+/// is the index of its inherited log, or 0.
 pub(crate) const WANTS_SNAPSHOT: u64 = 1;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -245,7 +245,7 @@ impl PeerMessage {
     }
 }
 
-/// As numbers in raft's file and on the wire.
+/// Returns the number of an entry type in raft's file and on the wire.
 pub(crate) fn entry_type_number(kind: EntryType) -> u8 {
     match kind {
         EntryType::EntryNormal => 0,

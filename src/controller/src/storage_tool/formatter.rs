@@ -1,5 +1,5 @@
-//! `format` (`Formatter`): identity, bootstrap records and, in a dynamic quorum, the first voters, into each directory that has
-//! none yet.
+//! `format` (`Formatter`): identity, bootstrap records and, in a dynamic quorum, the first voters, into each directory
+//! that has none yet.
 
 use super::voters::DynamicVoters;
 use super::{Refused, credentials, features, refused};

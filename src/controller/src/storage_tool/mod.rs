@@ -1,7 +1,8 @@
-//! What `kafka-storage` does (`StorageTool`, `Formatter`): formats the directories of a node that is stopped, says what they
-//! are, and which features belong to a release. Output and texts are Kafka's.
+//! What `kafka-storage` does (`StorageTool`, `Formatter`): formats the directories of a node that is stopped, says what
+//! they are, and which features belong to a release. Output and texts are Kafka's.
 //!
-//! Pure but for the `Storage` that is handed in; printing goes to a `String`, so that what was said before a refusal is kept.
+//! Pure but for the `Storage` that is handed in; printing goes to a `String`, so that what was said before a refusal is
+//! kept.
 
 pub mod credentials;
 pub mod features;

@@ -41,7 +41,7 @@ impl DynamicVoters {
         DynamicVoters([(node_id, DynamicVoter { node_id, host, port, directory_id })].into())
     }
 
-    /// As they are written to the log.
+    /// Converts the voters to their form in the log.
     pub fn to_voter_set(&self, listener: &str) -> VoterSet {
         VoterSet::new(self.0.values().map(|voter| Voter {
             id: voter.node_id,
@@ -100,8 +100,8 @@ impl DynamicVoter {
     }
 }
 
-/// `InetSocketAddress.getHostString` of an address made of `host`: Java writes IPv6 addresses out, and takes no name for this
-/// machine.
+/// `InetSocketAddress.getHostString` of an address made of `host`: Java writes IPv6 addresses out, and takes no name
+/// for this machine.
 fn host_string(host: &str) -> String {
     if host.is_empty() {
         return "localhost".to_owned();

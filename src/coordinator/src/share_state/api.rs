@@ -97,7 +97,8 @@ pub struct StateUpdate {
     /// A start offset below the recorded one, such as −1, changes nothing.
     pub start_offset: i64,
     pub delivery_complete_count: i32,
-    /// For each offset the highest delivery count stays, and then the highest state. So updates may come twice, and in any order.
+    /// For each offset the highest delivery count stays, and then the highest state. So updates may come twice, and in
+    /// any order.
     pub batches: Vec<StateBatch>,
 }
 

@@ -1,9 +1,11 @@
-//! The share coordinator: keeps, for the leaders of partitions, how far each share group has come (`ShareCoordinatorShard`).
+//! The share coordinator: keeps, for the leaders of partitions, how far each share group has come
+//! (`ShareCoordinatorShard`).
 //!
 //! In reading order: [`api`], this file (the state and its replay), `rules` (the decisions), [`batches`], [`records`].
 //!
-//! `__share_group_state` is not compacted. A share partition is its last snapshot and the updates behind it, and the log is pruned up to the
-//! oldest such snapshot. Share partitions that hardly change get a new one, so that they do not hold the log.
+//! `__share_group_state` is not compacted. A share partition is its last snapshot and the updates behind it, and the
+//! log is pruned up to the oldest such snapshot. Share partitions that hardly change get a new one, so that they do not
+//! hold the log.
 //!
 //! Invariants
 //! - Every answer waits until all that it has seen is committed.
@@ -76,7 +78,6 @@ pub struct ShareCoordinator {
     high_watermark: i64,
 }
 
-/// One share partition.
 #[derive(Debug, Default)]
 struct Kept {
     /// The last snapshot with its updates.

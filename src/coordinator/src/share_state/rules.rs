@@ -129,7 +129,8 @@ fn beginning(kept: Option<&Kept>, state_epoch: i32, start_offset: i64, wall_ms: 
     Change::Snapshot(Snapshot { progress, state_epoch, create_timestamp: wall_ms, write_timestamp: wall_ms })
 }
 
-/// Neither the start offset nor the count that belongs to it goes back, for writes may overtake each other. Only a read changes the leader epoch.
+/// Neither the start offset nor the count that belongs to it goes back, for writes may overtake each other. Only a read
+/// changes the leader epoch.
 fn progress_of(now: &Progress, update: &StateUpdate) -> Progress {
     let (start_offset, delivery_complete_count) =
         (now.start_offset, now.delivery_complete_count).max((update.start_offset, update.delivery_complete_count));

@@ -9,7 +9,8 @@ use std::sync::Arc;
 /// Transactions know topics by name.
 pub type TopicPartition = (Arc<str>, i32);
 
-/// The `transaction.version` from which on each transaction has an epoch of its own, and leaders add partitions (KIP-890).
+/// The `transaction.version` from which on each transaction has an epoch of its own, and leaders add partitions
+/// (KIP-890).
 pub const EPOCH_BUMP_VERSION: i16 = 2;
 
 /// An operation on one transactional id. `version` is the client's transaction protocol: 0 or 2.

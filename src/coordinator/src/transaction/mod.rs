@@ -1,7 +1,7 @@
 //! The transaction coordinator of one partition of `__transaction_state`.
 //!
-//! Modules in reading order: [`api`], `config`, [`records`] (one transactional id), `rules` (what an operation makes of it), `markers`,
-//! this file (what waits for what). Run by [`super::runtime::Shard`].
+//! Modules in reading order: [`api`], `config`, [`records`] (one transactional id), `rules` (what an operation makes of
+//! it), `markers`, this file (what waits for what). Run by [`super::runtime::Shard`].
 //!
 //! Invariants
 //! - Decisions see the end of the log. An answer leaves when the record that it depends on is committed.
@@ -306,7 +306,8 @@ impl TransactionCoordinator {
         cx.schedule(TimerKey::Expiry, self.config.expiration_interval_ms.max(1), ());
     }
 
-    /// When a transaction that has just begun, or was just loaded, times out. Later steps of the wall clock do not move it.
+    /// When a transaction that has just begun, or was just loaded, times out. Later steps of the wall clock do not move
+    /// it.
     fn timeout_deadline_ms(&self, open: &Transaction, env: &ReplayEnv<'_, Self>) -> u64 {
         let age_ms = env.now.wall_ms.saturating_sub(open.start_ms).max(0);
         let left_ms = u64::try_from(i64::from(open.timeout_ms).saturating_sub(age_ms)).unwrap_or(0);

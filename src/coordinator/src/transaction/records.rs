@@ -76,7 +76,8 @@ pub struct Transaction {
 }
 
 impl Transaction {
-    /// The partitions by topic, in the order of Kafka's hash tables. Only those that share a bucket may be in another one.
+    /// The partitions by topic, in the order of Kafka's hash tables. Only those that share a bucket may be in another
+    /// one.
     pub fn topics(&self) -> Vec<PartitionsSchema> {
         let capacity = (self.partitions.len() * 4).div_ceil(3).max(16);
         let of_topic = |partitions: &[TopicPartition]| {
@@ -142,10 +143,10 @@ pub struct TransactionRecord {
 }
 
 impl TransactionRecord {
-    /// As a cluster at this `transaction.version` writes it.
+    /// Creates the record as a cluster at this `transaction.version` writes it.
     pub fn new(transactional_id: &Arc<str>, transaction: Transaction, level: i16) -> TransactionRecord {
-        // A client goes on with version 2 when the level is lowered under it. The next coordinator has to know: a marker of the old
-        // protocol that comes twice would end the next transaction.
+        // A client goes on with version 2 when the level is lowered under it. The next coordinator has to know: a
+        // marker of the old protocol that comes twice would end the next transaction.
         let is_decided = matches!(transaction.state, TransactionState::Prepare(_) | TransactionState::Complete(_));
         let version = i16::from(level >= 1 || is_decided && transaction.client_version >= EPOCH_BUMP_VERSION);
         TransactionRecord { transactional_id: Arc::clone(transactional_id), value: Some((transaction, version)) }

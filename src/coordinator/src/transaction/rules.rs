@@ -151,7 +151,8 @@ impl Rules<'_> {
         match known.state {
             Prepare(_) => return Ok(Step::AwaitMarkers),
             Complete(ended) if producer == before && ended == result => {
-                // That end did not give it the next epoch: a successor has it, or it was made to fence. Kafka hands it out.
+                // That end did not give it the next epoch: a successor has it, or it was made to fence. Kafka hands it
+                // out.
                 if known.client_version < EPOCH_BUMP_VERSION {
                     return Err(KafkaError::ProducerFenced);
                 }
@@ -182,7 +183,8 @@ impl Rules<'_> {
         })
     }
 
-    /// Aborts an open transaction with an epoch that its producer does not have. `None` when it takes a producer id, and there is none.
+    /// Aborts an open transaction with an epoch that its producer does not have. `None` when it takes a producer id,
+    /// and there is none.
     pub fn fence(&mut self, known: &Transaction) -> Option<Transaction> {
         if self.level >= EPOCH_BUMP_VERSION {
             return self.prepare_with_new_epoch(known, TransactionResult::Abort);

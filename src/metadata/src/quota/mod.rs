@@ -1,8 +1,8 @@
 //! Client quotas: which limit applies to a client, and how long it is throttled for exceeding it (`ClientQuotaManager`,
 //! `ClientRequestQuotaManager`, `ControllerMutationQuotaManager`).
 //!
-//! Pure: times are milliseconds of one clock that does not go back. Owned by the broker's shell, one value for each kind of quota,
-//! behind its lock.
+//! Pure: times are milliseconds of one clock that does not go back. Owned by the broker's shell, one value for each
+//! kind of quota, behind its lock.
 //!
 //! Invariants
 //! - Which quota holds is decided as in Kafka: the most specific of user and client id, and clients that share a quota
@@ -138,8 +138,8 @@ impl ClientQuotas {
         if limit >= NO_LIMIT { f64::MAX } else { limit * self.windows.span_of_full_ms() as f64 / 1_000.0 }
     }
 
-    /// Counts `value` and says for how many milliseconds the client is to wait (`recordAndGetThrottleTimeMs`). Mutations are only
-    /// counted while there are tokens.
+    /// Counts `value` and says for how many milliseconds the client is to wait (`recordAndGetThrottleTimeMs`).
+    /// Mutations are only counted while there are tokens.
     pub fn record(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) -> i32 {
         if !self.is_enabled() {
             return 0;

@@ -1,5 +1,5 @@
-//! Replication quotas: what throttled replicas may move between brokers (`ReplicationQuotaManager`). A broker has one as a leader and
-//! one as a follower.
+//! Replication quotas: what throttled replicas may move between brokers (`ReplicationQuotaManager`). A broker has one
+//! as a leader and one as a follower.
 //!
 //! An in-sync replica is never throttled, so that a throttle does not shrink an ISR, but its bytes count.
 

@@ -20,9 +20,9 @@ const FREE_SLOTS_SLACK: usize = 64;
 #[derive(Debug)]
 struct CachedPartition<H> {
     wanted: Wanted<H>,
-    /// As last told; -1 before, and after an error.
+    /// The value in the last response; -1 before the first, and after an error.
     high_watermark: i64,
-    /// As last told; -1 before.
+    /// The value in the last response; -1 before the first.
     log_start_offset: i64,
     /// The position in `Session::unsettled`; `None` while the partition is settled.
     unsettled_at: Option<usize>,
@@ -54,7 +54,7 @@ pub(super) struct Session<H> {
     /// The epoch that the next fetch must have.
     pub(super) epoch: i32,
     pub(super) watch: Arc<Watch>,
-    /// For whom, and when, all partitions were last read.
+    /// The reader and the moment of the last read of all partitions.
     refreshed: Option<(Reader, Moment)>,
     slots: Vec<Option<CachedPartition<H>>>,
     free: Vec<Slot>,
@@ -152,7 +152,7 @@ impl<H> Session<H> {
         }
     }
 
-    /// Has the partition in `slot` read. Returns its position among the unsettled ones; `None` for a free slot.
+    /// Marks the partition in `slot` to be read. Returns its position among the unsettled ones; `None` for a free slot.
     fn unsettle(&mut self, slot: Slot) -> Option<usize> {
         let cached = self.slots.get_mut(slot)?.as_mut()?;
         Some(*cached.unsettled_at.get_or_insert_with(|| {
@@ -208,7 +208,7 @@ impl<H> Session<H> {
 }
 
 impl<H: Clone> Session<H> {
-    /// Takes over the partitions of the full fetch that makes this session, under the slots that replicas know.
+    /// Adopts the partitions of the full fetch that creates this session, under the slots that replicas know.
     pub(super) fn adopt(&mut self, watch: &Arc<Watch>, partitions: &[Wanted<H>], read: (Reader, Moment)) {
         self.watch = Arc::clone(watch);
         self.refreshed = Some(read);

@@ -19,7 +19,7 @@ pub fn next_backoff_ms(delay_ms: u64, backoff_ms_max: u64) -> u64 {
     delay_ms.saturating_mul(2).max(BACKOFF_MS_MIN).min(backoff_ms_max)
 }
 
-/// What a follower can do about records that its leader has in remote storage.
+/// How a follower treats records that its leader has in remote storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemoteRecords {
     /// The topic is not tiered, or this node has no remote storage.
@@ -30,7 +30,7 @@ pub enum RemoteRecords {
     SkipAll,
 }
 
-/// What a fetcher does about a leader's error for one partition.
+/// A fetcher's reaction to a leader's error for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
     /// Ask for the leader's start and end offsets, for

@@ -6,8 +6,8 @@
 //! Invariants
 //! - The high watermark advances only over records that the leader has confirmed: a response with a diverging epoch
 //!   does not move it (KAFKA-14704).
-//! - A compacted log that ends below the leader's high watermark keeps what lies above its own only if the leader's next
-//!   batch is of the same epoch.
+//! - A compacted log that ends below the leader's high watermark keeps what lies above its own only if the leader's
+//!   next batch is of the same epoch.
 //! - Committed records are not deleted just because a leader lacks them. The follower refuses while the controller may
 //!   still elect a better log, and otherwise keeps them aside.
 //! - A response applies only to the role, epoch and position of its request.
@@ -45,7 +45,7 @@ pub struct Fetched {
     pub diverging: Option<OffsetAndEpoch>,
 }
 
-/// What a follower does next.
+/// A follower's next action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Follow {
     /// Keep fetching.
@@ -185,7 +185,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         // Records below the leader's log start offset are of no use here either.
         let has_nothing = start == end || end <= fetched.log_start_offset;
         match self.log.append_as_follower(&fetched.records, leader_epoch, now) {
-            // The leader's log starts inside a batch (DeleteRecords; KAFKA-6975): this one has to begin with that batch too.
+            // The leader's log starts inside a batch (DeleteRecords; KAFKA-6975): this one has to begin with that batch
+            // too.
             Err(AppendError::UnexpectedAppendOffset { first_offset, last_offset, .. })
                 if has_nothing && first_offset < end && last_offset >= end =>
             {
@@ -219,7 +220,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// A log that ends at its start offset stays there: it may be in sync, and would otherwise reuse offsets as leader.
     fn plan_truncation(&mut self, offset: i64, leader_start: i64, leader_high_watermark: i64) -> Follow {
         let committed = self.log.high_watermark();
-        // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to give way.
+        // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to
+        // give way.
         let may_be_replaced = self.peers.controller_compares_logs()
             && !self.membership.is_leader_unclean
             && !self.allows_unclean_election
@@ -296,7 +298,8 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Ok(());
         }
         if self.repair_offset().is_some() {
-            // Retention drops the damaged segments once they are known to be in remote storage. The rest of the log stays.
+            // Retention drops the damaged segments once they are known to be in remote storage. The rest of the log
+            // stays.
             self.repair.patch = None;
             self.skip_repair(0..remote.end.max(asked.fetch_offset + 1));
             return Ok(());

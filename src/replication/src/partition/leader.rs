@@ -37,7 +37,7 @@ pub struct FollowerFetch {
     pub leader_end: i64,
 }
 
-/// What a leader knows about one of the other replicas (`ReplicaState`).
+/// A leader's view of another replica (`ReplicaState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Follower {
     /// The last fetch offset; −1 before the first fetch.
@@ -98,7 +98,6 @@ pub struct IsrProposal {
     pub isr: Vec<(i32, i64)>,
 }
 
-/// What becomes of a proposal that was answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProposalFate {
     /// The proposal is finished, or a metadata update will finish it.

@@ -15,7 +15,8 @@
 //! (fetch responses), [`fetcher`] (backoff), `repair` (of lost offsets), [`report`] (for the controller), `misfit`
 //! (suspect batches), `serving` (checks before a read), `space` (full disks), [`peers`], `invariants`.
 //!
-//! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry them.
+//! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry
+//! them.
 
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
@@ -131,7 +132,7 @@ enum Role {
     Waiting,
 }
 
-/// What metadata says about the partition that this replica leads.
+/// The metadata of a partition that this replica leads.
 #[derive(Clone, Debug)]
 pub struct Leadership {
     pub epoch: i32,
@@ -534,7 +535,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// In-sync followers that have the record at `offset`: a consumer may read it there. Empty unless this replica leads.
+    /// In-sync followers that have the record at `offset`: a consumer may read it there. Empty unless this replica
+    /// leads.
     pub fn readable_at(&self, offset: i64) -> Vec<i32> {
         if let Role::Leader(leader) = &self.role { leader.readable_at(offset) } else { Vec::new() }
     }

@@ -1,5 +1,5 @@
-//! A follower gets the offsets that its log has lost from its leader, by ordinary fetches: any leader can answer them, the
-//! replication throttle counts them, and they show the leader that this replica is not in sync.
+//! A follower gets the offsets that its log has lost from its leader, by ordinary fetches: any leader can answer them,
+//! the replication throttle counts them, and they show the leader that this replica is not in sync.
 //!
 //! Invariants
 //! - A repair begins when the leader has confirmed the log's end, and lasts for one leader epoch: what it fetches

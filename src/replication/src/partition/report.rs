@@ -1,5 +1,5 @@
-//! What a replica tells the controller of its log, with each heartbeat of its broker: while the partition has no leader,
-//! so that the best log can lead, and while something is wrong with this one or with the leader's.
+//! What a replica tells the controller of its log, with each heartbeat of its broker: while the partition has no
+//! leader, so that the best log can lead, and while something is wrong with this one or with the leader's.
 
 use super::{FetchWait, Partition, Role};
 use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};

@@ -1,7 +1,8 @@
 //! Handing records to a member (`SharePartition.acquire`).
 //!
-//! Limits are soft, as in Kafka: a batch of the log is not cut for them unless the member asks for that (KIP-1206). Records that have failed
-//! often go out in ever smaller portions, and alone the last time, so that one bad record does not take its neighbours with it.
+//! Limits are soft, as in Kafka: a batch of the log is not cut for them unless the member asks for that (KIP-1206).
+//! Records that have failed often go out in ever smaller portions, and alone the last time, so that one bad record does
+//! not take its neighbours with it.
 
 use super::in_flight::{InFlightBatch, RecordState, Span};
 use super::{Settings, SharePartition};

@@ -9,7 +9,8 @@
 //! - A record is held by one member at a time. The lock is not persisted, as in Kafka: a new leader hands it out again.
 //! - A member loses a record only once the coordinator has persisted that, or when its lock has expired and the write
 //!   has failed.
-//! - One write is under way at a time, so the coordinator hears of everything in order. What comes meanwhile goes into the next one.
+//! - One write is under way at a time, so the coordinator hears of everything in order. What comes meanwhile goes into
+//!   the next one.
 
 mod acknowledge;
 mod acquire;
@@ -51,7 +52,8 @@ pub struct SharePartition {
     violation: Option<Violation>,
 }
 
-/// Records that are to be copied to the group's dead-letter topic. [`SharePartition::on_dead_letters_sent`] has to follow.
+/// Records that are to be copied to the group's dead-letter topic. [`SharePartition::on_dead_letters_sent`] has to
+/// follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DlqRange {
     pub offsets: Span,

@@ -1,4 +1,5 @@
-//! Share sessions: which partitions a member reads at this broker, so that it need not name them every time (`ShareSessionCache`).
+//! Share sessions: which partitions a member reads at this broker, so that it need not name them every time
+//! (`ShareSessionCache`).
 //!
 //! A session ends with its connection, and its member's locks with it. None is ever pushed out by another.
 

@@ -19,8 +19,8 @@ use smallvec::SmallVec;
 use std::io::IoSlice;
 use std::sync::Arc;
 
-/// A validated batch to be appended: its header (timestamps, codec and CRC final; offset and epoch are set here) and the
-/// untouched bytes after the header.
+/// A validated batch to be appended: its header (timestamps, codec and CRC final; offset and epoch are set here) and
+/// the untouched bytes after the header.
 #[derive(Clone, Debug)]
 pub struct AppendBatch {
     pub header: BatchHeader,
@@ -142,7 +142,8 @@ impl Log {
     }
 
     /// Appends what a leader (or the metadata quorum) has already given offsets. Batches above `leader_epoch` and a cut
-    /// batch at the end are left out. `None` when nothing was left to append. After an error some of it may have been appended.
+    /// batch at the end are left out. `None` when nothing was left to append. After an error some of it may have been
+    /// appended.
     pub fn append_as_follower(
         &mut self,
         bytes: &Bytes,
@@ -184,7 +185,8 @@ impl Log {
         }))
     }
 
-    /// Splits and checks what came from a leader. What lies before damage is taken, so that the next answer begins with it.
+    /// Splits and checks what came from a leader. What lies before damage is taken, so that the next answer begins with
+    /// it.
     pub(super) fn whole_batches(&self, bytes: &Bytes, leader_epoch: i32) -> Result<Vec<StagedBatch>, AppendError> {
         let mut batches = Vec::new();
         let mut at = 0;
@@ -233,7 +235,8 @@ impl Log {
         let last_offset = last.header.last_offset();
         let max_timestamp = stage.batches.iter().map(|b| b.header.max_timestamp).fold(-1, i64::max);
         if self.should_roll(stage.bytes, &Stage::default(), max_timestamp, last_offset, now)? == Some(true) {
-            // A hole that the leader's cleaner left comes to lie within the new segment: between two it would look like a loss.
+            // A hole that the leader's cleaner left comes to lie within the new segment: between two it would look like
+            // a loss.
             let too_far = last_offset - self.log_end_offset > i64::from(i32::MAX);
             self.roll(too_far.then_some(first_offset), now)?;
         }
@@ -552,7 +555,8 @@ impl Log {
         }
     }
 
-    /// A leader of `epoch` begins at `start_offset` (`assignEpochStartOffset`). The checkpoint is written by the next flush.
+    /// A leader of `epoch` begins at `start_offset` (`assignEpochStartOffset`). The checkpoint is written by the next
+    /// flush.
     pub fn assign_epoch_start_offset(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError> {
         self.check_online()?;
         if Arc::make_mut(&mut self.epochs).assign(epoch, start_offset) {

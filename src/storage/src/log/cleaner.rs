@@ -8,9 +8,9 @@
 //!    durable.
 //! 2. The keys of the dirty part go into an [`OffsetMap`], as many as fit. If there are transactions, the indexes of
 //!    the aborted ones are compared with the markers; after a correction the map is made again.
-//! 3. Each group of segments is written into one `.cleaned` segment, which is synced; renamed to `.swap`, synced; the old
-//!    files become `.deleted` and the new segment takes their place, synced; it loses its suffix. A start that finds
-//!    `.cleaned` files drops them, and completes what `.swap` files stand for (`load`).
+//! 3. Each group of segments is written into one `.cleaned` segment, which is synced; renamed to `.swap`, synced; the
+//!    old files become `.deleted` and the new segment takes their place, synced; it loses its suffix. A start that
+//!    finds `.cleaned` files drops them, and completes what `.swap` files stand for (`load`).
 //!
 //! Invariants
 //! - Only sealed segments below the last stable offset are touched; offsets, sequences and epochs stay as they were.
@@ -412,8 +412,8 @@ impl Cleaning {
         if self.guard.aborted.load(Ordering::Acquire) { Err(CleanError::Aborted) } else { Ok(()) }
     }
 
-    /// Does what needs no owner, up to the next step that does. `pace` is told of bytes that were read or written; it may
-    /// wait, and ends the cleaning by returning false.
+    /// Does what needs no owner, up to the next step that does. `pace` is told of bytes that were read or written; it
+    /// may wait, and ends the cleaning by returning false.
     pub fn work(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
         if !matches!(self.stage, Stage::Placed(_)) {
             self.check()?;
@@ -642,8 +642,9 @@ impl Cleaning {
         *lock(&self.guard.pending) = Some(new.clone());
         let written = self.write_segment(&new, &group, pace);
         if written.is_err() {
-            // The log may have removed the files when it aborted this, and some have been made since. A start would take one that is left
-            // for the sign of a replacement that has not begun, and drop what has replaced others by then.
+            // The log may have removed the files when it aborted this, and some have been made since. A start would
+            // take one that is left for the sign of a replacement that has not begun, and drop what has replaced others
+            // by then.
             *lock(&self.guard.pending) = Some(new.clone());
         }
         written.map(|()| new)

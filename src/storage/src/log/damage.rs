@@ -1,7 +1,7 @@
 //! Finds the next batch after damaged bytes, and keeps truncated bytes aside.
 //!
-//! What is set aside lies in the partition's directory as `aside-<offset>.<n>`, which neither Kafka nor Ottla takes for part of
-//! the log. It goes with the directory, or when a person removes it.
+//! What is set aside lies in the partition's directory as `aside-<offset>.<n>`, which neither Kafka nor Ottla takes for
+//! part of the log. It goes with the directory, or when a person removes it.
 
 use super::error::StorageError;
 use super::files::{LOG_SUFFIX, LogFiles, file_name};
@@ -16,8 +16,9 @@ const PIECE: usize = 1 << 20;
 /// The smallest message of any format.
 const LEAST_BATCH: u64 = 26;
 
-/// Where the next whole batch starts behind the damage at `position`: one with a good CRC and an offset of at least `next_offset`.
-/// Looks at `reach` bytes from the batch at `from` on, whose length may be what is wrong, and not beyond `size`.
+/// Where the next whole batch starts behind the damage at `position`: one with a good CRC and an offset of at least
+/// `next_offset`. Looks at `reach` bytes from the batch at `from` on, whose length may be what is wrong, and not beyond
+/// `size`.
 pub(super) fn next_whole_batch(
     file: &dyn File,
     (from, position): (u64, u64),

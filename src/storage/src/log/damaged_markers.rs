@@ -1,8 +1,8 @@
 //! Transactions whose marker lies in damage that a replay steps over. Left open, such a transaction would hold readers
 //! up for good, or share the fate of its producer's next one.
 //!
-//! Two things tell of them: the segment's index of aborted transactions as it was found, and what is left of the marker.
-//! A commit marker of which too little is left leaves its transaction open.
+//! Two things tell of them: the segment's index of aborted transactions as it was found, and what is left of the
+//! marker. A commit marker of which too little is left leaves its transaction open.
 
 use super::error::StorageError;
 use super::producers::{EndTxnMarker, ProducerStateManager};

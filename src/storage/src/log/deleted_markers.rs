@@ -8,8 +8,8 @@ use super::error::{LogError, ReadError, log_error_of_read};
 use std::ops::Range;
 
 impl Log {
-    /// Ends the open transactions without a record from the log's start on, if `has_hole` says so of the offsets between
-    /// their last record and the start.
+    /// Ends the open transactions without a record from the log's start on, if `has_hole` says so of the offsets
+    /// between their last record and the start.
     pub(super) fn end_deleted_transactions(
         &mut self,
         has_hole: impl Fn(&Log, Range<i64>) -> Result<bool, ReadError>,
@@ -27,7 +27,8 @@ impl Log {
             return Ok(());
         }
         self.snapshot = None;
-        // These snapshots would open the transactions again at the next start. A tiered log cannot do without its first.
+        // These snapshots would open the transactions again at the next start. A tiered log cannot do without its
+        // first.
         let first = self.segments.first().filter(|_| self.config.tiering.is_some()).map_or(0, |it| it.base_offset + 1);
         let removed = self.producers.remove_snapshots(&self.files, first..);
         self.note_change(None);

@@ -211,7 +211,8 @@ pub enum AppendError {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER.
     #[error("{0}")]
     OutOfOrderSequence(String),
-    /// REQUEST_TIMED_OUT: the batch may be in the log, further back than one request may look. The next try goes on looking.
+    /// REQUEST_TIMED_OUT: the batch may be in the log, further back than one request may look. The next try goes on
+    /// looking.
     #[error("Still looking in partition {dir} for the batch that producer {producer_id} has sent again")]
     StillLooking { dir: String, producer_id: i64 },
     /// INVALID_TXN_STATE.

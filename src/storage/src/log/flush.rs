@@ -150,7 +150,7 @@ impl Log {
         self.check_after_change();
     }
 
-    /// Has the next flush sync the directory, and the file `name` if one is given.
+    /// Makes the next flush sync the directory, and the file `name` if one is given.
     pub(super) fn note_change(&mut self, name: Option<String>) {
         self.dir_changes += 1;
         if let Some(name) = name {

@@ -1,5 +1,5 @@
-//! Opening a log (`LogLoader`): leftovers of interrupted operations are cleared away, what is derived is rebuilt where it
-//! is missing or damaged, and after an unclean stop everything from the recovery point on is checked batch by batch.
+//! Opening a log (`LogLoader`): leftovers of interrupted operations are cleared away, what is derived is rebuilt where
+//! it is missing or damaged, and after an unclean stop everything from the recovery point on is checked batch by batch.
 //!
 //! Flushed data is never truncated: after a clean stop that is everything, otherwise what lies below the recovery
 //! point. Damage there is stepped over, and costs only its batch. Above it, a bad batch is a torn write and ends the
@@ -38,13 +38,13 @@ pub struct OpenParams {
     pub recovery_point: i64,
     /// From `log-start-offset-checkpoint`; 0 if not there.
     pub log_start_offset: i64,
-    /// From `cleaner-offset-checkpoint`; 0 if not there. Below it the log was compacted once, whatever its policy is now, and
-    /// has holes that are no loss.
+    /// From `cleaner-offset-checkpoint`; 0 if not there. Below it the log was compacted once, whatever its policy is
+    /// now, and has holes that are no loss.
     pub cleaned_offset: i64,
     /// The partition has other replicas, from which the log can refetch what recovery truncates.
     pub is_replicated: bool,
-    /// The topic's id, if the log is certainly that topic's (else see [`Log::claim`]). Written to `partition.metadata` when
-    /// that is missing.
+    /// The topic's id, if the log is certainly that topic's (else see [`Log::claim`]). Written to `partition.metadata`
+    /// when that is missing.
     pub topic_id: Option<Uuid>,
     /// `producer.id.expiration.ms`.
     pub producer_id_expiration_ms: i64,
@@ -344,15 +344,16 @@ impl Loader<'_> {
         })
     }
 
-    /// The log's end. Where the last segment ends with damage that is not to be cut, the offsets in it stay taken, and what is appended
-    /// comes into a segment of its own.
+    /// The log's end. Where the last segment ends with damage that is not to be cut, the offsets in it stay taken, and
+    /// what is appended comes into a segment of its own.
     fn end_of(&mut self, last: &Segment, segments: &mut Vec<Arc<Segment>>) -> Result<i64, LogError> {
         let mut end = match self.recovered.filter(|(base, _)| *base == last.base_offset) {
             // Every batch was looked at: better than what headers say of each other.
             Some((_, end)) => end,
             None => last.read_end().map_err(log_error_of_read)?,
         };
-        // After a clean stop the recovery point is the log's end. Where it is not, or something is no batch, headers may mislead.
+        // After a clean stop the recovery point is the log's end. Where it is not, or something is no batch, headers
+        // may mislead.
         let known = self.params.recovery_point;
         let is_doubtful = match &end.last {
             Some(batch) if self.params.clean_shutdown && end.next_offset != known => {
@@ -449,7 +450,8 @@ impl Loader<'_> {
                 self.remove(name)?;
             }
         }
-        // A start that follows a power cut removes what lies between the swap files that are left, so the lowest goes first.
+        // A start that follows a power cut removes what lies between the swap files that are left, so the lowest goes
+        // first.
         valid.sort_unstable();
         for (name, _) in valid {
             if name.ends_with(".log.swap") {

@@ -5,8 +5,8 @@
 //! log: it is never stale after they have had the directory.
 //!
 //! Invariants
-//! - A segment leaves the manifest before its file is removed or cut. It stays while it is being replaced: it can be lost
-//!   then too.
+//! - A segment leaves the manifest before its file is removed or cut. It stays while it is being replaced: it can be
+//!   lost then too.
 //! - Each line has a checksum and is valid by itself. A torn or missing file only holds less information.
 
 use super::Log;

@@ -10,7 +10,8 @@
 //!   `abort_check` (transactions whose marker or index entry is damaged), [`repair`] (with another replica's batches).
 //! - Finding loss: `lost` (the offsets), `manifest` and `missing` (at a start), `checked` and `check` (before a first
 //!   read), `scrub` (in the background), `findings` (from there to the owner).
-//! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote storage).
+//! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote
+//!   storage).
 //!
 //! A [`Log`] has one owner at a time, which calls it with `&mut` and hands in `Now`. Readers use [`LogSnapshot`]s that
 //! the owner publishes. Writes go to the page cache inline. Slow work leaves as a [`LogEffect`]: syncs (whose success
@@ -20,8 +21,8 @@
 //! - The log file of the active segment holds exactly the batches below the log's end, except while a write fails.
 //! - Producer state, epochs and indexes change only after the bytes that they describe have been written.
 //! - Offsets of batches increase; leader epochs do not decrease.
-//! - What is derived (indexes, producer snapshots, epoch checkpoint) may be missing or damaged at open. Damage in the log itself
-//!   costs the batch that it is in.
+//! - What is derived (indexes, producer snapshots, epoch checkpoint) may be missing or damaged at open. Damage in the
+//!   log itself costs the batch that it is in.
 //! - Messages of formats 0 and 1 stay as they are until they are compacted; nothing writes any.
 //!
 //! Deliberately absent: splitting of segments whose offsets overflow (KAFKA-6264; such a log is reported as corrupt).

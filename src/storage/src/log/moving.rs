@@ -6,17 +6,17 @@
 //! of a small copy, its sync and two renames.
 //!
 //! Invariants
-//! - The future log holds batches of the current one, with their offsets, in their order, and nothing else. The current one may
-//!   have lost some since: what a power cut took, or what it has cut off to follow another leader. So [`FutureLog::align`] cuts the
-//!   future log before anything is copied.
+//! - The future log holds batches of the current one, with their offsets, in their order, and nothing else. The current
+//!   one may have lost some since: what a power cut took, or what it has cut off to follow another leader. So
+//!   [`FutureLog::align`] cuts the future log before anything is copied.
 //! - When the future log becomes the live one, everything in it is synced.
-//! - At every moment one of the two is whole. For a moment both are live: the older one then holds [`REPLACED`], and a start
-//!   takes it out of the way (`log_dirs::settle_replaced`). Kafka refuses to start then.
+//! - At every moment one of the two is whole. For a moment both are live: the older one then holds [`REPLACED`], and a
+//!   start takes it out of the way (`log_dirs::settle_replaced`). Kafka refuses to start then.
 //! - An exchange that fails is rolled back. It is unknown how much of that is durable, so the older one holds [`KEPT`]
 //!   from then on.
 //!
-//! Deliberately absent: the copying of indexes and snapshots, which are made anew. Only a log that begins in remote storage takes
-//! the producer snapshot at its local start along.
+//! Deliberately absent: the copying of indexes and snapshots, which are made anew. Only a log that begins in remote
+//! storage takes the producer snapshot at its local start along.
 
 use super::error::{LogError, ReadError, StorageError};
 use super::files::LogFiles;
@@ -32,8 +32,8 @@ use thiserror::Error;
 /// Bytes that are copied at once, unless one batch is larger (`replica.fetch.max.bytes`).
 pub const CHUNK_BYTES: u32 = 1 << 20;
 
-/// A file in a partition's directory: if the partition is live in another log directory too, that one has replaced this one.
-/// Kafka ignores files that it does not know.
+/// A file in a partition's directory: if the partition is live in another log directory too, that one has replaced this
+/// one. Kafka ignores files that it does not know.
 pub const REPLACED: &str = ".ottla-replaced";
 /// The opposite marker: if the partition is live in another log directory too, that copy has never been in use.
 pub const KEPT: &str = ".ottla-kept";
@@ -98,7 +98,8 @@ impl FutureLog {
         let source = current.segments.first().map(|segment| Arc::downgrade(&segment.files));
         let before = std::mem::replace(&mut self.source, source);
         if self.log.config.compact && before.zip(self.source.as_ref()).is_some_and(|(a, b)| !a.ptr_eq(b)) {
-            // A repair has put another replica's log in its place, which may have dropped tombstones for what is copied.
+            // A repair has put another replica's log in its place, which may have dropped tombstones for what is
+            // copied.
             self.log.truncate_fully_and_start_at(self.log.log_start_offset, None, now)?;
         }
         let from = self.log.log_start_offset.max(current.log_start_offset);
@@ -201,7 +202,8 @@ impl FutureLog {
     /// `gone` in its. Afterwards `current` is the log that was copied to, and the old one is kept here.
     ///
     /// False when the log's start is not `checkpointed_start` (any more): nothing was renamed then. It has to be in the
-    /// checkpoint of the target directory before, and [`announce`] has to have been called for the directory of `current`.
+    /// checkpoint of the target directory before, and [`announce`] has to have been called for the directory of
+    /// `current`.
     pub fn take_over(
         &mut self,
         current: &mut Log,
@@ -303,8 +305,8 @@ pub fn retract(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Up to where two logs hold the same, if both have what lies between `from` and `end`: an offset that has the same epoch
-/// in both has the same record in both.
+/// Up to where two logs hold the same, if both have what lies between `from` and `end`: an offset that has the same
+/// epoch in both has the same record in both.
 fn agreed_end(a: &EpochCache, b: &EpochCache, from: i64, end: i64) -> i64 {
     let starts = a.entries().iter().chain(b.entries()).map(|e| e.start_offset).chain([from]);
     let differ = |offset: &i64| a.epoch_for_offset(*offset) != b.epoch_for_offset(*offset);

@@ -210,7 +210,7 @@ impl Pending {
         }
     }
 
-    /// Takes over what a later append has worked out on top of this.
+    /// Adds the changes of a later append.
     pub fn merge(&mut self, later: Pending) {
         for entry in later.producers {
             self.put(entry);

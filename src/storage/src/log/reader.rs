@@ -68,7 +68,7 @@ impl BatchReader {
         self.position >= self.size
     }
 
-    /// Has `len` bytes from the position on in the buffer; there must be as many.
+    /// Buffers `len` bytes from the position on; the file must have that many.
     fn fill(&mut self, len: usize) -> io::Result<()> {
         let left = usize::try_from(self.size - self.position).unwrap_or(usize::MAX);
         let at = usize::try_from(self.position - self.buffer_start).unwrap_or(usize::MAX);

@@ -128,14 +128,15 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// A segment that was not flushed may be short although the next one was kept. Logs that are compacted, or have been, have holes
-    /// of their own between segments. Within a segment a hole is never a loss: a replica has it from a leader that compacted.
+    /// A segment that was not flushed may be short although the next one was kept. Logs that are compacted, or have
+    /// been, have holes of their own between segments. Within a segment a hole is never a loss: a replica has it from a
+    /// leader that compacted.
     fn hole(&self, next_offset: i64, next_segment: Option<i64>) -> Option<String> {
         let next_segment = next_segment.filter(|base| *base > next_offset)?;
         // More than a segment can lose.
         let too_far = next_segment - next_offset > i64::from(i32::MAX);
-        // The cleaner makes holes only below a recovery point that is written down. Kafka's may be ahead of it, so a sole replica is not
-        // cut; one of several must be, or it would count as in sync without these records.
+        // The cleaner makes holes only below a recovery point that is written down. Kafka's may be ahead of it, so a
+        // sole replica is not cut; one of several must be, or it would count as in sync without these records.
         let is_uncleaned = self.params.is_replicated && self.knows_recovery_point() && !self.was_flushed(next_offset);
         ((!self.config.compact || is_uncleaned) && next_offset >= self.params.cleaned_offset && !too_far)
             .then(|| format!("offset {next_offset} is missing before {next_segment}"))
@@ -216,8 +217,8 @@ impl Loader<'_> {
                 Next::Batch(found) => {
                     let header = &found.header;
                     let belongs_to_next = next_segment.is_some_and(|base| header.base_offset >= base);
-                    // In a log without gaps, a batch behind one has a damaged offset, and what it stood for is missing. In a
-                    // compacted log that may be so if offsets are left before the next segment.
+                    // In a log without gaps, a batch behind one has a damaged offset, and what it stood for is missing.
+                    // In a compacted log that may be so if offsets are left before the next segment.
                     let may_be_missing = !self.config.compact || next_segment > Some(next_offset);
                     let is_shifted = header.base_offset > next_offset && self.params.is_replicated && may_be_missing;
                     if belongs_to_next && !is_flushed && !is_shifted {
@@ -364,8 +365,8 @@ impl Loader<'_> {
             walk.file.sync().map_err(|e| segment.error(e))?;
         }
         if self.config.tiering.is_some() {
-            // No local batch shows that a transaction began in remote storage, and the snapshot that does may be lost. An entry that
-            // was not flushed may be torn.
+            // No local batch shows that a transaction began in remote storage, and the snapshot that does may be lost.
+            // An entry that was not flushed may be torn.
             let began_before = |txn: &&AbortedTxn| {
                 txn.first_offset < segment.base_offset && (segment.base_offset..next_offset).contains(&txn.last_offset)
             };
@@ -459,7 +460,8 @@ impl Aborts {
     }
 }
 
-/// Whether the segment has the marker that an entry of its index names: a truncation may have left the entry of other batches.
+/// Whether the segment has the marker that an entry of its index names: a truncation may have left the entry of other
+/// batches.
 fn is_abort_of(segment: &Segment, txn: &AbortedTxn) -> Result<bool, LogError> {
     let mut scan = segment.scan(0, segment.size()).map_err(log_error_of_read)?;
     while let Ok(Some((header, batch))) = scan.next_with_marker() {

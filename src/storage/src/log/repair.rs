@@ -6,7 +6,8 @@
 //! Invariants
 //! - The old segments stay until the new ones are complete and synced.
 //! - A compacted log keeps none of its own batches: the patch has all of it.
-//! - Offsets that stay lost lie between new segments. Where the other replica has no records either, the gap lies within one.
+//! - Offsets that stay lost lie between new segments. Where the other replica has no records either, the gap lies
+//!   within one.
 
 use super::epochs::EpochEntry;
 use super::error::{AppendError, LogError, StorageError};
@@ -466,7 +467,8 @@ impl Replacement {
         loop {
             match patch.next().map_err(|e| self.patch.scratch.error(e))? {
                 Next::Batch(found) if found.header.base_offset < below => {
-                    // Only the first batch may begin before the offset that was asked for, and a kept one may be the same.
+                    // Only the first batch may begin before the offset that was asked for, and a kept one may be the
+                    // same.
                     if found.header.base_offset >= self.next_offset || self.new.is_empty() {
                         self.append(&found.header, patch.batch())?;
                     }

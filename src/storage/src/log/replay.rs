@@ -172,7 +172,8 @@ pub(super) fn epochs_of_batches(segments: &[Arc<Segment>], end: i64) -> EpochCac
             if !possible.contains(&offset) {
                 continue;
             }
-            // Epochs do not go back, so one that is above that of the next batch is damaged. It would hide all later ones.
+            // Epochs do not go back, so one that is above that of the next batch is damaged. It would hide all later
+            // ones.
             if let Some((start, _)) = begun.take().filter(|(_, skipped)| skipped.contains(&epoch)) {
                 cache.truncate_from_end(start);
             }

@@ -1,6 +1,7 @@
 //! Retention: raising the log start offset, and deleting the segments that are below it, too old or too many.
 //!
-//! Of a log that is copied to remote storage only local segments go here, and its start stays: `remote_log` decides on that.
+//! Of a log that is copied to remote storage only local segments go here, and its start stays: `remote_log` decides on
+//! that.
 
 use super::error::{LogError, StorageError};
 use super::files::DELETED_SUFFIX;
@@ -48,8 +49,8 @@ impl Log {
         self.delete_up_to(i64::MAX, now)
     }
 
-    /// The same for a follower, whose log start offset only its leader moves: a wrong clock here must not delete what
-    /// the leader keeps. Local segments that are in remote storage go as at a leader.
+    /// Deletes old segments on a follower, whose log start offset only its leader moves: a wrong clock here must not
+    /// delete what the leader keeps. Local segments that are in remote storage are deleted as on a leader.
     pub fn delete_old_segments_as_follower(&mut self, now: Now) -> Result<usize, LogError> {
         self.delete_up_to(self.log_start_offset, now)
     }
@@ -65,7 +66,8 @@ impl Log {
         deleted
     }
 
-    /// Deletes all segments of a log that starts at its end. Kafka keeps the active one, which may be what fills a disk.
+    /// Deletes all segments of a log that starts at its end. Kafka keeps the active one, which may be what fills a
+    /// disk.
     pub fn delete_if_all_below_start(&mut self, now: Now) -> Result<usize, LogError> {
         self.check_online()?;
         if self.log_start_offset < self.log_end_offset || self.cleaning.strong_count() > 0 {
@@ -153,7 +155,8 @@ impl Log {
             }
             count += 1;
         }
-        // Lost records behind a segment may be younger than it. They go with the next one, or followers would delete theirs.
+        // Lost records behind a segment may be younger than it. They go with the next one, or followers would delete
+        // theirs.
         while let Some(next) = self.segments.get(count).filter(|_| count > 0 && !is_copied)
             && self.end_without_loss(next.base_offset) < next.base_offset
             && !(next.size() == 0 && condition(next, None)?)

@@ -166,8 +166,9 @@ impl Segment {
         Ok(paths)
     }
 
-    /// Removes all files of a segment that has not taken the place of others. A failed [`Self::rename_files`] leaves some under one name and
-    /// some under the other; a start drops `.swap` files as long as there is a `.cleaned` one, so those go last.
+    /// Removes all files of a segment that has not taken the place of others. A failed [`Self::rename_files`] leaves
+    /// some under one name and some under the other; a start drops `.swap` files as long as there is a `.cleaned` one,
+    /// so those go last.
     pub fn remove_files(&self) -> Result<(), StorageError> {
         for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
             for kind in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
@@ -312,8 +313,8 @@ impl Segment {
         Ok(header_at(self.log_file()?.as_ref(), position, size)?.filter(fits).map(|_| position))
     }
 
-    /// The first batch that reaches `offset`, within the first `limit` bytes; `None` when all of it lies below. Damage is an error only
-    /// where `offset` may lie in it.
+    /// The first batch that reaches `offset`, within the first `limit` bytes; `None` when all of it lies below. Damage
+    /// is an error only where `offset` may lie in it.
     pub fn locate(&self, offset: i64, limit: u64) -> Result<Option<BatchPosition>, ReadError> {
         // An unreadable or wrong index costs a scan, but does not fail the read.
         let indexed = self.index_entry(offset).ok().flatten().and_then(|entry| u64::try_from(entry.position).ok());
@@ -477,7 +478,8 @@ impl Segment {
         Ok(end)
     }
 
-    /// Whether it begins with messages of magic 0 or 1 and, from its last index entry on, ends with such: none of it has an epoch.
+    /// Whether it begins with messages of magic 0 or 1 and, from its last index entry on, ends with such: none of it
+    /// has an epoch.
     pub fn is_legacy(&self) -> bool {
         let last = self.with_indexes(|ix, files| match ix.offset.entries() {
             0 => Ok(None),
@@ -652,7 +654,8 @@ impl Indexes {
         self.offset.trim(files)
     }
 
-    /// As [`Self::seal`]. On a full disk the entries stay in memory, and the next start finds no files and rebuilds them.
+    /// As [`Self::seal`]. On a full disk the entries stay in memory, and the next start finds no files and rebuilds
+    /// them.
     pub fn seal_if_room(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
         match self.seal(files, base_offset) {
             Err(error) if matches!(Failure::of(&error), Failure::Room) => {
@@ -724,8 +727,8 @@ pub(crate) const SCAN_BYTES: usize = 4096;
 const REACH: u64 = 16 << 20;
 
 impl HeaderScan<'_> {
-    /// The next batch; `None` at the limit. After an error that tells of damage the next call goes on behind it, or says `None` where
-    /// nothing follows.
+    /// The next batch; `None` at the limit. After an error that tells of damage the next call goes on behind it, or
+    /// says `None` where nothing follows.
     pub fn next(&mut self) -> Result<Option<BatchPosition>, ReadError> {
         if self.position >= self.limit {
             return Ok(None);

@@ -48,12 +48,7 @@ pub struct LogSnapshot {
 #[derive(Clone, Debug)]
 pub enum PlanPart {
     Bytes(Bytes),
-    /// To be read or sent from a file.
-    FileRange {
-        file: Arc<dyn File>,
-        position: u64,
-        len: u64,
-    },
+    FileRange { file: Arc<dyn File>, position: u64, len: u64 },
 }
 
 /// The result of a read. It starts with the batch that holds the fetch offset; the last batch may be partial.
@@ -180,7 +175,8 @@ impl LogSnapshot {
         self.plan(Wanted { offset: fetch_offset, max_bytes, upper_bound, min_one_message }, Unchecked::GiveUp)
     }
 
-    /// If a read at `offset` meets a loss: the leader epoch of `offset` (-1 if unknown), and where the loss or that epoch ends.
+    /// If a read at `offset` meets a loss: the leader epoch of `offset` (-1 if unknown), and where the loss or that
+    /// epoch ends.
     pub fn lost_from(&self, offset: i64) -> Option<OffsetAndEpoch> {
         // The offset may also lie in a gap before the loss.
         let Err(ReadError::Lost { offsets, .. }) = self.try_read(offset, 1, i64::MAX, true) else { return None };
@@ -312,7 +308,8 @@ impl LogSnapshot {
         }
     }
 
-    /// The whole batches that `plan` begins with, until they have `count` offsets from `from` on. Only their headers are read.
+    /// The whole batches that `plan` begins with, until they have `count` offsets from `from` on. Only their headers
+    /// are read.
     pub fn headers(&self, plan: &FetchPlan, from: i64, count: i64) -> Result<Vec<BatchHeader>, ReadError> {
         let Some(segment) = self.segments.iter().rfind(|it| it.base_offset == plan.segment_base_offset) else {
             return Ok(Vec::new());

@@ -14,7 +14,6 @@ use std::sync::{Arc, Mutex};
 /// Batches whose positions are kept per log.
 const TAIL_BATCHES: usize = 64;
 
-/// One batch at the tail.
 #[derive(Clone, Debug)]
 pub(crate) struct TailBatch {
     pub base_offset: i64,

@@ -50,10 +50,10 @@ impl Log {
         }
     }
 
-    /// As [`Self::assign_topic_id`], for a log that was found under the name of a topic. Records without an id are not taken
-    /// for that topic's: an earlier one of its name may have left them. A power cut leaves such only where nothing was
-    /// flushed, for the first flush covers `partition.metadata`. (Kafka takes them for stray too.) Where the id is damaged, and what is
-    /// left of it is this topic's, the records are not given up.
+    /// As [`Self::assign_topic_id`], for a log that was found under the name of a topic. Records without an id are not
+    /// taken for that topic's: an earlier one of its name may have left them. A power cut leaves such only where
+    /// nothing was flushed, for the first flush covers `partition.metadata`. (Kafka takes them for stray too.) Where
+    /// the id is damaged, and what is left of it is this topic's, the records are not given up.
     pub fn claim(&mut self, id: Uuid) -> Result<(), LogError> {
         if self.topic_id == Some(id) {
             return Ok(());

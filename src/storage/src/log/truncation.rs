@@ -1,4 +1,5 @@
-//! Truncation: a follower cuts the end off its log, or drops all of it and starts at another offset, also behind remote storage.
+//! Truncation: a follower cuts the end off its log, or drops all of it and starts at another offset, also behind remote
+//! storage.
 //!
 //! A truncation that fails halfway takes the log offline: only opening it again can tell what its files hold.
 
@@ -92,8 +93,8 @@ impl Log {
             Ok(Some(batch)) if !batch.header.is_legacy() && batch.header.base_offset <= offset => {
                 (batch.position, batch.header.base_offset)
             }
-            // A message set of format 0 or 1 does not state its first offset, and neither does a damaged batch. A gap before
-            // a batch may be damage in its offset, so the log ends before the gap.
+            // A message set of format 0 or 1 does not state its first offset, and neither does a damaged batch. A gap
+            // before a batch may be damage in its offset, so the log ends before the gap.
             Ok(Some(BatchPosition { position, .. })) | Err(ReadError::Corrupt { position, .. }) => {
                 (position, segment.end_before(position).map_err(log_error_of_read)?.min(offset))
             }

@@ -1,8 +1,8 @@
 //! Transaction verification (KIP-890): keeps a transaction from beginning in a partition without its coordinator's
 //! knowledge, where it would hang for ever.
 //!
-//! Before the first batch of a transaction the leader takes a guard here, and then asks the coordinator. A marker that comes in between
-//! makes the guard worthless. Owned by the state of producers; nothing of it is stored.
+//! Before the first batch of a transaction the leader takes a guard here, and then asks the coordinator. A marker that
+//! comes in between makes the guard worthless. Owned by the state of producers; nothing of it is stored.
 
 use ottla_record::batch::BatchHeader;
 use std::collections::BTreeMap;

@@ -83,8 +83,8 @@ impl<'a> Walk<'a> {
         Ok(next.map(|header| header.partition_leader_epoch))
     }
 
-    /// Why a whole batch does not belong here; `None` when it does. A damaged offset is either below what comes before the batch, or leaves
-    /// a gap there and reaches into what comes behind, where the gap has room for it.
+    /// Why a whole batch does not belong here; `None` when it does. A damaged offset is either below what comes before
+    /// the batch, or leaves a gap there and reaches into what comes behind, where the gap has room for it.
     pub fn misplaced(&self, found: &BatchPosition) -> Result<Option<String>, StorageError> {
         let header = &found.header;
         let next_offset = self.next_offset;
@@ -109,7 +109,8 @@ impl<'a> Walk<'a> {
             while asked < WITNESSES
                 && let Some((position, witness)) = self.whole_from(at)?
             {
-                // A small shift reaches only the next batch. That one is in its place if the one behind it follows without a gap.
+                // A small shift reaches only the next batch. That one is in its place if the one behind it follows
+                // without a gap.
                 is_misplaced |= overlapped_end == Some(witness.base_offset);
                 overlapped_end = reaches(witness.base_offset).then(|| witness.next_offset());
                 asked += 1;

@@ -120,14 +120,15 @@ pub enum CleanShutdown {
     },
 }
 
-/// Reads `.kafka_cleanshutdown`, which is there, without removing it. That it is there says that the stop was clean, whatever it holds.
+/// Reads `.kafka_cleanshutdown`, which is there, without removing it. That it is there says that the stop was clean,
+/// whatever it holds.
 pub fn read_clean_shutdown(storage: &dyn Storage, dir: &Path) -> CleanShutdown {
     let bytes = storage.read(&dir.join(CLEAN_SHUTDOWN)).unwrap_or_default();
     CleanShutdown::Yes { broker_epoch: broker_epoch(&String::from_utf8_lossy(&bytes)) }
 }
 
-/// Removes `.kafka_cleanshutdown`, so that a crash from here on counts as one. Call before logs are opened. `has_logs` tells whether some lay
-/// there at the start.
+/// Removes `.kafka_cleanshutdown`, so that a crash from here on counts as one. Call before logs are opened. `has_logs`
+/// tells whether some lay there at the start.
 pub fn remove_clean_shutdown(storage: &dyn Storage, dir: &Path, has_logs: bool) -> io::Result<()> {
     match storage.remove_file(&dir.join(CLEAN_SHUTDOWN)) {
         Ok(()) => {}
@@ -156,7 +157,7 @@ pub fn begin_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     storage.open(&dir.join(TRUNCATING), OpenMode::Create).map(drop)
 }
 
-/// To be called when all logs that were cut have been synced.
+/// Removes the truncation marker, once all truncated logs are synced.
 pub fn end_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     storage.remove_file(&dir.join(TRUNCATING))
 }

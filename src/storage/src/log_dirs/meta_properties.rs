@@ -267,8 +267,9 @@ impl MetaPropertiesEnsemble {
         self.dirs.values().all(|state| *state == MetaState::Empty)
     }
 
-    /// The cluster of a node whose first start ended while it formatted its directories: the metadata directory, which comes last, has no
-    /// file yet, and the others hold nothing but theirs. `ottla format` leaves more in each, and was told more than a start knows.
+    /// The cluster of a node whose first start ended while it formatted its directories: the metadata directory, which
+    /// comes last, has no file yet, and the others hold nothing but theirs. `ottla format` leaves more in each, and was
+    /// told more than a start knows.
     pub fn interrupted(&self, storage: &dyn Storage) -> Option<String> {
         let is_bare = |dir: &Path| {
             let of_formatting = |name: &str| name == LOCK_FILE || name.starts_with(META_PROPERTIES);
@@ -394,7 +395,8 @@ impl MetaPropertiesEnsemble {
     }
 
     /// Formats every directory that is not: writes its file with a fresh id, or for the metadata directory the one that
-    /// was given (a dynamic quorum's voter names it). That one comes last: without it the node is new ([`MetaPropertiesEnsemble::interrupted`]).
+    /// was given (a dynamic quorum's voter names it). That one comes last: without it the node is new
+    /// ([`MetaPropertiesEnsemble::interrupted`]).
     pub fn format(
         &mut self,
         storage: &dyn Storage,

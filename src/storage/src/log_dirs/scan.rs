@@ -14,7 +14,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// Directories that hold no log: that of Kafka's tiered storage, and those that file systems and their servers make at the root of a volume.
+/// Directories that hold no log: that of Kafka's tiered storage, and those that file systems and their servers make at
+/// the root of a volume.
 const NOT_LOGS: [&str; 15] = [
     "remote-log-index-cache",
     "lost+found",
@@ -129,8 +130,8 @@ fn checkpoint(storage: &dyn Storage, dir: &Path, name: &str, consequence: &str) 
     })
 }
 
-/// Completes what a crash has interrupted between the two renames of a move: a log that another has replaced is to be removed. So is one
-/// that was to replace another and did not.
+/// Completes what a crash has interrupted between the two renames of a move: a log that another has replaced is to be
+/// removed. So is one that was to replace another and did not.
 pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mut Rng) -> io::Result<()> {
     let mut live: BTreeMap<(String, i32), Vec<(usize, usize)>> = BTreeMap::new();
     for (at, scan) in scans.iter().enumerate() {

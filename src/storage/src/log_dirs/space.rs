@@ -62,7 +62,8 @@ impl Admission {
     }
 }
 
-/// Whether a move, a repair or a compaction may write `bytes` more. A copy can wait, so it stops before producers are refused.
+/// Whether a move, a repair or a compaction may write `bytes` more. A copy can wait, so it stops before producers are
+/// refused.
 pub fn admits_copy(space: Space, bytes: u64) -> bool {
     space.usable_bytes.saturating_sub(bytes) >= margin_bytes(space) * 5 / 4
 }

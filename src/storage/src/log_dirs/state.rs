@@ -151,8 +151,8 @@ impl LogDirs {
         }
     }
 
-    /// Where a new partition goes: of the directories in service the one with the least load (`LogManager.nextLogDirs`). When there is none it
-    /// is one that is at least not offline.
+    /// Where a new partition goes: of the directories in service the one with the least load
+    /// (`LogManager.nextLogDirs`). When there is none it is one that is at least not offline.
     pub fn choose<L: Ord>(&self, load: impl Fn(usize) -> L) -> Option<usize> {
         let are = |is: fn(&LogDir) -> bool| (0..self.dirs.len()).filter(move |index| is(&self.dirs[*index]));
         are(|dir| dir.state == DirState::Online)
@@ -160,9 +160,9 @@ impl LogDirs {
             .or_else(|| are(|dir| !dir.is_offline()).next())
     }
 
-    /// The directory that holds the log of a partition, as far as can be told: one that could not be used at start. A log that is not new and in
-    /// no other directory must not be made anew (`LogManager.getOrCreateLog`). `assigned` is where metadata has it, if that says so at all;
-    /// `is_start`: the partition was there before this process.
+    /// The directory that holds the log of a partition, as far as can be told: one that could not be used at start. A
+    /// log that is not new and in no other directory must not be made anew (`LogManager.getOrCreateLog`). `assigned` is
+    /// where metadata has it, if that says so at all; `is_start`: the partition was there before this process.
     pub fn out_of_reach(&self, assigned: Option<Uuid>, is_start: bool) -> Option<usize> {
         let unusable = self.dirs.iter().position(|dir| dir.id.is_none())?;
         match assigned.filter(|id| id.as_u128() >= RESERVED_IDS) {

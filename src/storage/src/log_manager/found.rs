@@ -54,8 +54,8 @@ impl KnownLog {
         self.clean || self.is_new
     }
 
-    /// Whether `log`, just opened, ends before what its checkpoints say is synced. What a power cut takes beyond that does not
-    /// count: controllers expect it of every broker that has crashed.
+    /// Whether `log`, just opened, ends before what its checkpoints say is synced. What a power cut takes beyond that
+    /// does not count: controllers expect it of every broker that has crashed.
     pub fn is_cut_short(&self, log: &Log) -> bool {
         let committed = if self.clean { self.high_watermark } else { 0 };
         let end = log.log_end_offset();

@@ -1,8 +1,8 @@
 //! All logs of a node (`LogManager`): what happens at startup, and in which order logs are checkpointed, truncated,
 //! deleted and closed.
 //!
-//! Reading order: [`checkpoints`] (what a directory says of its logs), this file, [`found`] (what a start finds, and how a log is opened),
-//! [`recreated`], [`failed`], [`truncation`], [`stop`].
+//! Reading order: [`checkpoints`] (what a directory says of its logs), this file, [`found`] (what a start finds, and
+//! how a log is opened), [`recreated`], [`failed`], [`truncation`], [`stop`].
 //!
 //! Owner: one task, one call at a time. Synchronous. The logs themselves have other owners, which truncate and close
 //! many in parallel. A directory's error is returned with its index, and does not stop the others.

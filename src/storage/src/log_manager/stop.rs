@@ -25,8 +25,9 @@ pub trait Logs {
 }
 
 impl LogManager {
-    /// Closes all logs. A directory was closed cleanly if all of its logs and its checkpoints say so, none of the `unserved` ones in it still needs
-    /// its recovery, and it is not among `unclean`, which are out of service. Returns what could not be written.
+    /// Closes all logs. A directory was closed cleanly if all of its logs and its checkpoints say so, none of the
+    /// `unserved` ones in it still needs its recovery, and it is not among `unclean`, which are out of service. Returns
+    /// what could not be written.
     pub fn stop(
         &mut self,
         storage: &dyn Storage,

@@ -4,7 +4,8 @@
 //! other records. So:
 //!
 //! - None of it is published, and no message calls it committed.
-//! - A voter whose log is not the leader's asks for the leader's snapshot, whatever the indexes say. That replaces everything.
+//! - A voter whose log is not the leader's asks for the leader's snapshot, whatever the indexes say. That replaces
+//!   everything.
 //! - The leader's whole log counts once an entry of its term is committed, as in Kafka.
 
 use super::membership::conf_state;
@@ -101,8 +102,9 @@ impl RaftNode {
         self.raw.raft.msgs.push(answer);
     }
 
-    /// Takes a request for a snapshot as a plain rejection, if its sender has the same inherited log and only lacks entries. Reading a
-    /// large snapshot can outlast the leader's term, so with one in every term nothing would ever be committed.
+    /// Takes a request for a snapshot as a plain rejection, if its sender has the same inherited log and only lacks
+    /// entries. Reading a large snapshot can outlast the leader's term, so with one in every term nothing would ever be
+    /// committed.
     pub(super) fn spare_snapshot(&self, message: &mut PeerMessage) {
         let Marker { index, term, .. } = *self.raw.store().marker();
         if message.wants_snapshot() && message.reject_hint == index && inheritance::end_offset_of(index, term).is_some()

@@ -69,7 +69,8 @@ impl RaftNode {
             }
             _ if self.joining => false,
             MessageKind::RequestVote | MessageKind::RequestPreVote => {
-                // Of two voters, both have what is committed: the other one lacks nothing. Without this vote they could not begin again.
+                // Of two voters, both have what is committed: the other one lacks nothing. Without this vote they could
+                // not begin again.
                 let is_other_of_two = self.control.voters.len() == 2 && message.standing == VoterStatus::New;
                 let is_older = message.index > 0 && !self.has_entries() && !is_other_of_two;
                 !is_older || self.raw.raft.vote == from || self.has(Bug::VotesWithEmptyDisk)

@@ -120,7 +120,8 @@ impl RaftNode {
         Ok(Some(offset))
     }
 
-    /// Offset of the last VotersRecord that a majority of its voters know to be committed, as far as this node has led; -1 for none.
+    /// Offset of the last VotersRecord that a majority of its voters know to be committed, as far as this node has led;
+    /// -1 for none.
     pub fn settled_voters_offset(&self) -> i64 {
         self.settled_voters_offset
     }
@@ -155,7 +156,8 @@ impl RaftNode {
         voter.id == self.identity.node_id || replica.is_some_and(|r| r.last_fetch_ms >= 0 && is_near(r))
     }
 
-    /// Whether an observer has everything, or had it a moment ago, and could be a voter (`LeaderState.isReplicaCaughtUp`).
+    /// Whether an observer has everything, or had it a moment ago, and could be a voter
+    /// (`LeaderState.isReplicaCaughtUp`).
     pub fn has_caught_up(&self, node_id: i32, directory_id: Uuid, now: Now) -> bool {
         let replica = self.replicas.get(&self.raft_id_of(node_id, directory_id));
         replica.is_some_and(|replica| {

@@ -3,7 +3,8 @@
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 
-/// Another voter (`LeaderState.ReplicaState`). Offsets and times are those of the current term's leader, -1 while not known.
+/// Another voter (`LeaderState.ReplicaState`). Offsets and times are those of the current term's leader, -1 while not
+/// known.
 #[derive(Clone, Debug)]
 pub struct ReplicaState {
     /// The directory id in the node's last message.

@@ -40,7 +40,8 @@ impl RaftNode {
         self.applied == raft.raft_log.committed && others.all(|(_, progress)| progress.committed_index >= last)
     }
 
-    /// Whether Kafka may go on with this directory once it is closed, provided that the same holds for all other voters.
+    /// Whether Kafka may go on with this directory once it is closed, provided that the same holds for all other
+    /// voters.
     pub fn is_ready_for_kafka(&self) -> bool {
         // Kafka takes a snapshot for committed.
         let has_doubtful_snapshot = self.is_inheriting() && self.log.start_offset() == self.log.end_offset();

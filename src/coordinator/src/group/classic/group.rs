@@ -86,7 +86,7 @@ pub struct ClassicGroup {
     pub recording_assignment: bool,
     /// The memory that the members' assignments take.
     pub assigned: Held,
-    /// Somebody joined during the initial delay.
+    /// A member joined during the initial delay.
     pub new_member_added: bool,
     /// The subscribed topics of a `consumer` group whose subscriptions could be read.
     pub subscribed_topics: Option<BTreeSet<String>>,
@@ -269,7 +269,7 @@ impl ClassicGroup {
         Some(parked)
     }
 
-    /// Takes over what a member says in a new JoinGroup. Returns a request of the same member that was parked.
+    /// Updates a member from a new JoinGroup. Returns the member's earlier parked request, if any.
     pub fn update_member(
         &mut self,
         member_id: &str,

@@ -111,7 +111,7 @@ impl ClassicGroup {
         result: Result<(), WriteFailure>,
         env: &mut Env<'_, '_>,
     ) {
-        // Somebody may have joined or left in the meantime.
+        // A member may have joined or left in the meantime.
         if self.state != ClassicGroupState::CompletingRebalance || self.generation_id != write.generation_id {
             return;
         }

@@ -22,8 +22,8 @@ pub(super) struct SubscriptionUpdate {
 }
 
 impl ConsumerGroup {
-    /// Gives every member an empty target, and a new one when all have revoked their partitions. A new epoch alone would
-    /// move nothing, and no listener would be called. A coordinator that takes over in between assigns at once.
+    /// Gives every member an empty target, and a new one when all have revoked their partitions. A new epoch alone
+    /// would move nothing, and no listener would be called. A coordinator that takes over in between assigns at once.
     pub(crate) fn revoke_all(&mut self, env: &mut Env<'_, '_>) {
         let mut result = ConsumerResult::new(self.clone(), env);
         result.update_epoch(true);

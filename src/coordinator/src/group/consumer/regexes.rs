@@ -1,5 +1,5 @@
-//! Subscriptions by regular expression. Resolving them takes long and needs the member's rights, so the broker does it
-//! beside the coordinator: a heartbeat's result asks for it, and the topics come back as a request.
+//! Subscriptions by regular expression. Resolving them takes long and needs the member's permissions, so the broker
+//! does it beside the coordinator: a heartbeat's result asks for it, and the topics come back as a request.
 
 use super::ConsumerResult;
 use super::api::ResolvedRegexes;

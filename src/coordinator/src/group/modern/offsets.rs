@@ -1,4 +1,4 @@
-//! Who may commit and fetch offsets in a group whose members have epochs.
+//! Validates offset commits and fetches in a group whose members have epochs.
 
 use super::{GroupKind, Member, ModernGroup};
 use crate::group::api::{OffsetCommitRequest, OffsetFetchRequest};

@@ -56,7 +56,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Takes over changed settings. Timers that are set keep their deadlines.
+    /// Applies changed settings. Timers that are set keep their deadlines.
     pub fn set_config(&mut self, config: GroupConfig) {
         self.config = config;
     }

@@ -8,7 +8,7 @@
 //! - No task is active at two members, and no two members of a process have the same task.
 //! - No task is assigned while a topic of the topology is missing or has the wrong number of partitions.
 //!
-//! Deliberately not here: creating topics, which needs the rights of the member that asks.
+//! Deliberately not here: creating topics, which needs the permissions of the member that asks.
 
 pub mod api;
 mod assignment;

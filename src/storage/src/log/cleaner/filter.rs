@@ -1,9 +1,9 @@
 //! Decides which records of a batch are kept (`MemoryRecords.filterTo` with the cleaner's filter).
 //!
-//! A record stays if its key has no newer one; a tombstone also has to be younger than its batch's delete horizon, which
-//! is set when a cleaning first meets it (KIP-534: in the base timestamp). A batch that is left without records stays, as
-//! an empty one, if it is the last of an active producer or ends at the high watermark.
-//! Offsets and sequences stay as they were.
+//! A record stays if its key has no newer one; a tombstone also has to be younger than its batch's delete horizon,
+//! which is set when a cleaning first meets it (KIP-534: in the base timestamp). A batch that is left without records
+//! stays, as an empty one, if it is the last of an active producer or ends at the high watermark. Offsets and sequences
+//! stay as they were.
 
 use super::super::producers::EndTxnMarker;
 use super::OffsetMap;
@@ -44,7 +44,8 @@ pub(super) enum Kept<'a> {
     Part(Bytes, i32),
 }
 
-/// A batch of magic 2 with the records of `batch`, if that is a message of an older format (`MemoryRecords.filterBatch`).
+/// A batch of magic 2 with the records of `batch`, if that is a message of an older format
+/// (`MemoryRecords.filterBatch`).
 pub(super) fn upgraded(header: &BatchHeader, batch: &[u8]) -> Result<Option<(BatchHeader, Bytes)>, String> {
     if !header.is_legacy() {
         return Ok(None);

@@ -1,8 +1,8 @@
 //! Tracks transactions during a cleaning, to decide which batches and markers may be removed
 //! (`CleanedTransactionMetadata`).
 //!
-//! Fed with the log's batches in order and the aborted transactions of the indexes. A marker may go once no batch of its
-//! transaction was met before it; batches of aborted transactions may always go.
+//! Fed with the log's batches in order and the aborted transactions of the indexes. A marker may go once no batch of
+//! its transaction was met before it; batches of aborted transactions may always go.
 
 use super::super::txn_index::AbortedTxn;
 use std::cmp::Reverse;

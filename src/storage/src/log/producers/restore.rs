@@ -1,4 +1,5 @@
-//! How the state of producers comes back after a start or a truncation: from a snapshot, and from the batches behind it.
+//! How the state of producers comes back after a start or a truncation: from a snapshot, and from the batches behind
+//! it.
 //!
 //! A snapshot tells less than was known: one batch of each producer, and not when the broker wrote it. It may also tell
 //! of a transaction that compaction has removed since, together with its marker.
