@@ -57,7 +57,7 @@ pub struct TransactionCoordinator {
     /// Decisions that the high watermark has not passed, by offset.
     uncommitted: BTreeMap<i64, Id>,
     parked: BTreeMap<RequestToken, Parked>,
-    /// The requests among them that wait for markers.
+    /// The parked requests that wait for markers.
     awaiting_markers: BTreeSet<(Id, RequestToken)>,
     unused_producer_ids: Vec<i64>,
     /// Halved whenever the log refuses a batch of them as too large.

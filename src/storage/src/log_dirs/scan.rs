@@ -149,7 +149,7 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
         let (scan, index) = match (replaced, kept) {
             ((true, false), _) | ((false, false), (false, true)) => first,
             ((false, true), _) | ((false, false), (true, false)) => second,
-            // Neither or both are marked, so no move of ours left this.
+            // Neither or both are marked: something other than a move left them.
             _ => continue,
         };
         let Some(log) = scans.get_mut(scan).and_then(|s| s.logs.get_mut(index)) else { continue };
