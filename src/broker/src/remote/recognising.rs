@@ -35,10 +35,7 @@ impl RemoteLogManager {
             self.is_recognised.fetch_or(!self.store.is_origin_of(segment), Ordering::Relaxed);
             return Ok(true);
         }
-        // If only this segment's own record says "started", a kill may have come between the deletion and its record.
-        let is_witness = |it: &RemoteSegment| {
-            it.state == State::CopyFinished || (it.state == State::DeleteStarted && it.key.id != segment.key.id)
-        };
+        let is_witness = |it: &RemoteSegment| it.state == State::CopyFinished || it.key.id != segment.key.id;
         if !self.store.is_origin_of(segment) {
             self.recognise((segment.key.topic_id, segment.key.partition), &is_witness, &|_| false).await?;
         }
@@ -89,7 +86,7 @@ impl RemoteLogManager {
         }
         partitions.sort_by_key(|(other, _)| *other != key);
         let ends = partitions.iter().flat_map(|(_, segments)| {
-            let mut foreign = segments.all().filter(|it| is_witness(it) && !self.store.is_origin_of(it));
+            let mut foreign = segments.stored().filter(|it| is_witness(it) && !self.store.is_origin_of(it));
             let first = foreign.next();
             [foreign.last(), first]
         });

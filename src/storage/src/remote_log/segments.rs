@@ -112,6 +112,16 @@ impl RemoteSegments {
         self.by_start.values()
     }
 
+    /// Returns the segments whose objects the store must have. A partition's deletions run in order, so only the first
+    /// one that has begun may have removed objects without its last record.
+    pub fn stored(&self) -> impl Iterator<Item = &Arc<RemoteSegment>> {
+        let mut is_behind_deletion = false;
+        self.all().filter(move |segment| match segment.state {
+            State::DeleteStarted => std::mem::replace(&mut is_behind_deletion, true),
+            state => state == State::CopyFinished,
+        })
+    }
+
     pub fn is_empty(&self) -> bool {
         self.by_start.is_empty()
     }
@@ -174,6 +184,16 @@ mod tests {
         segments.apply(Event::Added(segment.clone()));
         segments.apply(Event::Updated(segment.update(State::CopyFinished, 1, 0)));
         segment
+    }
+
+    #[test]
+    fn only_the_first_open_deletion_may_have_removed_objects() {
+        let mut segments = RemoteSegments::default();
+        let copies = [0, 1, 2].map(|start| copy(&mut segments, start..start + 1, 0));
+        for segment in &copies[..2] {
+            segments.apply(Event::Updated(segment.update(State::DeleteStarted, 1, 0)));
+            assert_eq!(Vec::from_iter(segments.stored().map(|it| it.offsets.start)), [1, 2]);
+        }
     }
 
     #[test]
