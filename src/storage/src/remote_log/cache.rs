@@ -499,9 +499,8 @@ fn estimate(size: usize, after: Option<&Continuation>) -> usize {
     loading_bytes(size.next_multiple_of(after.map_or(1, |after| after.chunk_bytes as usize)), after)
 }
 
-/// Returns what a prefetch counts. Compressed bytes live beside their output for a while.
 fn queued_bytes(span: &Span) -> usize {
-    span.held_bytes().saturating_mul(if span.chunk_bytes > 1 { 2 } else { 1 }).max(SLOT_BYTES_MIN)
+    span.loading_bytes().max(SLOT_BYTES_MIN)
 }
 
 /// A booking is capped at the room that always comes free, so that even a larger chunk is loaded at some time.

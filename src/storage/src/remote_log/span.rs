@@ -74,6 +74,11 @@ impl Span {
     pub fn held_bytes(&self) -> usize {
         (self.range.end - self.range.start + self.range.start % self.chunk_bytes) as usize
     }
+
+    /// Returns the memory that its download takes: compressed bytes live beside their output for a while.
+    pub fn loading_bytes(&self) -> usize {
+        self.held_bytes().saturating_mul(if self.chunk_bytes > 1 { 2 } else { 1 })
+    }
 }
 
 /// Returns the memory that the load of a window takes, whose span holds `held_bytes`. It has two buffers at a time:
