@@ -16,6 +16,8 @@ const FOLDERS: &[(&str, &str)] = &[
     ("broker", "controller"),
     ("broker", "limits"),
     ("broker", "node"),
+    ("broker", "remote"),
+    ("broker", "replica"),
     ("broker", "security"),
     ("broker", "server"),
     ("broker", "server/handlers"),

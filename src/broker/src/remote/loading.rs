@@ -1,12 +1,11 @@
 //! Loads batches of a replica's log out of the store, and keeps the manifests and indexes that this takes (`RemoteLogReader`,
 //! `RemoteIndexCache`).
 
+use super::caches::Cached;
 use super::manager::{RemoteLogManager, key_of, no_segment};
 use crate::replica::Replica;
 use crate::telemetry::metrics::TopicMeter;
 use bytes::Bytes;
-use indexmap::IndexMap;
-use ottla_base::ids::Uuid;
 use ottla_storage::log::{AbortedTxn, LogSnapshot};
 use ottla_storage::remote_log::{
     AbortSearch, Continuation, Cut, Loaded, Part, Place, RemoteSegment, RemoteSegments, Span, TieredLog, Window,
@@ -15,51 +14,6 @@ use ottla_storage::remote_log::{
 use ottla_store::{Error, Index, Manifest, Result};
 use std::ops::Range;
 use std::sync::Arc;
-
-/// `remote.log.index.file.cache.total.size.bytes` is meant for a disk, and counts only if it is lower.
-const INDEX_BYTES_MAX: usize = 32 << 20;
-/// What an entry takes beside its content. It bounds their number.
-const ENTRY_BYTES: usize = 4096;
-
-/// By segment, the least recently used first.
-#[derive(Debug, Default)]
-pub(super) struct IndexCache {
-    segments: IndexMap<Uuid, Cached>,
-    bytes: usize,
-}
-
-#[derive(Clone, Debug)]
-struct Cached {
-    manifest: Arc<Manifest>,
-    indexes: Vec<(Index, Bytes)>,
-}
-
-impl Cached {
-    fn size(&self) -> usize {
-        ENTRY_BYTES + self.manifest.size() + self.indexes.iter().map(|(_, bytes)| bytes.len()).sum::<usize>()
-    }
-}
-
-impl IndexCache {
-    fn get(&mut self, id: Uuid) -> Option<Cached> {
-        let (at, last) = (self.segments.get_index_of(&id)?, self.segments.len() - 1);
-        self.segments.move_index(at, last);
-        Some(self.segments[last].clone())
-    }
-
-    pub fn forget(&mut self, id: Uuid) {
-        self.bytes -= self.segments.shift_remove(&id).map_or(0, |cached| cached.size());
-    }
-
-    fn put(&mut self, id: Uuid, cached: Cached, bytes_max: usize) {
-        self.forget(id);
-        self.bytes += cached.size();
-        self.segments.insert(id, cached);
-        while let Some(oldest) = self.segments.keys().next().filter(|_| self.bytes > bytes_max.min(INDEX_BYTES_MAX)) {
-            self.forget(*oldest);
-        }
-    }
-}
 
 impl RemoteLogManager {
     async fn cached(&self, segment: &RemoteSegment) -> Result<Cached> {

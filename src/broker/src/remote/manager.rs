@@ -1,8 +1,7 @@
 //! What the parts of tiered storage share: the store, the metadata, limits and quotas, and what each replica's tasks remember.
 
-use super::loading::IndexCache;
+use super::caches::{IndexCache, Windows};
 use super::metadata::RemoteLogMetadata;
-use super::windows::Windows;
 use crate::controller::{ControllerHandle, MetadataCache};
 use crate::coordinator::{Brokers, Host};
 use crate::limits::quotas::windows;

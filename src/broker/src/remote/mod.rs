@@ -9,6 +9,7 @@
 //!
 //! Invariant: whoever asks from another runtime gets an answer at once, or waits within a time that its request names.
 
+mod caches;
 mod confirming;
 mod copying;
 mod expiry;

@@ -4,16 +4,16 @@
 //! A reader never waits here. It asks, and if its window is not there, that is loaded and the reader asks again. A load
 //! outlasts the request that began it, so a store that is slower than `remote.fetch.max.wait.ms` is still read.
 
+use super::caches::{Download, Windows};
 use super::manager::{READ, RemoteLogManager, key_of};
 use crate::replica::Replica;
 use crate::time::{self, Instant};
 use bytes::Bytes;
 use ottla_storage::log::LogSnapshot;
-use ottla_storage::remote_log::{FAILURE_PAUSE_MS, Load, Loaded, Span, Window, WindowCache};
+use ottla_storage::remote_log::{FAILURE_PAUSE_MS, Load, Loaded, Span, Window};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 /// The bounds of a window that is loaded on demand. Between them it has the size of one answer.
 pub(super) const WINDOW_BYTES_MIN: usize = 1 << 20;
@@ -21,8 +21,6 @@ const WINDOW_BYTES_MAX: usize = 16 << 20;
 pub(super) const FAILURE_PAUSE: Duration = Duration::from_millis(FAILURE_PAUSE_MS);
 /// Until a reader asks again although no load has ended: the quota, or the room, may allow one by then.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
-
-pub(super) type Windows = WindowCache<Download>;
 
 /// Where the records from an offset on are.
 #[derive(Debug)]
@@ -41,16 +39,6 @@ pub struct Loads(watch::Receiver<()>);
 impl Loads {
     pub async fn next(&mut self) {
         let _ = time::timeout(ASK_INTERVAL, self.0.changed()).await;
-    }
-}
-
-/// A prefetch that runs while this is kept. If it gives nothing, its window's load asks again and reports the error.
-#[derive(Debug)]
-pub(super) struct Download(JoinHandle<Option<Bytes>>);
-
-impl Drop for Download {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 

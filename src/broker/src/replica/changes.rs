@@ -20,12 +20,10 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Nothing has changed yet.
     pub fn new() -> Changes {
         Changes { seen: AtomicBool::new(true), version: watch::Sender::new(0) }
     }
 
-    /// Something changed.
     pub fn mark(&self) {
         // Sequentially consistent with the store in `wait`: if this reads false, that store comes later, and so does the
         // look that follows it.
@@ -72,7 +70,6 @@ pub struct EarliestDeadline {
 }
 
 impl EarliestDeadline {
-    /// None yet.
     pub fn new() -> EarliestDeadline {
         EarliestDeadline { at_mono_ms: AtomicU64::new(u64::MAX), earlier: Notify::new() }
     }

@@ -10,113 +10,20 @@
 //! - An idle node sleeps: after a look that found nothing, the next one follows a change, unless time alone may make
 //!   something cleanable.
 
-use super::manager::{Key, ReplicaManager};
-use super::replica::Replica;
-use super::{log_config, manager};
+pub use super::cleaner_state::{CleanerSettings, CleanerState};
+use super::manager::{self, ReplicaManager};
+use super::{Key, Replica, log_config};
 use crate::time;
-use ottla_base::config::{BrokerConfig, keys};
-use ottla_base::rng::Rng;
-use ottla_storage::log::cleaner::{AbortFlag, Candidate, CleanError, CleanerConfig, Cleaning};
+use ottla_storage::log::cleaner::{AbortFlag, Candidate, CleanError, Cleaning};
 use ottla_storage::log::{Damage, ReadError, StorageError};
-use ottla_storage::log_dirs::checkpoints::{self, Offsets};
 use ottla_storage::log_dirs::space::may_use_margin;
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// Longest sleep of a throttled cleaning before it looks whether it should end.
 const NAP_MS: u64 = 100;
-
-/// `log.cleaner.*`.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct CleanerSettings {
-    enabled: bool,
-    threads: usize,
-    bounds: CleanerConfig,
-    /// Of all cleanings together.
-    bytes_per_second: f64,
-    backoff: Duration,
-}
-
-impl CleanerSettings {
-    /// As configured.
-    pub fn of(config: &BrokerConfig) -> CleanerSettings {
-        let values = &config.values;
-        let long = |key: ottla_base::config::Key<i64>| u64::try_from(values.of(key)).unwrap_or(0);
-        let threads = u64::try_from(values.of(keys::LOG_CLEANER_THREADS)).unwrap_or(0).max(1);
-        CleanerSettings {
-            enabled: values.of(keys::LOG_CLEANER_ENABLE),
-            threads: usize::try_from(threads).unwrap_or(1),
-            bounds: CleanerConfig {
-                dedupe_buffer_bytes: long(keys::LOG_CLEANER_DEDUPE_BUFFER_SIZE) / threads,
-                load_factor: values.of(keys::LOG_CLEANER_IO_BUFFER_LOAD_FACTOR),
-            },
-            bytes_per_second: values.of(keys::LOG_CLEANER_IO_MAX_BYTES_PER_SECOND),
-            backoff: Duration::from_millis(long(keys::LOG_CLEANER_BACKOFF_MS).max(1)),
-        }
-    }
-}
-
-/// What the cleaner knows.
-#[derive(Debug)]
-pub struct CleanerState {
-    settings: watch::Sender<CleanerSettings>,
-    /// Up to where logs have been cleaned; as in the checkpoint files.
-    offsets: Mutex<BTreeMap<(String, i32), i64>>,
-    /// Log directories whose checkpoint could not be written, and holds what is out of date. Locked after `offsets`.
-    unwritten: Mutex<BTreeSet<usize>>,
-    /// Held during a look, so that two do not choose the same log.
-    looking: Mutex<()>,
-    in_progress: Mutex<HashSet<Key>>,
-    uncleanable: Mutex<HashSet<Key>>,
-    /// Those that could not be cleaned for now, by the order in which that was seen.
-    held_up: Mutex<HashMap<Key, u64>>,
-    /// When what was read and written so far is paid for, on the monotonic clock.
-    paid_until_ms: Mutex<f64>,
-    stopping: AtomicBool,
-}
-
-impl CleanerState {
-    /// `offsets` are the checkpoints of all directories, but for partitions that are gone. Those of `unwritten` may name such.
-    pub fn new(
-        config: &BrokerConfig,
-        offsets: BTreeMap<(String, i32), i64>,
-        unwritten: BTreeSet<usize>,
-    ) -> CleanerState {
-        CleanerState {
-            settings: watch::Sender::new(CleanerSettings::of(config)),
-            offsets: Mutex::new(offsets),
-            unwritten: Mutex::new(unwritten),
-            looking: Mutex::default(),
-            in_progress: Mutex::default(),
-            uncleanable: Mutex::default(),
-            held_up: Mutex::default(),
-            paid_until_ms: Mutex::new(0.0),
-            stopping: AtomicBool::new(false),
-        }
-    }
-
-    /// Where the newest cleaning of a partition ended; 0 if there was none.
-    pub(super) fn cleaned_up_to(&self, topic: &str, index: i32) -> i64 {
-        self.offsets.lock().get(&(topic.to_owned(), index)).copied().unwrap_or(0)
-    }
-
-    fn hold_up(&self, key: Key) {
-        let mut held_up = self.held_up.lock();
-        let last = held_up.values().copied().max().unwrap_or(0);
-        held_up.insert(key, last + 1);
-    }
-
-    /// Takes over changed configuration.
-    pub fn configure(&self, config: &BrokerConfig) {
-        let new = CleanerSettings::of(config);
-        self.settings.send_if_modified(|settings| std::mem::replace(settings, new) != new);
-    }
-}
 
 /// What a look at all logs found.
 #[derive(Debug)]
@@ -128,7 +35,6 @@ pub(super) enum Look {
     },
 }
 
-/// A cleaning that is to be carried out.
 #[derive(Debug)]
 pub(super) struct Job {
     key: Key,
@@ -278,7 +184,7 @@ pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
     }
     let Some((_, replica, candidate)) = best else { return Look::Nothing { again } };
     let bounds = state.settings.borrow().bounds;
-    let seed = manager.fork_rng().next_u64();
+    let seed = manager.rng.lock().fork().next_u64();
     let begun =
         replica.with_partition(|partition, now| partition.log_mut().begin_cleaning(candidate, bounds, seed, now));
     let key = (replica.topic_id, replica.index);
@@ -432,93 +338,5 @@ fn pace(manager: &ReplicaManager, abort: &AbortFlag, bytes: usize) -> bool {
             return true;
         }
         std::thread::sleep(Duration::from_millis((left as u64).clamp(1, NAP_MS)));
-    }
-}
-
-impl ReplicaManager {
-    /// A log has been cleaned up to `offset`, by a cleaning that `abort` belongs to.
-    pub(super) fn set_cleaned(&self, replica: &Replica, offset: i64, abort: Option<&AbortFlag>) {
-        let mut offsets = self.cleaner.offsets.lock();
-        // It may have been deleted meanwhile, and a topic of its name made anew. Or cut, and the offset says nothing of what came then.
-        if self.get(replica.topic_id, replica.index).is_none() || abort.is_some_and(AbortFlag::is_set) {
-            return;
-        }
-        offsets.insert((replica.topic.to_string(), replica.index), offset);
-        self.write_cleaner_checkpoint(&offsets, self.directories().index_of(replica.directory()));
-    }
-
-    /// Logs are cut at these offsets, and what comes in place of the part that goes is dirty (`maybeTruncateCheckpoint`): taken for clean,
-    /// a tombstone in it would go one day and leave an older record of its key. After an error a checkpoint may still say so.
-    pub(super) fn lower_cleaned<'a>(&self, cuts: impl Iterator<Item = (&'a Replica, i64)>) -> Result<(), StorageError> {
-        let mut offsets = self.cleaner.offsets.lock();
-        let mut lowered = self.cleaner.unwritten.lock().clone();
-        for (replica, offset) in cuts {
-            // A batch that holds the offset goes as a whole.
-            let offset = offset.min(replica.view().log.log_end_offset);
-            if let Some(known) = offsets.get_mut(&(replica.topic.to_string(), replica.index))
-                && *known > offset
-            {
-                *known = offset;
-                lowered.insert(self.directories().index_of(replica.directory()));
-            }
-        }
-        lowered.into_iter().try_for_each(|directory| self.write_cleaned(&offsets, directory))
-    }
-
-    /// Partitions are gone. After an error the directory's checkpoint may still name them.
-    pub(super) fn forget_cleaned(
-        &self,
-        partitions: &BTreeSet<(String, i32)>,
-        directory: usize,
-    ) -> Result<(), StorageError> {
-        let mut offsets = self.cleaner.offsets.lock();
-        let known = offsets.len();
-        offsets.retain(|partition, _| !partitions.contains(partition));
-        let is_written = !self.cleaner.unwritten.lock().contains(&directory);
-        if offsets.len() == known && is_written { Ok(()) } else { self.write_cleaned(&offsets, directory) }
-    }
-
-    /// A partition's log lies in another directory (`alterCheckpointDir`).
-    pub(super) fn move_cleaned(&self, from: usize, to: usize) {
-        let offsets = self.cleaner.offsets.lock();
-        self.write_cleaner_checkpoint(&offsets, to);
-        self.write_cleaner_checkpoint(&offsets, from);
-    }
-
-    fn write_cleaner_checkpoint(&self, offsets: &BTreeMap<(String, i32), i64>, directory: usize) {
-        if let Err(error) = self.write_cleaned(offsets, directory) {
-            tracing::warn!("{} cannot be written: {error}", checkpoints::CLEANER_OFFSET);
-            self.directory_failed(directory, &error);
-        }
-    }
-
-    fn write_cleaned(&self, offsets: &BTreeMap<(String, i32), i64>, directory: usize) -> Result<(), StorageError> {
-        if self.directories().is_offline(directory) {
-            return Ok(());
-        }
-        let here = self.names_in(directory);
-        let of_directory: Offsets = offsets
-            .iter()
-            .filter(|(name, _)| here.contains(*name))
-            .map(|(name, offset)| (name.clone(), *offset))
-            .collect();
-        let dir = self.directories().path(directory);
-        let written = checkpoints::write(&**self.storage(), dir, checkpoints::CLEANER_OFFSET, &of_directory);
-        let mut unwritten = self.cleaner.unwritten.lock();
-        match written {
-            Ok(()) => unwritten.remove(&directory),
-            Err(_) => unwritten.insert(directory),
-        };
-        written.map_err(|error| StorageError::new(dir.join(checkpoints::CLEANER_OFFSET), error))
-    }
-
-    /// Cleanings that are under way end soon; there are no more.
-    pub fn stop_cleaning(&self) {
-        self.cleaner.stopping.store(true, Ordering::Release);
-    }
-
-    /// A generator of one's own.
-    fn fork_rng(&self) -> Rng {
-        self.rng.lock().fork()
     }
 }

@@ -11,15 +11,15 @@
 //! - An offline directory stays offline for the life of the process, and nothing more is written to it.
 
 use super::Replica;
-use super::manager::LogDir;
 use super::space::DirSpace;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::Storage;
 use ottla_replication::progress::Verdict;
 use ottla_storage::log::StorageError;
 pub use ottla_storage::log_dirs::Outcome;
+use ottla_storage::log_dirs::checkpoints::CleanShutdown;
 use ottla_storage::log_dirs::space::may_use_margin;
-use ottla_storage::log_dirs::{LogDirs, has_room};
+use ottla_storage::log_dirs::{LogDirScan, LogDirs, has_room};
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -33,7 +33,28 @@ const HANGS: u8 = 1;
 /// A directory answers again, and its replicas have yet to hear what has happened meanwhile.
 const RETURNS: u8 = 2;
 
-/// See the module.
+/// A log directory as it was found at start.
+#[derive(Clone, Debug)]
+pub struct LogDir {
+    /// `directory.id`. A directory that could not be used gets a random id, which is never sent to the controller.
+    pub id: Uuid,
+    /// Why the directory could not be used.
+    pub failed: Option<String>,
+    /// The logs that were found in the directory.
+    pub scan: LogDirScan,
+}
+
+impl LogDir {
+    pub(super) fn path(&self) -> &std::path::Path {
+        &self.scan.path
+    }
+
+    /// Whether the directory was closed cleanly, so that its logs need no recovery.
+    pub(super) fn is_clean(&self) -> bool {
+        self.scan.clean_shutdown != CleanShutdown::No
+    }
+}
+
 #[derive(Debug)]
 pub struct Directories {
     dirs: Vec<LogDir>,
@@ -88,7 +109,6 @@ impl Directories {
         &self.metadata_dir
     }
 
-    /// Path of a directory.
     pub fn path(&self, directory: usize) -> &Path {
         &self.dirs[directory].scan.path
     }
@@ -98,12 +118,10 @@ impl Directories {
         self.dirs.iter().position(|d| d.id == id).unwrap_or(0)
     }
 
-    /// Says which appends to a directory are refused.
     pub fn space(&self, directory: usize) -> &Arc<DirSpace> {
         &self.spaces[directory]
     }
 
-    /// Ids of the directories that are short of space.
     pub fn short_ids(&self) -> Vec<Uuid> {
         self.dirs.iter().zip(&self.spaces).filter(|(_, space)| space.is_short()).map(|(dir, _)| dir.id).collect()
     }
@@ -119,17 +137,14 @@ impl Directories {
         space.is_full() || (space.is_short() && !may_use_margin(&replica.topic))
     }
 
-    /// Whether a directory is out of service.
     pub fn is_offline(&self, directory: usize) -> bool {
         self.state.lock().get(self.path(directory)).is_some_and(|d| d.is_offline())
     }
 
-    /// Ids of the directories that are out of service.
     pub fn offline_ids(&self) -> Vec<Uuid> {
         self.state.lock().offline_ids()
     }
 
-    /// See [`LogDirs::stalled_ids`].
     pub fn stalled_ids(&self) -> Vec<Uuid> {
         self.state.lock().stalled_ids()
     }
@@ -139,7 +154,6 @@ impl Directories {
         self.is_metadata_disk_full() || self.is_metadata_blocked.load(Ordering::Acquire)
     }
 
-    /// Whether the metadata log waits for room.
     pub fn is_metadata_disk_full(&self) -> bool {
         self.metadata_waits.load(Ordering::Acquire)
     }
@@ -165,7 +179,6 @@ impl Directories {
         self.hung.iter().any(|state| state.load(Ordering::Acquire) != ANSWERS)
     }
 
-    /// Whether the directory of `replica` hangs.
     pub fn hangs_for(&self, replica: &Replica) -> bool {
         self.any_hung() && self.hung[self.index_of(replica.directory())].load(Ordering::Acquire) == HANGS
     }
@@ -225,7 +238,6 @@ impl Directories {
         self.state.lock().choose(load).unwrap_or(0)
     }
 
-    /// See [`LogDirs::out_of_reach`].
     pub fn out_of_reach(&self, assigned: Option<Uuid>, is_start: bool) -> Option<usize> {
         self.state.lock().out_of_reach(assigned, is_start)
     }
@@ -253,7 +265,6 @@ impl Directories {
         outcome
     }
 
-    /// Whether some directory waits for room.
     pub fn any_full(&self) -> bool {
         self.spaces.iter().any(|space| space.is_full())
     }
@@ -285,7 +296,6 @@ impl Directories {
         found
     }
 
-    /// Follows changes of state.
     pub fn subscribe(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }

@@ -1,12 +1,12 @@
 //! Carries out what logs want done away from the thread that appends: syncs now, removals later.
 //!
-//! Owner: the replica manager. Syncs run on the blocking pool, a few at a time; removals wait in a queue ordered by due
-//! time that one task sleeps on.
+//! Owner: the replica manager, which hears of results as a `LogOwner`. Syncs run on the blocking pool, a few at a time;
+//! removals wait in a queue ordered by due time that one task sleeps on.
 
+use super::Key;
 use super::changes::{Changes, EarliestDeadline};
 use super::latest::Latest;
-use super::manager::ReplicaManager;
-use super::producer_bound::ProducerBound;
+use super::producer_count::ProducerBound;
 use super::watched::awaited;
 use crate::telemetry::metrics::Metrics;
 use crate::time;
@@ -15,8 +15,9 @@ use ottla_base::ids::Uuid;
 use ottla_base::storage::{Failure, Storage};
 use ottla_replication::partition::IsrProposal;
 use ottla_replication::partition::report::LogReport;
-use ottla_storage::log::{Damage, FlushRequest, LogEffect, StorageError};
+use ottla_storage::log::{FlushRequest, FlushToken, LogEffect, StorageError};
 use parking_lot::Mutex;
+use std::any::Any;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -35,16 +36,33 @@ const REMOVAL_RETRY_MS: u64 = 10_000;
 /// Syncs that run at once in one log directory. One that hangs takes no turn from the others.
 const SYNCS_MAX: usize = 4;
 
-/// See the module.
+/// Acts on what has happened to a log. The calls come after a sync or a failure, never from an append or a read.
+pub(super) trait LogOwner: Any + Send + Sync {
+    /// Returns the id of a log's directory, and whether producers wait for its syncs.
+    fn sync_target(&self, key: Key) -> Option<(Uuid, bool)>;
+    fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: io::Result<()>) -> Synced;
+    fn on_error(self: Arc<Self>, key: Key, error: &StorageError);
+    fn on_offline(&self, key: Key);
+    fn on_too_many_producers(&self);
+}
+
+pub(super) enum Synced {
+    Done,
+    /// The process lacked descriptors or memory.
+    Retry,
+    /// The owner has called [`EffectRunner::forget_syncs`].
+    Failed,
+}
+
 #[derive(Debug)]
 pub struct EffectRunner {
     storage: Arc<dyn Storage>,
     clock: Arc<dyn Clock>,
     runtime: Handle,
     syncs: Mutex<HashMap<Option<Uuid>, Arc<Semaphore>>>,
-    manager: OnceLock<Weak<ReplicaManager>>,
+    pub(super) owner: OnceLock<Weak<dyn LogOwner>>,
     /// Logs that are being synced, each with what is to be synced next.
-    flushes: Mutex<HashMap<(Uuid, i32), Option<FlushRequest>>>,
+    flushes: Mutex<HashMap<Key, Option<FlushRequest>>>,
     removals: Mutex<Removals>,
     changed: Notify,
     /// Marked whenever a partition's view or recovery point changes.
@@ -60,7 +78,7 @@ pub struct EffectRunner {
     pub producer_bound: Arc<ProducerBound>,
     pub metrics: Arc<Metrics>,
     /// Partitions of coordinators whose high watermark followers have moved.
-    replicated: Mutex<BTreeSet<(Uuid, i32)>>,
+    replicated: Mutex<BTreeSet<Key>>,
     some_replicated: Notify,
 }
 
@@ -85,7 +103,6 @@ enum Removal {
 }
 
 impl EffectRunner {
-    /// Runs on `runtime`.
     pub fn new(
         storage: Arc<dyn Storage>,
         clock: Arc<dyn Clock>,
@@ -97,7 +114,7 @@ impl EffectRunner {
             clock,
             runtime,
             syncs: Mutex::default(),
-            manager: OnceLock::new(),
+            owner: OnceLock::new(),
             flushes: Mutex::default(),
             removals: Mutex::default(),
             changed: Notify::new(),
@@ -113,14 +130,12 @@ impl EffectRunner {
         })
     }
 
-    /// Tells where the replicas are that want to hear of finished syncs.
-    pub fn bind(&self, manager: &Arc<ReplicaManager>) {
-        // Bound once, when the node is composed.
-        let _ = self.manager.set(Arc::downgrade(manager));
+    fn owner(&self) -> Option<Arc<dyn LogOwner>> {
+        self.owner.get().and_then(Weak::upgrade)
     }
 
     /// Takes over one effect of the log of `key`.
-    pub fn run(self: &Arc<Self>, key: (Uuid, i32), effect: LogEffect) {
+    pub fn run(self: &Arc<Self>, key: Key, effect: LogEffect) {
         match effect {
             LogEffect::DeleteFiles { paths, due_mono_ms } => self.enqueue(due_mono_ms, Removal::Files(paths)),
             LogEffect::Flush(request) => {
@@ -140,11 +155,11 @@ impl EffectRunner {
     }
 
     /// Syncs one log, and again as long as more was asked for meanwhile: what gathered during a sync is covered by one.
-    async fn flush(self: Arc<Self>, key: (Uuid, i32), mut request: FlushRequest) {
+    async fn flush(self: Arc<Self>, key: Key, mut request: FlushRequest) {
         loop {
-            let replica = self.manager.get().and_then(Weak::upgrade).and_then(|manager| manager.get(key.0, key.1));
-            let is_awaited = replica.as_ref().is_some_and(|it| it.settings().flush_messages != i64::MAX);
-            let directory = replica.map(|it| it.directory());
+            let target = self.owner().and_then(|owner| owner.sync_target(key));
+            let is_awaited = target.is_some_and(|(_, is_awaited)| is_awaited);
+            let directory = target.map(|(directory, _)| directory);
             let turns = || Arc::new(Semaphore::new(SYNCS_MAX));
             let syncs = Arc::clone(self.syncs.lock().entry(directory).or_insert_with(turns));
             let Ok(permit) = Arc::clone(&syncs).acquire_owned().await else { return };
@@ -170,34 +185,13 @@ impl EffectRunner {
         }
     }
 
-    /// Waits for the medium, and tells the replica.
-    fn sync(&self, key: (Uuid, i32), request: FlushRequest) -> NextSync {
+    /// Waits for the disk, and tells the owner.
+    fn sync(&self, key: Key, request: FlushRequest) -> NextSync {
         let result = request.run();
-        let manager = self.manager.get().and_then(Weak::upgrade);
-        let replica = manager.as_ref().and_then(|m| m.get(key.0, key.1));
-        if let (Some(manager), Some(replica)) = (manager, replica) {
-            match result {
-                Ok(()) => replica.on_flushed(request.token()),
-                // Another log has taken its place, elsewhere.
-                Err(error) if !replica.is_current(request.token()) => {
-                    tracing::warn!(topic = %replica.topic, partition = replica.index, %error, "a replaced log cannot be flushed");
-                }
-                Err(source) => {
-                    let path = manager.path_of(&replica);
-                    let error = StorageError::Io { path, source };
-                    if error.damage() == Damage::None {
-                        // A file could not be opened, so no sync has failed.
-                        tracing::warn!("{error}; the log is flushed once the process has what it lacks");
-                        return NextSync::Later(request);
-                    }
-                    // Never retried on the same file: the kernel may have dropped what it could not write. That holds
-                    // for a lack of room, too, which is told here when space is allocated late.
-                    self.flushes.lock().remove(&key);
-                    manager.fail(&replica, &error);
-                    manager.report(&replica, &error);
-                    return NextSync::None;
-                }
-            }
+        match self.owner().map_or(Synced::Done, |owner| owner.on_synced(key, request.token(), result)) {
+            Synced::Done => {}
+            Synced::Retry => return NextSync::Later(request),
+            Synced::Failed => return NextSync::None,
         }
         let mut flushes = self.flushes.lock();
         flushes.get_mut(&key).and_then(Option::take).map(NextSync::Now).unwrap_or_else(|| {
@@ -206,33 +200,30 @@ impl EffectRunner {
         })
     }
 
+    pub(super) fn forget_syncs(&self, key: Key) {
+        self.flushes.lock().remove(&key);
+    }
+
     /// A disk said no to the log of `key`. Called by the partition's owner, so what follows happens elsewhere.
-    pub fn report(&self, key: (Uuid, i32), error: &StorageError) {
-        let manager = self.manager.get().and_then(Weak::upgrade);
-        if let Some(manager) = manager
-            && let Some(replica) = manager.get(key.0, key.1)
-        {
-            manager.report(&replica, error);
+    pub fn report(&self, key: Key, error: &StorageError) {
+        if let Some(owner) = self.owner() {
+            owner.on_error(key, error);
         }
     }
 
     /// The log of `key` takes nothing any more. Called by the partition's owner, so what follows happens elsewhere.
-    pub fn log_went_offline(&self, key: (Uuid, i32)) {
-        self.later(move |manager| {
-            if let Some(replica) = manager.get(key.0, key.1) {
-                manager.fail(&replica, &"its log is offline after an error");
-            }
-        });
+    pub fn log_went_offline(&self, key: Key) {
+        self.tell_owner(move |owner| owner.on_offline(key));
     }
 
     /// Followers have moved the high watermark of a coordinator's partition.
-    pub fn coordinator_replicated(&self, key: (Uuid, i32)) {
+    pub fn coordinator_replicated(&self, key: Key) {
         self.replicated.lock().insert(key);
         self.some_replicated.notify_one();
     }
 
     /// Partitions of coordinators whose high watermark has moved since the last call; waits until there is one.
-    pub async fn take_replicated(&self) -> BTreeSet<(Uuid, i32)> {
+    pub async fn take_replicated(&self) -> BTreeSet<Key> {
         loop {
             let taken = std::mem::take(&mut *self.replicated.lock());
             if !taken.is_empty() {
@@ -242,14 +233,10 @@ impl EffectRunner {
         }
     }
 
-    /// Runs `f` where it may block.
-    pub fn later(&self, f: impl FnOnce(&Arc<ReplicaManager>) + Send + 'static) {
-        let manager = self.manager.get().cloned();
-        self.runtime.spawn_blocking(move || {
-            if let Some(manager) = manager.as_ref().and_then(Weak::upgrade) {
-                f(&manager);
-            }
-        });
+    /// Runs `f` on the blocking pool, unless the owner is gone by then.
+    pub(super) fn tell_owner(&self, f: impl FnOnce(Arc<dyn LogOwner>) + Send + 'static) {
+        let owner = self.owner.get().cloned();
+        self.runtime.spawn_blocking(move || owner.as_ref().and_then(Weak::upgrade).map(f));
     }
 
     /// Removes a partition's directory once its time has come.

@@ -53,7 +53,6 @@ pub trait RemoteStart: std::fmt::Debug + Send + Sync {
     fn begin(self: Arc<Self>, replica: Arc<Replica>, asked: FetchPosition);
 }
 
-/// What a node's fetchers share.
 #[derive(Debug)]
 pub struct Fetchers {
     node_id: i32,
@@ -114,7 +113,6 @@ impl Wanted {
 }
 
 impl Fetchers {
-    /// None runs yet.
     pub fn new(
         config: &BrokerConfig,
         runtime: Handle,

@@ -39,7 +39,6 @@ struct Inbox<M> {
     bytes: usize,
 }
 
-/// State `S` with its inbox.
 #[derive(Debug)]
 pub struct Actor<S: Handle> {
     state: DiskMutex<S>,
@@ -49,7 +48,6 @@ pub struct Actor<S: Handle> {
 }
 
 impl<S: Handle> Actor<S> {
-    /// An idle actor.
     pub fn new(state: S, capacity: usize) -> Actor<S> {
         let inbox = Mutex::new(Inbox { messages: VecDeque::new(), bytes: 0 });
         Actor { state: DiskMutex::new(state), inbox, capacity, room: Notify::new() }
@@ -90,12 +88,10 @@ impl<S: Handle> Actor<S> {
         }
     }
 
-    /// Messages in the inbox now.
     pub fn len(&self) -> usize {
         self.inbox.lock().messages.len()
     }
 
-    /// Whether nothing is in the inbox now.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

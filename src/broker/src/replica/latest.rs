@@ -1,11 +1,11 @@
 //! The latest value of each partition that a task has not taken yet. Owners of partitions add, and never wait.
 
-use super::manager::Key;
+use super::Key;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use tokio::sync::Notify;
 
-/// See the module. It has one value for each local replica at most.
+/// Holds one value for each local replica at most.
 #[derive(Debug)]
 pub struct Latest<V> {
     waiting: Mutex<BTreeMap<Key, V>>,

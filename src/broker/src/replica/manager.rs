@@ -1,9 +1,9 @@
 //! All replicas of this node (Kafka's `ReplicaManager` and `LogManager`). This file has the state and the look-ups.
 //!
-//! The jobs are in `manager/`: [`roles`] (leader or follower), [`opening`] and [`refusals`] (logs), [`placement`]
-//! (which directory), [`deletion`] (deleted topics, strays), [`failures`] (failed and full disks), [`settings`],
-//! [`retention`] (with flushes), [`hung`] (directories that do not answer), [`repair`] (of lost offsets),
-//! [`checkpointing`].
+//! The jobs are in `manager/`: `roles` (leader or follower), `opening` and `refusals` (logs), `placement` (which
+//! directory), `future_logs` (moves), `deletion` (deleted topics, strays), `failures` (failed and full disks),
+//! `log_events`, `settings`, `retention` (with flushes), `hung` (directories that do not answer), `checks` and `repair`
+//! (of lost offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint).
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.
@@ -17,14 +17,16 @@
 //! - A log that was closed cleanly is opened as clean or not at all, because a recovery may truncate it.
 
 use self::deletion::warn_unforgotten;
+pub use super::Key;
 use super::changes::ChangeWaiter;
-use super::cleaner::CleanerState;
+use super::cleaner_state::CleanerState;
 use super::directories::Directories;
+pub use super::directories::LogDir;
 use super::effects::EffectRunner;
 use super::local::{LocalReplicas, TopicReplicas};
-use super::moves::Moves;
+use super::move_state::Moves;
 use super::replica::Replica;
-use super::scrub::ScrubState;
+use super::scrub_state::ScrubState;
 use super::throttles::Throttles;
 use crate::telemetry::metrics::Metrics;
 use ottla_base::clock::Clock;
@@ -36,8 +38,7 @@ use ottla_base::storage::Storage;
 use ottla_replication::partition::Peers;
 use ottla_replication::partition::report::LogReport;
 use ottla_storage::log::{StorageError, TailCache};
-use ottla_storage::log_dirs::LogDirScan;
-use ottla_storage::log_dirs::checkpoints::{self, CleanShutdown};
+use ottla_storage::log_dirs::checkpoints;
 use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_manager::{FailedLog, KnownLog, LogManager, RecreatedLogs};
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -48,9 +49,13 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::Notify;
 
 mod checkpointing;
+mod checks;
+mod cleaned;
 mod deletion;
 mod failures;
+mod future_logs;
 mod hung;
+mod log_events;
 mod opening;
 mod placement;
 mod refusals;
@@ -60,31 +65,6 @@ mod roles;
 mod settings;
 #[cfg(test)]
 mod tests;
-
-/// A partition by its topic's id.
-pub type Key = (Uuid, i32);
-
-/// A log directory as it was found at start.
-#[derive(Clone, Debug)]
-pub struct LogDir {
-    /// `directory.id`. A directory that could not be used gets a random id, which is never sent to the controller.
-    pub id: Uuid,
-    /// Why the directory could not be used.
-    pub failed: Option<String>,
-    /// The logs that were found in the directory.
-    pub scan: LogDirScan,
-}
-
-impl LogDir {
-    fn path(&self) -> &std::path::Path {
-        &self.scan.path
-    }
-
-    /// Whether the directory was closed cleanly, so that its logs need no recovery.
-    fn is_clean(&self) -> bool {
-        self.scan.clean_shutdown != CleanShutdown::No
-    }
-}
 
 /// All replicas of this node, and the log directories that hold them.
 #[derive(Debug)]
@@ -124,7 +104,6 @@ pub struct ReplicaManager {
     logs: Mutex<LogManager>,
 }
 
-/// What a manager is made of.
 #[derive(Debug)]
 pub struct Parts {
     pub node_id: i32,
@@ -134,11 +113,9 @@ pub struct Parts {
     pub dirs: Vec<LogDir>,
     /// The directory of the metadata log: the node cannot do without it.
     pub metadata_dir: PathBuf,
-    /// The node's configuration.
     pub config: BrokerConfig,
     /// Bytes that the tails of all logs may keep in memory.
     pub tail_cache_bytes: usize,
-    /// Syncs and removals.
     pub effects: Arc<EffectRunner>,
     /// Randomness for ids and jitter.
     pub rng: Rng,
@@ -197,7 +174,6 @@ impl ReplicaManager {
         Ok(manager)
     }
 
-    /// A local replica.
     pub fn get(&self, topic_id: Uuid, index: i32) -> Option<Arc<Replica>> {
         self.replicas.read().get(&(topic_id, index)).cloned()
     }
@@ -221,12 +197,10 @@ impl ReplicaManager {
         self.failed.read().len()
     }
 
-    /// All local replicas.
     pub fn all(&self) -> Vec<Arc<Replica>> {
         self.replicas.read().values().cloned().collect()
     }
 
-    /// The log directories.
     pub fn directories(&self) -> &Directories {
         &self.directories
     }
@@ -252,7 +226,6 @@ impl ReplicaManager {
         &self.throttles
     }
 
-    /// What leaders know of the other brokers.
     pub fn peers(&self) -> &Peers {
         &self.peers
     }
@@ -267,17 +240,14 @@ impl ReplicaManager {
         self.effects.log_reports.take().await
     }
 
-    /// What the node counts.
     pub fn metrics(&self) -> &Metrics {
         &self.effects.metrics
     }
 
-    /// Syncs and removals.
     pub(super) fn effects(&self) -> &Arc<EffectRunner> {
         &self.effects
     }
 
-    /// `producer.id.expiration.ms`.
     pub(super) fn producer_id_expiration_ms(&self) -> i64 {
         self.producer_id_expiration_ms.load(Ordering::Relaxed)
     }

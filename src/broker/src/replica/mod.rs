@@ -10,12 +10,15 @@
 //! [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them),
 //! [`scrub`] (checks of logs).
 //!
+//! A file uses only those below it. The tasks stand above the manager, and the state that they share with it below.
+//!
 //! Who runs it: connections append and read on the data runtime; roles change on the metadata publisher's thread;
 //! syncs and removals run on the blocking pool.
 
 pub mod blocking;
 pub mod changes;
 pub mod cleaner;
+mod cleaner_state;
 pub mod directories;
 pub mod effects;
 pub mod fetchers;
@@ -24,11 +27,14 @@ pub mod isr;
 mod latest;
 pub mod local;
 pub mod manager;
+mod move_state;
 pub mod moves;
 pub mod producer_bound;
+mod producer_count;
 #[allow(clippy::module_inception)]
 pub mod replica;
 pub mod scrub;
+mod scrub_state;
 pub mod space;
 pub mod throttles;
 pub mod validation;
@@ -40,7 +46,11 @@ pub use manager::ReplicaManager;
 pub use replica::Replica;
 
 use ottla_base::config::TopicSettings;
+use ottla_base::ids::Uuid;
 use ottla_storage::log::LogConfig;
+
+/// A partition by its topic's id.
+pub type Key = (Uuid, i32);
 
 /// A topic's settings as its log obeys them.
 pub fn log_config(settings: &TopicSettings) -> LogConfig {

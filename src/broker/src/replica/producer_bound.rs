@@ -4,27 +4,13 @@
 //! expired. So a program that makes a producer for each request does not cost other topics theirs.
 
 use super::Replica;
+use super::producer_count::PRODUCERS_MAX;
+pub use super::producer_count::{CountedProducers, ProducerBound};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
-/// A producer counts once for each replica that knows it, and takes about 250 bytes there.
-const PRODUCERS_MAX: usize = if cfg!(test) { 100 } else { 2_000_000 };
 /// So many more are forgotten, so that it is seldom needed.
 const SLACK: usize = PRODUCERS_MAX / 10;
-
-/// See the module.
-#[derive(Debug)]
-pub struct ProducerBound {
-    count: AtomicUsize,
-    /// The count above which [`ProducerBound::enforce`] is due. `usize::MAX` while somebody sees to it.
-    due_above: AtomicUsize,
-}
-
-impl Default for ProducerBound {
-    fn default() -> ProducerBound {
-        ProducerBound { count: AtomicUsize::new(0), due_above: AtomicUsize::new(PRODUCERS_MAX) }
-    }
-}
 
 impl ProducerBound {
     /// Has `replicas` forget what is too much. Walks all producers of the largest ones, so it is for a thread that may
@@ -67,35 +53,4 @@ fn fair_share(mut counts: Vec<usize>, mut total: usize) -> usize {
         total -= count;
     }
     usize::MAX
-}
-
-/// One replica's part of the count, until it is dropped.
-#[derive(Debug)]
-pub struct CountedProducers {
-    bound: Arc<ProducerBound>,
-    count: usize,
-}
-
-impl CountedProducers {
-    pub fn new(bound: &Arc<ProducerBound>) -> CountedProducers {
-        CountedProducers { bound: Arc::clone(bound), count: 0 }
-    }
-
-    /// Says whether the caller has to see to [`ProducerBound::enforce`].
-    pub fn set(&mut self, count: usize) -> bool {
-        let before = std::mem::replace(&mut self.count, count);
-        let ProducerBound { count: all, due_above } = &*self.bound;
-        if count < before {
-            all.fetch_sub(before - count, Ordering::Relaxed);
-        }
-        count > before
-            && all.fetch_add(count - before, Ordering::Relaxed) + (count - before) > due_above.load(Ordering::Relaxed)
-            && due_above.swap(usize::MAX, Ordering::Relaxed) != usize::MAX
-    }
-}
-
-impl Drop for CountedProducers {
-    fn drop(&mut self) {
-        self.set(0);
-    }
 }

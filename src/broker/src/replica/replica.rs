@@ -5,7 +5,7 @@
 
 use super::effects::EffectRunner;
 use super::inbox::{Actor, Handle};
-use super::producer_bound::CountedProducers;
+use super::producer_count::CountedProducers;
 use super::space::DirSpace;
 use super::waiter::{FetchWaiter, Parked};
 use super::watched::awaited;
@@ -27,7 +27,7 @@ use ottla_replication::partition::{
 use ottla_storage::log::moving::MoveError;
 use ottla_storage::log::{
     AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, OffsetAndEpoch, Producer,
-    ReadError, StorageError, TxnCheck,
+    StorageError, TxnCheck,
 };
 use ottla_storage::log_dirs::space::may_use_margin;
 use parking_lot::Mutex;
@@ -43,14 +43,12 @@ const INBOX_CAPACITY: usize = 4096;
 /// Names a producer that waits.
 pub type ProduceToken = oneshot::Sender<AppendResult>;
 
-/// What enters a partition's inbox.
 #[derive(Debug)]
 pub enum Message {
     /// Append, then answer through the token.
     Append(PartitionAppend<ProduceToken>),
     /// Park a fetch that read up to `seen`.
     Park {
-        /// The fetch.
         wait: Arc<FetchWaiter>,
         /// Up to where it may read.
         bound: ReadBound,
@@ -73,7 +71,6 @@ struct Published {
 pub struct State {
     partition: Partition<ProduceToken, Parked>,
     published: Arc<Published>,
-    /// Whether it leads other replicas.
     has_followers: bool,
     clock: Arc<dyn Clock>,
     effects: Arc<EffectRunner>,
@@ -111,8 +108,7 @@ impl State {
             self.effects.coordinator_replicated(self.key);
         }
         if self.producers.set(self.partition.log().producer_count()) {
-            let bound = Arc::clone(&self.effects.producer_bound);
-            self.effects.later(move |manager| bound.enforce(&manager.all()));
+            self.effects.tell_owner(|owner| owner.on_too_many_producers());
         }
         if let Some(proposal) = self.partition.take_isr_proposal() {
             self.effects.isr_proposals.add(self.key, proposal);
@@ -354,10 +350,8 @@ impl Handle for State {
     }
 }
 
-/// A local replica.
 #[derive(Debug)]
 pub struct Replica {
-    /// Name of the topic.
     pub topic: Arc<str>,
     pub topic_id: Uuid,
     /// Index of the partition.
@@ -367,7 +361,6 @@ pub struct Replica {
     actor: Actor<State>,
     published: Arc<Published>,
     settings: ArcSwap<TopicSettings>,
-    /// Those of its topic.
     pub meters: Arc<TopicMeters>,
     leader_high_watermark: AtomicI64,
 }
@@ -438,12 +431,10 @@ impl Replica {
         self.published.view.load().leader_epoch >= 0
     }
 
-    /// Whether it leads now.
     pub fn is_leader(&self) -> bool {
         self.published.view.load().is_leader
     }
 
-    /// Whether it leads others.
     pub fn has_followers(&self) -> bool {
         self.actor.with(|state| state.has_followers)
     }
@@ -525,12 +516,10 @@ impl Replica {
         self.actor.with(|state| state.partition.start_verification(producer, sequence, bumps_epoch, state.clock.now()))
     }
 
-    /// Parks a fetch.
     pub async fn park(&self, wait: Arc<FetchWaiter>, bound: ReadBound, seen: i64) {
         self.actor.send(Message::Park { wait, bound, seen }).await;
     }
 
-    /// A follower has fetched.
     pub fn on_follower_fetch(&self, fetch: FollowerFetch) {
         self.answering(|partition, now| (partition.on_follower_fetch(fetch, now), ()));
     }
@@ -706,7 +695,6 @@ impl Replica {
         })
     }
 
-    /// Follows from now on.
     pub fn follow(&self, leader: i32, epoch: i32) {
         self.actor.with(|state| {
             let done = state.partition.follow(leader, epoch);
@@ -731,7 +719,6 @@ impl Replica {
         })
     }
 
-    /// Takes over changed settings.
     pub fn configure(&self, settings: TopicSettings) {
         let config = super::log_config(&settings);
         let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
@@ -781,14 +768,8 @@ impl Replica {
         self.actor.with(|state| state.partition.log().is_current(token))
     }
 
-    /// A coordinator could not read its log.
-    pub fn report_read(self: &Arc<Self>, error: ReadError) {
-        let replica = Arc::clone(self);
-        self.actor.with(|state| {
-            state.effects.later(move |manager| {
-                manager.report_read(&replica, &error);
-            });
-        });
+    pub(super) fn effects(&self) -> Arc<EffectRunner> {
+        self.actor.with(|state| Arc::clone(&state.effects))
     }
 
     /// What `token` stands for is on the medium.

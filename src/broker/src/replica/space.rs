@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use tokio::sync::watch;
 use tracing::{error, info};
 
-/// See the module.
 #[derive(Debug)]
 pub struct DirSpace {
     storage: Arc<dyn Storage>,

@@ -15,7 +15,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// One of the two.
 #[derive(Debug)]
 pub struct Throttle {
     node_id: i32,
@@ -62,7 +61,6 @@ impl Throttle {
     }
 }
 
-/// Both.
 #[derive(Debug)]
 pub struct Throttles {
     /// What followers are sent.

@@ -141,7 +141,6 @@ impl Disks {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct WatchedStorage {
     pub storage: Arc<dyn Storage>,

@@ -120,6 +120,7 @@ const LOGGERS: &[(&str, &str)] = &[
 /// [`LOGGERS`] and the log keep the former paths.
 const FORMER_PATHS: &[(&str, &str)] = &[
     ("ottla_broker::http", "ottla_broker::server::http"),
+    ("ottla_broker::replica::manager::cleaned", "ottla_broker::replica::cleaner"),
     ("ottla_controller::raft", "ottla_core::raft"),
     ("ottla_controller::storage_tool", "ottla_core::storage_tool"),
     ("ottla_controller", "ottla_core::controller"),

@@ -70,7 +70,7 @@ impl ReplicaManager {
     }
 
     /// Takes all replicas of a failed log directory offline.
-    pub(in crate::replica) fn stop_serving(&self, directory: usize) {
+    fn stop_serving(&self, directory: usize) {
         for replica in self.all() {
             if self.directories.index_of(replica.directory()) == directory {
                 self.fail(&replica, &"its log directory has failed");

@@ -1,0 +1,66 @@
+//! What reads keep in memory: manifests and indexes (`RemoteIndexCache`), and windows with their prefetches.
+
+use bytes::Bytes;
+use indexmap::IndexMap;
+use ottla_base::ids::Uuid;
+use ottla_storage::remote_log::WindowCache;
+use ottla_store::{Index, Manifest};
+use std::sync::Arc;
+use tokio::task::JoinHandle;
+
+/// `remote.log.index.file.cache.total.size.bytes` is meant for a disk, and counts only if it is lower.
+const INDEX_BYTES_MAX: usize = 32 << 20;
+/// What an entry takes beside its content. It bounds their number.
+const ENTRY_BYTES: usize = 4096;
+
+/// By segment, the least recently used first.
+#[derive(Debug, Default)]
+pub(super) struct IndexCache {
+    segments: IndexMap<Uuid, Cached>,
+    bytes: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Cached {
+    pub manifest: Arc<Manifest>,
+    pub indexes: Vec<(Index, Bytes)>,
+}
+
+impl Cached {
+    fn size(&self) -> usize {
+        ENTRY_BYTES + self.manifest.size() + self.indexes.iter().map(|(_, bytes)| bytes.len()).sum::<usize>()
+    }
+}
+
+impl IndexCache {
+    pub fn get(&mut self, id: Uuid) -> Option<Cached> {
+        let (at, last) = (self.segments.get_index_of(&id)?, self.segments.len() - 1);
+        self.segments.move_index(at, last);
+        Some(self.segments[last].clone())
+    }
+
+    pub fn forget(&mut self, id: Uuid) {
+        self.bytes -= self.segments.shift_remove(&id).map_or(0, |cached| cached.size());
+    }
+
+    pub fn put(&mut self, id: Uuid, cached: Cached, bytes_max: usize) {
+        self.forget(id);
+        self.bytes += cached.size();
+        self.segments.insert(id, cached);
+        while let Some(oldest) = self.segments.keys().next().filter(|_| self.bytes > bytes_max.min(INDEX_BYTES_MAX)) {
+            self.forget(*oldest);
+        }
+    }
+}
+
+pub(super) type Windows = WindowCache<Download>;
+
+/// A prefetch that runs while this is kept. If it gives nothing, its window's load asks again and reports the error.
+#[derive(Debug)]
+pub(super) struct Download(pub JoinHandle<Option<Bytes>>);
+
+impl Drop for Download {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}

@@ -1,0 +1,58 @@
+//! Schedules checks of logs, looks for the cause of a failed read, and publishes what was found.
+
+use super::{Replica, ReplicaManager};
+use ottla_storage::log::ReadError;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// From the end of a pass over everything to the next one.
+const PASS_INTERVAL_MS: u64 = 7 * 24 * 3_600_000;
+
+impl ReplicaManager {
+    /// Has the old records of a log that was just opened checked soon.
+    pub(super) fn scrub_soon(&self, replica: &Arc<Replica>) {
+        self.count_checks(replica);
+        if replica.view().log.has_old_bytes() {
+            self.scrub.opened.lock().push(Arc::downgrade(replica));
+            self.scrub.has_opened.notify_one();
+        }
+    }
+
+    /// Begins a pass over everything, if it is time for one.
+    pub fn scrub_if_due(&self) {
+        let checked_ms = &self.scrub.all_checked_mono_ms;
+        if self.clock().now().mono_ms.saturating_sub(checked_ms.load(Ordering::Relaxed)) >= PASS_INTERVAL_MS {
+            checked_ms.store(u64::MAX, Ordering::Relaxed);
+            self.scrub.all_are_due.notify_one();
+        }
+    }
+
+    /// Hands what checks have found in the log of `replica` to its owner, who publishes the lost offsets. It may block.
+    pub fn note_findings(self: &Arc<Self>, replica: &Arc<Replica>) {
+        if replica.view().log.has_findings()
+            && let Err(error) = replica.with_partition(|partition, _| partition.log_mut().note_findings())
+        {
+            self.report(replica, &error);
+        }
+        self.count_checks(replica);
+    }
+
+    /// Looks for the cause of a failed read, on the blocking pool. One search at a time is enough: readers try again.
+    pub(super) fn examine(self: &Arc<Self>, replica: &Arc<Replica>, error: ReadError) {
+        let (replica, key) = (Arc::clone(replica), (replica.topic_id, replica.index));
+        if self.scrub.examining.lock().insert(key) {
+            self.effects().later(move |manager| {
+                replica.view().log.examine(&error);
+                manager.scrub.examining.lock().remove(&key);
+                manager.note_findings(&replica);
+            });
+        }
+    }
+
+    fn count_checks(&self, replica: &Replica) {
+        let (counts, metrics) = (replica.view().log.take_check_counts(), &self.effects().metrics);
+        metrics.log_bytes_checked.mark(counts.bytes as usize);
+        metrics.log_losses_found.mark(counts.losses as usize);
+        metrics.log_indexes_rebuilt.mark(counts.rebuilt_indexes as usize);
+    }
+}

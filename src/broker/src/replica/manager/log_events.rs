@@ -1,0 +1,82 @@
+//! Acts on what happens to logs away from the manager: finished syncs, disk errors, too many producers.
+
+use super::{Key, Replica, ReplicaManager};
+use crate::replica::effects::{EffectRunner, LogOwner, Synced};
+use ottla_base::ids::Uuid;
+use ottla_storage::log::{Damage, FlushToken, ReadError, StorageError};
+use std::any::Any;
+use std::sync::Arc;
+
+impl LogOwner for ReplicaManager {
+    fn sync_target(&self, key: Key) -> Option<(Uuid, bool)> {
+        self.get(key.0, key.1).map(|replica| (replica.directory(), replica.settings().flush_messages != i64::MAX))
+    }
+
+    fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: std::io::Result<()>) -> Synced {
+        let Some(replica) = self.get(key.0, key.1) else { return Synced::Done };
+        match result {
+            Ok(()) => replica.on_flushed(token),
+            // Another log has taken its place, elsewhere.
+            Err(error) if !replica.is_current(token) => {
+                tracing::warn!(topic = %replica.topic, partition = replica.index, %error, "a replaced log cannot be flushed");
+            }
+            Err(source) => {
+                let path = self.path_of(&replica);
+                let error = StorageError::Io { path, source };
+                if error.damage() == Damage::None {
+                    // A file could not be opened, so no sync has failed.
+                    tracing::warn!("{error}; the log is flushed once the process has what it lacks");
+                    return Synced::Retry;
+                }
+                // Never retried on the same file: the kernel may have dropped what it could not write. That holds
+                // for a lack of room, too, which is told here when space is allocated late.
+                self.effects.forget_syncs(key);
+                self.fail(&replica, &error);
+                self.report(&replica, &error);
+                return Synced::Failed;
+            }
+        }
+        Synced::Done
+    }
+
+    fn on_error(self: Arc<Self>, key: Key, error: &StorageError) {
+        if let Some(replica) = self.get(key.0, key.1) {
+            self.report(&replica, error);
+        }
+    }
+
+    fn on_offline(&self, key: Key) {
+        if let Some(replica) = self.get(key.0, key.1) {
+            self.fail(&replica, &"its log is offline after an error");
+        }
+    }
+
+    fn on_too_many_producers(&self) {
+        self.effects.producer_bound.enforce(&self.all());
+    }
+}
+
+impl EffectRunner {
+    /// Makes `manager` the owner of the logs. Only the first call counts.
+    pub fn bind(&self, manager: &Arc<ReplicaManager>) {
+        let _ = self.owner.set(Arc::<ReplicaManager>::downgrade(manager));
+    }
+
+    /// Runs `f` on the blocking pool, unless the manager is gone by then.
+    pub fn later(&self, f: impl FnOnce(&Arc<ReplicaManager>) + Send + 'static) {
+        self.tell_owner(move |owner| {
+            let owner: Arc<dyn Any + Send + Sync> = owner;
+            if let Ok(manager) = owner.downcast::<ReplicaManager>() {
+                f(&manager);
+            }
+        });
+    }
+}
+
+impl Replica {
+    /// Reports that a coordinator could not read its log.
+    pub fn report_read(self: &Arc<Self>, error: ReadError) {
+        let replica = Arc::clone(self);
+        self.effects().later(move |manager| _ = manager.report_read(&replica, &error));
+    }
+}
