@@ -1,7 +1,6 @@
-//! What a store that is a directory needs beyond `object_store`. Everything here blocks.
+//! The file operations that a directory store needs beyond `object_store`. They all block.
 //!
-//! Invariant: a deletion never leaves the directory empty. So one that is empty or missing has never had an object, or
-//! its volume is not mounted.
+//! Invariant: a deletion never leaves the directory empty. So an empty or missing one is new, or is not mounted.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -12,7 +11,7 @@ const PLACEHOLDER: &str = ".ottla-store";
 /// Finishes the deletion of a segment's `objects`: removes what killed uploads have left of them, and the folders of
 /// their partition and topic if those are empty. Fails if the objects may only be out of sight.
 pub(crate) fn finish_deletion(root: &Path, objects: &[String]) -> io::Result<()> {
-    if is_vacant(root)? {
+    if is_empty_or_missing(root)? {
         let why = "it is empty or missing, as if its volume were not mounted. If its objects are lost for good, \
                    create any file in it";
         return Err(io::Error::other(why));
@@ -42,8 +41,7 @@ pub(crate) fn check_writable(root: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether the directory is empty or missing.
-pub(crate) fn is_vacant(root: &Path) -> io::Result<bool> {
+pub(crate) fn is_empty_or_missing(root: &Path) -> io::Result<bool> {
     match std::fs::read_dir(root) {
         Ok(mut entries) => Ok(entries.next().is_none()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(true),

@@ -6,7 +6,7 @@
 //!
 //! Invariant: an answer is at most [`ANSWER_BYTES_MAX`] longer than the range that was asked for.
 
-use crate::timeouts::{Call, Patience, Timeouts, silence};
+use crate::timeouts::{Call, CallKind, Timeouts, idle_message};
 use async_trait::async_trait;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
@@ -45,32 +45,32 @@ impl HttpConnector for Connector {
 #[async_trait]
 impl HttpService for Connector {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let call = Call::current().unwrap_or_else(|| self.timeouts.begin(Patience::Read));
-        let mut silence_max = self.timeouts.of_attempt(request.method(), request.body().content_length());
+        let call = Call::current().unwrap_or_else(|| self.timeouts.begin(CallKind::Read));
+        let mut idle_max = self.timeouts.attempt_idle_max(request.method(), request.body().content_length());
         let mut pause = PAUSE_MIN;
-        let mut troubled_since = None;
+        let mut failing_since = None;
         loop {
             let outcome = tokio::select! {
                 biased;
                 outcome = self.send(request.clone(), &call) => Some(outcome),
-                () = call.silent_for(silence_max, Instant::now()) => None,
+                () = call.idle_for(idle_max, Instant::now()) => None,
             };
-            let trouble = troubled_since.get_or_insert(call.last_progress()).elapsed();
-            let has_time = trouble + pause < call.silence_max;
-            let is_patient = has_time && call.patience == Patience::Upload;
+            let failing_for = failing_since.get_or_insert(call.last_progress()).elapsed();
+            let has_time = failing_for + pause < call.idle_max;
+            let retries_upload = has_time && call.kind == CallKind::Upload;
             match outcome {
-                Some(Ok(response)) if is_patient && is_busy(&response) => {}
-                Some(Ok(response)) => return Ok(self.receive(response, &request, silence_max)),
+                Some(Ok(response)) if retries_upload && is_busy(&response) => {}
+                Some(Ok(response)) => return Ok(self.receive(response, &request, idle_max)),
                 Some(Err(failure)) if failure.is_final => return Err(HttpError::new(HttpErrorKind::Unknown, failure)),
-                Some(Err(_)) if is_patient => {}
+                Some(Err(_)) if retries_upload => {}
                 Some(Err(failure)) => return Err(HttpError::new(HttpErrorKind::Request, failure)),
                 None => {
                     // What has cut this connection off has probably cut off the idle ones too.
                     self.client.forget_connections();
                     if !has_time {
-                        return Err(HttpError::new_boxed(HttpErrorKind::Unknown, silence(call.silence_max).into()));
+                        return Err(HttpError::new_boxed(HttpErrorKind::Unknown, idle_message(call.idle_max).into()));
                     }
-                    silence_max = silence_max.saturating_mul(2);
+                    idle_max = idle_max.saturating_mul(2);
                 }
             }
             time::sleep(jittered(pause)).await;
@@ -85,11 +85,11 @@ impl Connector {
         self.client.send(Request::try_from(request)?).await
     }
 
-    fn receive(&self, response: Response, request: &HttpRequest, silence_max: Duration) -> HttpResponse {
+    fn receive(&self, response: Response, request: &HttpRequest, idle_max: Duration) -> HttpResponse {
         let bytes_max = ANSWER_BYTES_MAX.saturating_add(range_bytes(request).unwrap_or(0));
         hyper::Response::<http::Body>::from(response).map(|body| {
-            let deadline = Box::pin(time::sleep(silence_max));
-            let body = Incoming { body, silence_max, deadline, client: Arc::clone(&self.client) };
+            let deadline = Box::pin(time::sleep(idle_max));
+            let body = Incoming { body, idle_max, deadline, client: Arc::clone(&self.client) };
             let interrupted = |error| HttpError::new_boxed(HttpErrorKind::Interrupted, error);
             HttpResponseBody::new(Limited::new(body, bytes_max).map_err(interrupted))
         })
@@ -100,7 +100,7 @@ fn is_busy(response: &Response) -> bool {
     matches!(response.status().as_u16(), 408 | 429 | 500 | 502..=504)
 }
 
-/// Between half of `pause` and all of it, so that uploads that were refused together do not return together.
+/// Returns between half of `pause` and all of it, so that uploads that were refused together do not retry together.
 fn jittered(pause: Duration) -> Duration {
     let [share] = ottla_security::random();
     pause / 2 + pause * u32::from(share) / 512
@@ -146,7 +146,7 @@ impl Body for Outgoing {
 /// An answer's body, which fails when it falls silent. `object_store` then asks for the rest of the range.
 struct Incoming {
     body: http::Body,
-    silence_max: Duration,
+    idle_max: Duration,
     deadline: Pin<Box<Sleep>>,
     client: Arc<Client>,
 }
@@ -159,13 +159,13 @@ impl Body for Incoming {
         let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
             ready!(self.deadline.as_mut().poll(cx));
             self.client.forget_connections();
-            return Poll::Ready(Some(Err(Failure { why: silence(self.silence_max), is_final: false })));
+            return Poll::Ready(Some(Err(Failure { why: idle_message(self.idle_max), is_final: false })));
         };
         // The body may be read by another call than the one that has sent the request.
         if let Some(call) = Call::current() {
             call.note_progress();
         }
-        let deadline = Instant::now() + self.silence_max;
+        let deadline = Instant::now() + self.idle_max;
         self.deadline.as_mut().reset(deadline);
         Poll::Ready(frame.map(|frame| frame.map_err(Failure::from)))
     }

@@ -1,18 +1,18 @@
 //! Segments in an object store (Kafka's `RemoteStorageManager`), with the names and formats of Aiven's plugin.
 //!
 //! In reading order: `settings` (the keys), `backend` (S3, GCS, Azure or a directory, by `object_store`), `timeouts`,
-//! `http` (requests and their retries), `names` (of the three objects of a segment), `manifest`, `store` (copy, read,
-//! delete) with `upload`, `directory` and `probe`.
+//! `http` (requests and retries), `object_keys`, `manifest`, `store` (copy, read, delete), `upload`, `directory`,
+//! `probe`.
 //!
 //! Invariants
-//! - Every call ends once it makes no progress, and takes memory by what was asked for, whatever the store answers.
-//! - No error has a secret.
+//! - A call that makes no progress ends. Its memory is bounded by the request, whatever the store answers.
+//! - No error contains a secret.
 
 mod backend;
 mod directory;
 mod http;
 mod manifest;
-mod names;
+mod object_keys;
 mod probe;
 mod settings;
 mod store;
@@ -25,7 +25,7 @@ pub use manifest::{Index, Manifest};
 pub use probe::Fault;
 pub use store::{Presence, Store};
 
-/// Why the store has not done what it was asked.
+/// A failure of the store, as a sentence for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error(pub String);
 

@@ -9,11 +9,11 @@ use ottla_storage::remote_log::RemoteSegment;
 use serde_json::{Map, Value, json};
 use std::ops::Range;
 
-/// Of the largest segment in chunks of 2 KiB.
+/// The number of 2 KiB chunks in the largest segment.
 const CHUNKS_MAX: usize = 1 << 20;
 const INDEX_BYTES_MAX: u64 = 256 << 20;
 
-/// In their order in `.indexes`.
+/// The indexes of a segment, in their order in `.indexes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Index {
     Offset,
@@ -27,18 +27,18 @@ const INDEX_NAMES: [&str; 5] = ["offset", "timestamp", "producerSnapshot", "lead
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// Of each chunk but the last, before compression.
+    /// The uncompressed size of each chunk but the last.
     pub(crate) chunk_size: u64,
     /// If the chunks are compressed: where each begins in the object, and where the last one ends.
     pub(crate) compressed: Option<Vec<u64>>,
-    /// By [`Index`].
+    /// The range of each [`Index`] in `.indexes`.
     pub(crate) indexes: [Range<u64>; 5],
-    /// Their CRC-32C, if Ottla has written them. They stand in the part that Aiven's plugin does not read.
+    /// The CRC-32C of each index, if Ottla wrote the segment. Aiven's plugin ignores this part of the manifest.
     pub(crate) checksums: Option<[u32; 5]>,
 }
 
 impl Manifest {
-    /// About what it takes in memory.
+    /// Returns roughly the memory that the manifest takes.
     pub fn size(&self) -> usize {
         size_of::<Manifest>() + 8 * self.compressed.as_ref().map_or(0, Vec::len)
     }
@@ -49,7 +49,8 @@ impl Manifest {
     }
 
     pub(crate) fn encode(&self, segment: &RemoteSegment) -> Result<Vec<u8>> {
-        let (chunk, size) = (self.chunk_size, segment.size);
+        let chunk = self.chunk_size;
+        let size = segment.size;
         let chunks = match &self.compressed {
             None => json!({
                 "type": "fixed", "originalChunkSize": chunk, "originalFileSize": size, "transformedChunkSize": chunk,
@@ -58,15 +59,16 @@ impl Manifest {
             Some(bounds) => {
                 let sizes: Vec<u32> = bounds.windows(2).map(|pair| (pair[1] - pair[0]) as u32).collect();
                 let packed = STANDARD.encode(zstd::bulk::compress(&pack(&sizes), 0)?);
-                json!({ "type": "variable", "originalChunkSize": chunk, "originalFileSize": size, "transformedChunks": packed })
+                json!({
+                    "type": "variable", "originalChunkSize": chunk, "originalFileSize": size,
+                    "transformedChunks": packed,
+                })
             }
         };
         let index = |(name, range): (&&str, &Range<u64>)| {
             let is_absent = *name == "transaction" && range.is_empty();
-            (
-                (*name).to_owned(),
-                json!((!is_absent).then(|| json!({ "position": range.start, "size": range.end - range.start }))),
-            )
+            let place = (!is_absent).then(|| json!({ "position": range.start, "size": range.end - range.start }));
+            ((*name).to_owned(), json!(place))
         };
         let key = &segment.key;
         let epochs: Map<_, _> =
@@ -84,8 +86,9 @@ impl Manifest {
                     },
                     "id": uuid_to_text(key.id),
                 },
-                "startOffset": segment.offsets.start, "endOffset": segment.offsets.end - 1, "maxTimestampMs": segment.max_timestamp,
-                "brokerId": segment.broker_id, "eventTimestampMs": segment.event_timestamp, "segmentLeaderEpochs": epochs,
+                "startOffset": segment.offsets.start, "endOffset": segment.offsets.end - 1,
+                "maxTimestampMs": segment.max_timestamp, "brokerId": segment.broker_id,
+                "eventTimestampMs": segment.event_timestamp, "segmentLeaderEpochs": epochs,
                 "txnIdxEmpty": segment.has_no_aborts, "indexChecksums": self.checksums,
             },
         });
@@ -133,7 +136,8 @@ impl Manifest {
     }
 }
 
-/// The count; for all but the last, their least value and what each has above it, in as few bytes as it takes; the last.
+/// Packs chunk sizes as Aiven's plugin does: the count; for all but the last, their minimum and each one's excess in as
+/// few bytes as possible; the last.
 fn pack(sizes: &[u32]) -> Vec<u8> {
     let mut out = (sizes.len() as u32).to_be_bytes().to_vec();
     let Some((last, others)) = sizes.split_last() else { return out };
@@ -153,7 +157,8 @@ fn unpack(mut bytes: &[u8], count: usize) -> Option<Vec<u64>> {
         return None;
     }
     if count > 1 {
-        let (least, width) = (bytes.try_get_u32().ok()?, bytes.try_get_u8().ok().filter(|width| *width <= 4)?);
+        let least = bytes.try_get_u32().ok()?;
+        let width = bytes.try_get_u8().ok().filter(|width| *width <= 4)?;
         for _ in 1..count {
             sizes.push(u64::from(least) + bytes.try_get_uint(width.into()).ok()?);
         }

@@ -1,7 +1,7 @@
-//! Finds out whether a store can work, before the first segment is due: it asks for an object that does not exist.
+//! Checks a store before the first segment is due, by asking for an object that does not exist.
 //!
-//! It writes nothing, because a versioned or locked bucket would keep that. So it does not notice a missing permission
-//! to write.
+//! The probe writes nothing, because a versioned or locked bucket would keep it. So it misses a denied write
+//! permission.
 
 use crate::Error;
 use ottla_security::http::Failure;
@@ -28,8 +28,8 @@ impl std::fmt::Display for Fault {
     }
 }
 
-/// What the failure of a GET of [`OBJECT`] says about the store.
-pub(crate) fn judge(error: object_store::Error) -> Result<(), Fault> {
+/// Classifies the failure of a GET of [`OBJECT`].
+pub(crate) fn classify(error: object_store::Error) -> Result<(), Fault> {
     use object_store::Error::{NotFound, PermissionDenied, Unauthenticated};
     let text = error.to_string();
     let is_certain = match &error {

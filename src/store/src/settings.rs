@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 const MANAGER: &str = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
 const METADATA_MANAGER: &str = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager";
 
-/// Values by their keys without the prefix. None is empty.
+/// The non-empty values, by their keys without the prefix.
 pub(crate) struct Settings {
     prefix: String,
     values: BTreeMap<String, String>,
@@ -23,7 +23,8 @@ impl Settings {
             (keys::REMOTE_LOG_METADATA_MANAGER_CLASS_NAME, METADATA_MANAGER),
         ];
         for (key, built_in) in classes {
-            let (name, class) = (key.name, config.values.of(key));
+            let name = key.name;
+            let class = config.values.of(key);
             if !["", built_in].contains(&class) {
                 return Err(ConfigError(format!(
                     "{name} is {class}, a Java class that this broker cannot load; {built_in} is built in"
@@ -52,12 +53,10 @@ impl Settings {
         self.values.get(key).map(String::as_str)
     }
 
-    /// Those below `prefix`, without it.
+    /// Returns the keys that begin with `prefix`, without it.
     pub fn below(&self, prefix: &str) -> BTreeMap<String, String> {
-        self.values
-            .iter()
-            .filter_map(|(key, value)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone())))
-            .collect()
+        let strip = |(key, value): (&String, &String)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()));
+        self.values.iter().filter_map(strip).collect()
     }
 
     pub fn required(&self, key: &str) -> Result<&str, ConfigError> {
@@ -84,7 +83,7 @@ impl Settings {
         })
     }
 
-    /// Names the value, unless the key holds a secret.
+    /// Builds the error for a key. It names the value unless that is a secret.
     pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
         let is_secret = key.strip_prefix("storage.").is_some_and(ottla_base::config::secrets::is_secret_of_store);
         let shown = self.get(key).map_or("not set", |value| if is_secret { "[hidden]" } else { value });

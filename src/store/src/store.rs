@@ -10,10 +10,10 @@ pub use presence::Presence;
 use crate::backend::{Backend, servers};
 use crate::http::ANSWER_BYTES_MAX;
 use crate::manifest::{Index, Manifest};
-use crate::names::{INDEXES, LOG, MANIFEST, Names};
+use crate::object_keys::{INDEXES, LOG, MANIFEST, ObjectKeys};
 use crate::probe::{self, Fault};
 use crate::settings::Settings;
-use crate::timeouts::{Patience, Timeouts};
+use crate::timeouts::{CallKind, Timeouts};
 use crate::upload::{PART_BYTES, Uploads};
 use crate::{Error, Result, directory};
 use bytes::Bytes;
@@ -39,14 +39,14 @@ pub struct Store {
     directory: Option<PathBuf>,
     secured: Option<Arc<Client>>,
     name: String,
-    /// The hash of where the objects are. Segment ids keep it, so its input must never change.
-    place_hash: u32,
-    names: Names,
+    /// The hash of the store's location. Segment ids contain it, so its input must never change.
+    location_hash: u32,
+    names: ObjectKeys,
     attributes: Attributes,
     chunk_size: u64,
     compresses: bool,
     /// A segment whose first batch is compressed is not compressed again.
-    spares_compressed: bool,
+    skips_compressed: bool,
     uploads: Uploads,
     custom_metadata_bytes_max: usize,
     timeouts: Timeouts,
@@ -59,7 +59,7 @@ impl std::fmt::Display for Store {
 }
 
 impl Store {
-    /// `None` for a node without tiered storage, or without partitions. It writes nothing, and asks nothing of the store.
+    /// Configures the store, without a request. Returns `None` unless the node is a broker with tiered storage.
     pub fn of(
         config: &BrokerConfig,
         environment: &[(String, String)],
@@ -76,29 +76,26 @@ impl Store {
         let key_prefix = settings.get("key.prefix").unwrap_or_default();
         let server = servers(&settings, environment, &name);
         let place = format!("{server} {}/{prefix}{key_prefix}", name.trim_end_matches('/'));
+        let custom_metadata_bytes_max = config.values.of(keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES);
         Ok(Some(Store {
-            place_hash: crc32c::crc32c(place.as_bytes()),
+            location_hash: crc32c::crc32c(place.as_bytes()),
             objects,
             directory,
             secured,
             name,
-            names: Names::new(&settings, root.unwrap_or_default(), &prefix)?,
+            names: ObjectKeys::new(&settings, root.unwrap_or_default(), &prefix)?,
             attributes: class.map(|class| (Attribute::StorageClass, class.to_owned())).into_iter().collect(),
             chunk_size: settings.number("chunk.size", 1..=i32::MAX as u64 / 2)?.unwrap_or(CHUNK_BYTES),
             compresses: settings.flag("compression.enabled")?.unwrap_or(false),
-            spares_compressed: settings.flag("compression.heuristic.enabled")?.unwrap_or(false),
+            skips_compressed: settings.flag("compression.heuristic.enabled")?.unwrap_or(false),
             uploads: Uploads::new(timeouts, upload_rate),
-            custom_metadata_bytes_max: config
-                .values
-                .of(keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES)
-                .try_into()
-                .unwrap_or(0),
+            custom_metadata_bytes_max: custom_metadata_bytes_max.try_into().unwrap_or(0),
             timeouts,
         }))
     }
 
-    async fn in_time<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
-        self.timeouts.watch(Patience::Read, call).await
+    async fn with_timeout<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        self.timeouts.watch(CallKind::Read, call).await
     }
 
     /// Reads the key store and the trust store, and asks the store for an object. It writes nothing.
@@ -111,41 +108,43 @@ impl Store {
             client.load_tls().map_err(|error| Fault::Certain(Error(error.0)))?;
         }
         let path = self.names.behind_prefix(probe::OBJECT).map_err(Fault::Certain)?;
-        let answer = self.in_time(async { Ok(self.objects.get(&path).await) }).await.map_err(Fault::Possible)?;
-        answer.map(drop).or_else(probe::judge)
+        let answer = self.with_timeout(async { Ok(self.objects.get(&path).await) }).await.map_err(Fault::Possible)?;
+        answer.map(drop).or_else(probe::classify)
     }
 
-    /// Aborts the uploads in parts that are open, and refuses new ones. The store would keep their parts otherwise.
+    /// Aborts the open multipart uploads, whose parts the store would otherwise keep, and refuses new ones.
     pub async fn abort_uploads(&self) {
         self.uploads.stop().await;
     }
 
     /// Uploads a segment, and returns its custom metadata. It may be repeated: the same objects get the same bytes.
     pub async fn copy(&self, segment: &RemoteSegment, data: &SegmentData) -> Result<Option<Bytes>> {
-        let noted = self.names.custom_metadata(segment, u32::MAX.into())?.map_or(0, |noted| noted.len());
-        if noted > self.custom_metadata_bytes_max {
-            let (key, max) = (keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES.name, self.custom_metadata_bytes_max);
-            return Err(Error(format!("its custom metadata has {noted} bytes, and {key} is {max}")));
+        let custom = self.names.custom_metadata(segment, u32::MAX.into())?.map_or(0, |custom| custom.len());
+        if custom > self.custom_metadata_bytes_max {
+            let key = keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES.name;
+            let max = self.custom_metadata_bytes_max;
+            return Err(Error(format!("its custom metadata has {custom} bytes, and {key} is {max}")));
         }
         let (log_size, compressed) = self.copy_log(segment, data).await?;
         let parts =
             [&data.offset_index, &data.time_index, &data.producer_snapshot, &data.leader_epochs, &data.txn_index];
-        let (mut end, checksums) = (0, Some(parts.map(|part| crc32c::crc32c(part))));
+        let mut end = 0;
+        let checksums = Some(parts.map(|part| crc32c::crc32c(part)));
         let indexes = parts.map(|part| {
             let start = end;
             end += part.len() as u64;
             start..end
         });
         let manifest = Manifest { chunk_size: self.chunk_size, compressed, indexes, checksums }.encode(segment)?;
-        // One with too many chunks could not be read.
+        // A manifest with too many chunks could not be read back.
         Manifest::decode(&manifest, segment)
             .map_err(|_| Error(format!("chunk.size is {}: that is too small for it", self.chunk_size)))?;
         let sizes = [(LOG, log_size), (INDEXES, end), (MANIFEST, manifest.len() as u64)];
-        self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect(), Patience::Upload).await?;
-        self.put(&self.names.of(segment, MANIFEST)?, manifest.into(), Patience::Upload).await?;
+        self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect(), CallKind::Upload).await?;
+        self.put(&self.names.of(segment, MANIFEST)?, manifest.into(), CallKind::Upload).await?;
         for (suffix, size) in sizes {
             let path = self.names.of(segment, suffix)?;
-            let shown = self.timeouts.watch(Patience::Upload, self.objects.head(&path)).await?.size;
+            let shown = self.timeouts.watch(CallKind::Upload, self.objects.head(&path)).await?.size;
             if shown != size {
                 return Err(Error(format!("{path} has {shown} bytes of the {size} that were uploaded")));
             }
@@ -153,18 +152,17 @@ impl Store {
         self.names.custom_metadata(segment, sizes.iter().map(|(_, size)| size).sum())
     }
 
-    async fn put(&self, path: &Path, payload: PutPayload, patience: Patience) -> Result<()> {
-        self.timeouts
-            .watch(patience, self.objects.put_opts(path, payload, self.attributes.clone().into()))
-            .await
-            .map(drop)
+    async fn put(&self, path: &Path, payload: PutPayload, kind: CallKind) -> Result<()> {
+        let put = self.objects.put_opts(path, payload, self.attributes.clone().into());
+        self.timeouts.watch(kind, put).await.map(drop)
     }
 
-    /// The object's size, and the bounds of its chunks if they are compressed.
+    /// Uploads the records. Returns the object's size, and the bounds of its chunks if they are compressed.
     async fn copy_log(&self, segment: &RemoteSegment, data: &SegmentData) -> Result<(u64, Option<Vec<u64>>)> {
-        let (path, size) = (self.names.of(segment, LOG)?, segment.size);
+        let path = self.names.of(segment, LOG)?;
+        let size = segment.size;
         let mut compresses = self.compresses && size > 0;
-        if compresses && self.spares_compressed {
+        if compresses && self.skips_compressed {
             let header = read_local(data, 0..size.min(RECORD_BATCH_OVERHEAD as u64), false).await?;
             compresses = BatchHeader::parse_stored(&header).is_ok_and(|it| it.attributes & COMPRESSION_CODEC_MASK == 0);
         }
@@ -182,7 +180,7 @@ impl Store {
             for from in (0..size).step_by(step as usize) {
                 pieces.push(piece(from).await?);
             }
-            self.put(&path, pieces.into_iter().collect(), Patience::FirstWrite).await?;
+            self.put(&path, pieces.into_iter().collect(), CallKind::FirstWrite).await?;
         } else {
             let create = self.objects.put_multipart_opts(&path, self.attributes.clone().into());
             let mut parts = self.uploads.begin(create).await?;
@@ -199,11 +197,11 @@ impl Store {
     }
 
     pub async fn manifest(&self, segment: &RemoteSegment) -> Result<Manifest> {
-        let found = self.in_time(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
+        let found = self.with_timeout(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
         if found.meta.size > ANSWER_BYTES_MAX as u64 {
             return Err(Error(format!("its manifest has {} bytes", found.meta.size)));
         }
-        Manifest::decode(&self.in_time(content(found)).await?, segment)
+        Manifest::decode(&self.with_timeout(content(found)).await?, segment)
     }
 
     async fn range(&self, segment: &RemoteSegment, suffix: &str, range: Range<u64>) -> Result<Bytes> {
@@ -212,15 +210,15 @@ impl Store {
         }
         let path = self.names.of(segment, suffix)?;
         let found =
-            self.in_time(self.objects.get_opts(&path, GetOptions::new().with_range(Some(range.clone())))).await?;
-        let bytes = self.in_time(content(found)).await?;
+            self.with_timeout(self.objects.get_opts(&path, GetOptions::new().with_range(Some(range.clone())))).await?;
+        let bytes = self.with_timeout(content(found)).await?;
         match bytes.len() as u64 {
             len if len == range.end - range.start => Ok(bytes),
             len => Err(Error(format!("{path} has given {len} bytes for the range {range:?}"))),
         }
     }
 
-    /// Empty if the segment has none.
+    /// Reads an index. It is empty if the segment has none.
     pub async fn index(&self, segment: &RemoteSegment, manifest: &Manifest, index: Index) -> Result<Bytes> {
         let bytes = self.range(segment, INDEXES, manifest.indexes[index as usize].clone()).await?;
         if manifest.checksums.is_some_and(|checksums| checksums[index as usize] != crc32c::crc32c(&bytes)) {
@@ -229,14 +227,15 @@ impl Store {
         Ok(bytes)
     }
 
-    /// The segment's bytes in `range`, as far as it goes; of a compressed one, up to the end of a chunk.
+    /// Reads `range`, up to the segment's end. A read of a compressed segment extends to the end of a chunk.
     pub async fn read(&self, segment: &RemoteSegment, manifest: &Manifest, range: Range<u64>) -> Result<Bytes> {
         let range = range.start..range.end.min(segment.size);
         let Some(bounds) = manifest.compressed.as_ref().filter(|_| !range.is_empty()) else {
             return self.range(segment, LOG, range).await;
         };
         let chunk = manifest.chunk_size;
-        let (first, end) = (range.start / chunk, range.end.div_ceil(chunk));
+        let first = range.start / chunk;
+        let end = range.end.div_ceil(chunk);
         let frames = self.range(segment, LOG, bounds[first as usize]..bounds[end as usize]).await?;
         let size = (segment.size.min(end * chunk) - first * chunk) as usize;
         let bytes = tokio::task::spawn_blocking(move || zstd::bulk::decompress(&frames, size)).await??;
@@ -246,12 +245,12 @@ impl Store {
         Ok(Bytes::from(bytes).slice((range.start - first * chunk) as usize..))
     }
 
-    /// An object that is not there counts as deleted, unless the whole bucket or directory is not there.
+    /// Deletes a segment. A missing object counts as deleted, unless the whole bucket or directory is missing.
     pub async fn delete(&self, segment: &RemoteSegment) -> Result<()> {
         let mut files = Vec::new();
         for suffix in [MANIFEST, INDEXES, LOG] {
             let path = self.names.of(segment, suffix)?;
-            self.in_time(async {
+            self.with_timeout(async {
                 match self.objects.delete(&path).await {
                     Err(error @ object_store::Error::NotFound { .. }) if !probe::lacks_bucket(&error) => Ok(()),
                     deleted => deleted,
@@ -262,11 +261,11 @@ impl Store {
         }
         let Some(root) = self.directory.clone() else { return Ok(()) };
         let finish = tokio::task::spawn_blocking(move || directory::finish_deletion(&root, &files));
-        Ok(self.in_time(async { Ok(finish.await?) }).await??)
+        Ok(self.with_timeout(async { Ok(finish.await?) }).await??)
     }
 }
 
-/// As `GetResult::bytes`, which fills its buffer before it reads a file: a third of the time of a read.
+/// Reads a body. `GetResult::bytes` would zero its buffer before it reads a file, which takes a third of the time.
 async fn content(found: GetResult) -> object_store::Result<Bytes> {
     let GetResultPayload::File(mut file, _) = found.payload else { return found.bytes().await };
     let Range { start, end } = found.range;

@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
-const CALL_SILENCE_MAX: Duration = Duration::from_secs(60);
-const ATTEMPT_SILENCE_MAX: Duration = Duration::from_secs(5);
-/// A write may be silent this many times as long as a read: three minutes by default.
+const CALL_IDLE_MAX: Duration = Duration::from_secs(60);
+const ATTEMPT_IDLE_MAX: Duration = Duration::from_secs(5);
+/// A write may be idle this many times as long as a read: three minutes by default.
 const WRITE_FACTOR: u32 = 3;
 /// A longer body may take long to leave the socket's buffer, and that progress cannot be seen.
 const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
@@ -29,9 +29,9 @@ pub(crate) struct Timeouts {
     attempt: Option<Duration>,
 }
 
-/// What would be lost if a call failed.
+/// The kind of a call, which decides its time-out and its retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum CallKind {
     /// A read or a deletion. Its caller tries again, and should learn of a failure soon.
     Read,
     /// The first request of a segment's upload. No work is lost yet.
@@ -43,8 +43,8 @@ pub(crate) enum Patience {
 /// One call of `object_store`, which may make several requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    pub patience: Patience,
-    pub silence_max: Duration,
+    pub kind: CallKind,
+    pub idle_max: Duration,
     last_progress: Arc<Mutex<Instant>>,
 }
 
@@ -54,33 +54,33 @@ impl Timeouts {
         let call_ms: Option<u64> = read("storage.s3.api.call.timeout")?;
         let attempt_ms = Settings::or_default(read("storage.s3.api.call.attempt.timeout"));
         Ok(Timeouts {
-            call: call_ms.map_or(CALL_SILENCE_MAX, Duration::from_millis),
+            call: call_ms.map_or(CALL_IDLE_MAX, Duration::from_millis),
             attempt: attempt_ms.map(Duration::from_millis),
         })
     }
 
-    pub fn begin(self, patience: Patience) -> Call {
-        let silence_max = if patience == Patience::Read { self.call } else { self.call * WRITE_FACTOR };
-        Call { patience, silence_max, last_progress: Arc::new(Mutex::new(Instant::now())) }
+    pub fn begin(self, kind: CallKind) -> Call {
+        let idle_max = if kind == CallKind::Read { self.call } else { self.call * WRITE_FACTOR };
+        Call { kind, idle_max, last_progress: Arc::new(Mutex::new(Instant::now())) }
     }
 
     /// Runs a call of `object_store` until it ends or makes no more progress.
-    pub async fn watch<T>(self, patience: Patience, work: impl Future<Output = object_store::Result<T>>) -> Result<T> {
-        let call = self.begin(patience);
+    pub async fn watch<T>(self, kind: CallKind, work: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        let call = self.begin(kind);
         tokio::select! {
             biased;
             done = CALL.scope(call.clone(), work) => Ok(done?),
-            () = call.silent_for(call.silence_max, Instant::now()) => Err(Error(silence(call.silence_max))),
+            () = call.idle_for(call.idle_max, Instant::now()) => Err(Error(idle_message(call.idle_max))),
         }
     }
 
-    /// How long the first attempt of a request may be silent before another connection is tried.
-    pub fn of_attempt(self, method: &Method, body_bytes: usize) -> Duration {
+    /// Returns how long a request's first attempt may be idle before another connection is tried.
+    pub fn attempt_idle_max(self, method: &Method, body_bytes: usize) -> Duration {
         // A POST completes an upload. That may take the store long, and some stores refuse it the second time.
         if method == Method::POST {
             return self.call;
         }
-        self.attempt.unwrap_or(if body_bytes > SMALL_BODY_BYTES_MAX { self.call } else { ATTEMPT_SILENCE_MAX })
+        self.attempt.unwrap_or(if body_bytes > SMALL_BODY_BYTES_MAX { self.call } else { ATTEMPT_IDLE_MAX })
     }
 }
 
@@ -99,7 +99,7 @@ impl Call {
     }
 
     /// Ends once there has been no progress for `limit`. The time before `since` does not count.
-    pub async fn silent_for(&self, limit: Duration, since: Instant) {
+    pub async fn idle_for(&self, limit: Duration, since: Instant) {
         loop {
             let deadline = self.last_progress().max(since) + limit;
             if deadline <= Instant::now() {
@@ -110,6 +110,6 @@ impl Call {
     }
 }
 
-pub(crate) fn silence(limit: Duration) -> String {
+pub(crate) fn idle_message(limit: Duration) -> String {
     format!("it has not answered within {} ms", limit.as_millis())
 }

@@ -1,8 +1,8 @@
-//! What the uploads of a broker share: the rate limit, and the stop. Also the upload of one object in parts.
+//! Multipart uploads, and what all uploads of a broker share: the rate limit and the stop.
 //!
-//! Invariant: an upload in parts is completed or aborted, unless the process dies or the store refuses the abort.
+//! Invariant: a multipart upload is completed or aborted, unless the process dies or the store refuses the abort.
 
-use crate::timeouts::{Patience, Timeouts};
+use crate::timeouts::{CallKind, Timeouts};
 use crate::{Error, Result};
 use bytes::Bytes;
 use object_store::{MultipartUpload, PutPayloadMut};
@@ -20,14 +20,14 @@ const PARTS_AT_ONCE: usize = 2;
 pub(crate) struct Uploads {
     timeouts: Timeouts,
     bytes_per_second: Option<u64>,
-    /// When the rate limit will have let through all that has been asked for so far.
+    /// The time at which the rate limit will have admitted all bytes requested so far.
     busy_until: Mutex<Option<Instant>>,
     is_stopping: watch::Sender<bool>,
-    /// Each upload in parts holds a read lock, so the write lock is free once none is open.
+    /// Each multipart upload holds a read lock, so the write lock is free once none is open.
     open: RwLock<()>,
 }
 
-/// An upload in parts that has been begun. It has to be ended by [`Parts::finish`].
+/// An open multipart upload. It must be ended by [`Parts::finish`].
 pub(crate) struct Parts<'a> {
     uploads: &'a Uploads,
     upload: Box<dyn MultipartUpload>,
@@ -42,7 +42,7 @@ impl Uploads {
         Uploads { timeouts, bytes_per_second, busy_until: Mutex::default(), is_stopping, open: RwLock::default() }
     }
 
-    /// Waits until the rate limit allows so many more bytes.
+    /// Waits until the rate limit admits `bytes`.
     pub async fn pace(&self, bytes: u64) {
         let Some(rate) = self.bytes_per_second else { return };
         let turn = {
@@ -53,7 +53,7 @@ impl Uploads {
         time::sleep_until(turn).await;
     }
 
-    /// `create` is the call that begins the upload in the store.
+    /// Begins a multipart upload. `create` is the call that opens it in the store.
     pub async fn begin(
         &self,
         create: impl Future<Output = object_store::Result<Box<dyn MultipartUpload>>>,
@@ -62,7 +62,7 @@ impl Uploads {
         if *self.is_stopping.borrow() {
             return Err(stopping());
         }
-        let upload = self.timeouts.watch(Patience::FirstWrite, create).await?;
+        let upload = self.timeouts.watch(CallKind::FirstWrite, create).await?;
         Ok(Parts { uploads: self, upload, buffer: PutPayloadMut::new(), sending: JoinSet::new(), _open: open })
     }
 
@@ -75,7 +75,7 @@ impl Uploads {
         }
     }
 
-    /// Ends when every upload in parts has been aborted. No other begins afterwards.
+    /// Waits until every multipart upload is aborted. No other begins afterwards.
     pub async fn stop(&self) {
         self.is_stopping.send_replace(true);
         drop(self.open.write().await);
@@ -105,8 +105,8 @@ impl Parts<'_> {
         };
         if completed.is_err() {
             self.sending.shutdown().await;
-            // The first failure is the one to tell.
-            let _ = uploads.timeouts.watch(Patience::Read, self.upload.abort()).await;
+            // Report the first failure, not that of the abort.
+            let _ = uploads.timeouts.watch(CallKind::Read, self.upload.abort()).await;
         }
         completed
     }
@@ -116,12 +116,12 @@ impl Parts<'_> {
             self.send_buffer();
         }
         self.wait_until_sending(0).await?;
-        self.uploads.timeouts.watch(Patience::Upload, self.upload.complete()).await.map(drop)
+        self.uploads.timeouts.watch(CallKind::Upload, self.upload.complete()).await.map(drop)
     }
 
     fn send_buffer(&mut self) {
         let part = self.upload.put_part(std::mem::take(&mut self.buffer).freeze());
-        self.sending.spawn(self.uploads.timeouts.watch(Patience::Upload, part));
+        self.sending.spawn(self.uploads.timeouts.watch(CallKind::Upload, part));
     }
 
     async fn wait_until_sending(&mut self, parts_max: usize) -> Result<()> {

@@ -10,10 +10,10 @@ use tokio::task::JoinHandle;
 
 /// `remote.log.index.file.cache.total.size.bytes` is meant for a disk, and counts only if it is lower.
 const INDEX_BYTES_MAX: usize = 32 << 20;
-/// What an entry takes beside its content. It bounds their number.
+/// The overhead that an entry counts. It bounds the number of entries.
 const ENTRY_BYTES: usize = 4096;
 
-/// By segment, the least recently used first.
+/// The manifests and indexes by segment id, the least recently used first.
 #[derive(Debug, Default)]
 pub(super) struct IndexCache {
     segments: IndexMap<Uuid, Cached>,
@@ -34,7 +34,8 @@ impl Cached {
 
 impl IndexCache {
     pub fn get(&mut self, id: Uuid) -> Option<Cached> {
-        let (at, last) = (self.segments.get_index_of(&id)?, self.segments.len() - 1);
+        let at = self.segments.get_index_of(&id)?;
+        let last = self.segments.len() - 1;
         self.segments.move_index(at, last);
         Some(self.segments[last].clone())
     }
@@ -53,13 +54,13 @@ impl IndexCache {
     }
 }
 
-pub(super) type Windows = WindowCache<Download>;
+pub(super) type Windows = WindowCache<Prefetch>;
 
-/// A prefetch that runs while this is kept. If it gives nothing, its window's load asks again and reports the error.
+/// A running prefetch, which a drop cancels. If it fails, its window's load asks again and reports the error.
 #[derive(Debug)]
-pub(super) struct Download(pub JoinHandle<Option<Bytes>>);
+pub(super) struct Prefetch(pub JoinHandle<Option<Bytes>>);
 
-impl Drop for Download {
+impl Drop for Prefetch {
     fn drop(&mut self) {
         self.0.abort();
     }

@@ -1,4 +1,4 @@
-//! What the parts of tiered storage share: the store, the metadata, limits and quotas, and what each replica's tasks remember.
+//! The state that the tasks of tiered storage share: the store, the remote log metadata, limits, quotas and caches.
 
 use super::caches::{IndexCache, Windows};
 use super::metadata::RemoteLogMetadata;
@@ -16,8 +16,9 @@ use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_metadata::quota::ReplicationQuota;
+use ottla_metadata::{ConfigResource, MetadataImage};
 use ottla_storage::log::LogSnapshot;
-use ottla_storage::remote_log::{Census, Mending, RemoteSegment, SegmentIds, TieredLog};
+use ottla_storage::remote_log::{RemoteLogStats, RemoteSegment, Repair, SegmentIds, TieredLog};
 use ottla_store::{Error, Result, Store};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -27,14 +28,13 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 
-/// Failures of one kind are logged no more often: a store that is away fails every partition.
+/// The least time between two warnings of one kind. An unreachable store fails every partition.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a manager is made of.
 #[derive(Debug)]
 pub struct Parts {
     pub store: Store,
-    /// With the runtime of tiered storage.
+    /// Supplies the runtime of tiered storage.
     pub host: Host,
     pub replicas: Arc<ReplicaManager>,
     pub controller: Arc<ControllerHandle>,
@@ -45,8 +45,8 @@ pub struct Parts {
 pub struct RemoteLogManager {
     pub(super) node_id: i32,
     pub(super) store: Store,
-    /// The store has shown a segment that was not uploaded under its present URL, or an operator has accepted it.
-    pub(super) is_recognised: AtomicBool,
+    /// Whether the store has shown a foreign segment, or an operator has accepted it.
+    pub(super) is_verified: AtomicBool,
     pub(super) metadata: RemoteLogMetadata,
     pub(super) cluster: Arc<MetadataCache>,
     pub(super) replicas: Arc<ReplicaManager>,
@@ -61,20 +61,20 @@ pub struct RemoteLogManager {
     pub(super) tasks: Mutex<HashMap<Key, Arc<Tasks>>>,
     /// Topics whose deletion this process has seen.
     pub(super) deleted: Mutex<IndexSet<Uuid>>,
-    /// Partitions of topics that are gone, while their objects are being deleted.
+    /// Partitions of deleted or untiered topics whose objects are being deleted.
     pub(super) sweeping: Mutex<HashSet<Key>>,
-    /// Has a sweep begin at once.
-    pub(super) hurry: Notify,
+    /// Starts a sweep before the next round.
+    pub(super) sweep_requested: Notify,
     pub(super) windows: Mutex<Windows>,
     pub(super) indexes: Mutex<IndexCache>,
-    /// Changes whenever a window has been loaded, or could not be.
+    /// Signals the end of each load, whether it has failed or not.
     pub(super) loads: watch::Sender<()>,
     warned: Mutex<HashMap<&'static str, Instant>>,
-    /// Fetches that were answered without what they waited for.
+    /// Counts the Fetches whose wait for the store has timed out.
     pub expired_fetches: Meter,
 }
 
-/// The keys that may change while the node runs. Turns that were taken before a change do not count after it.
+/// The dynamic configuration. A change replaces the semaphores, so permits taken before it no longer count.
 #[derive(Debug)]
 pub(super) struct Limits {
     pub task_interval: Duration,
@@ -83,7 +83,7 @@ pub(super) struct Limits {
     /// KIP-1023.
     pub follower_skips_tiered: bool,
     pub index_bytes_max: usize,
-    /// Reads that run or wait.
+    /// The limit on reads that run or wait.
     pub reads_max: usize,
     pub readers: Semaphore,
     pub copiers: Semaphore,
@@ -111,35 +111,39 @@ impl Limits {
     }
 }
 
-/// The state of one replica's tasks. A task runs while it has its lock, so never twice at once.
+/// The state of one replica's tasks. Each task holds its lock while it runs, so it never runs twice at once.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
     pub copying: tokio::sync::Mutex<()>,
     pub confirming: tokio::sync::Mutex<()>,
-    pub expiry: tokio::sync::Mutex<()>,
+    pub expiration: tokio::sync::Mutex<()>,
     pub following: Arc<tokio::sync::Mutex<()>>,
-    /// A copy that has begun and not finished, with the leader epoch in which it began.
-    pub attempt: Mutex<Option<(i32, Arc<RemoteSegment>)>>,
+    /// The unfinished copy, with the leader epoch in which it began.
+    pub open_copy: Mutex<Option<(i32, Arc<RemoteSegment>)>>,
     /// The copies that were seen in the store since their local segments became due.
     pub seen: Mutex<SegmentIds>,
     /// The first due offset whose recorded copies the store does not have.
     pub missing: Mutex<Option<i64>>,
-    /// A leader's figures from its last round.
-    pub census: Mutex<Census>,
+    /// The metrics of the leader's last round.
+    pub stats: Mutex<RemoteLogStats>,
 }
 
-/// What can fail: its words in the log, and its meter.
+/// A kind of task: its words in a warning, and its error meter.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Work(&'static str, TopicMeter);
+pub(super) struct TaskKind(&'static str, TopicMeter);
 
-pub(super) const COPY: Work = Work("copy a segment to", TopicMeter::RemoteCopyErrors);
-pub(super) const CONFIRM: Work = Work("look for a copy in", TopicMeter::RemoteCopyErrors);
-pub(super) const READ: Work = Work("read from", TopicMeter::RemoteFetchErrors);
-pub(super) const DELETE: Work = Work("delete a segment in", TopicMeter::RemoteDeleteErrors);
-pub(super) const FOLLOW: Work = Work("begin a follower behind", TopicMeter::BuildRemoteLogAuxStateErrors);
+pub(super) const COPY: TaskKind = TaskKind("copy a segment to", TopicMeter::RemoteCopyErrors);
+pub(super) const CONFIRM: TaskKind = TaskKind("look for a copy in", TopicMeter::RemoteCopyErrors);
+pub(super) const READ: TaskKind = TaskKind("read from", TopicMeter::RemoteFetchErrors);
+pub(super) const DELETE: TaskKind = TaskKind("delete a segment in", TopicMeter::RemoteDeleteErrors);
+pub(super) const FOLLOW: TaskKind = TaskKind("begin a follower behind", TopicMeter::BuildRemoteLogAuxStateErrors);
 
 pub(super) fn key_of(replica: &Replica) -> Key {
     (replica.topic_id, replica.index)
+}
+/// Returns whether a topic's own configuration sets `key` to true.
+pub(super) fn is_enabled(image: &MetadataImage, topic: &str, key: &str) -> bool {
+    image.config(&ConfigResource::topic(topic), key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 impl RemoteLogManager {
@@ -151,7 +155,7 @@ impl RemoteLogManager {
         let manager = RemoteLogManager {
             node_id: config.node_id,
             store,
-            is_recognised: AtomicBool::new(false),
+            is_verified: AtomicBool::new(false),
             metadata: RemoteLogMetadata::new(config, &host, Arc::clone(&replicas), Arc::clone(&brokers))?,
             cluster: host.metadata,
             replicas,
@@ -172,7 +176,7 @@ impl RemoteLogManager {
             tasks: Mutex::default(),
             deleted: Mutex::default(),
             sweeping: Mutex::default(),
-            hurry: Notify::new(),
+            sweep_requested: Notify::new(),
             windows: Mutex::default(),
             indexes: Mutex::default(),
             loads: watch::Sender::new(()),
@@ -183,12 +187,12 @@ impl RemoteLogManager {
         Ok(Arc::new(manager))
     }
 
-    /// Refuses what [`RemoteLogManager::new`] would, and does nothing.
+    /// Validates the configuration as [`RemoteLogManager::new`] does.
     pub fn check(config: &BrokerConfig) -> std::result::Result<(), ConfigError> {
         super::metadata::topic_to_create(config).map(drop)
     }
 
-    /// Takes over the dynamic configuration.
+    /// Applies the dynamic configuration.
     pub fn reconfigure(&self, config: &BrokerConfig) {
         self.limits.store(Arc::new(Limits::of(config)));
         self.copy_quota.lock().set_limit(config.values.of(keys::REMOTE_LOG_MANAGER_COPY_MAX_BYTES_PER_SECOND));
@@ -214,31 +218,32 @@ impl RemoteLogManager {
         Arc::clone(self.tasks.lock().entry(key_of(replica)).or_default())
     }
 
-    /// Of each tiered partition that this node leads.
-    pub fn censuses(&self) -> Vec<(Arc<str>, Census)> {
+    /// Returns the metrics of each tiered partition that this node leads, with its topic.
+    pub fn censuses(&self) -> Vec<(Arc<str>, RemoteLogStats)> {
         let tasks: Vec<(Key, Arc<Tasks>)> = self.tasks.lock().iter().map(|(key, it)| (*key, Arc::clone(it))).collect();
         let led = |(key, tasks): (Key, Arc<Tasks>)| {
             let replica = self.replicas.get(key.0, key.1).filter(|replica| replica.is_leader())?;
-            Some((Arc::clone(&replica.topic), *tasks.census.lock()))
+            Some((Arc::clone(&replica.topic), *tasks.stats.lock()))
         };
         tasks.into_iter().filter_map(led).collect()
     }
 
-    /// Brings a replica's log into line with the metadata: its start and its epochs if a crash has taken them back, and what local
-    /// retention may delete. Precondition: the metadata has been caught up with.
-    pub(super) fn align(&self, replica: &Replica) -> Result<()> {
+    /// Reconciles a log with the remote log metadata, which must be current. Restores the log start offset and the
+    /// leader epochs that a crash has lost, and tells local retention how far it may delete.
+    pub(super) fn reconcile(&self, replica: &Replica) -> Result<()> {
         let tasks = self.tasks_of(replica);
         replica.with_partition(|partition, _| {
-            // Under the partition's lock, so that an older look cannot overtake a later one.
-            let (log, remote) = (partition.log_mut(), self.metadata.segments(key_of(replica)));
+            // Read under the partition's lock, so that an older view cannot overwrite a newer one.
+            let log = partition.log_mut();
+            let remote = self.metadata.segments(key_of(replica));
             while log.config().tiering.is_some() {
                 let view = log.snapshot();
                 let tiered = TieredLog { log: &view, remote: &remote };
                 log.set_copied_end(tiered.confirmed_end(&tasks.seen.lock()));
                 match tiered.mending() {
-                    Some(Mending::Epochs(older)) => log.restore_epochs(&older)?,
-                    Some(Mending::Start(offset)) => drop(log.increment_log_start_offset(offset)?),
-                    Some(Mending::Impossible) => return Err(no_segment(view.log_start_offset)),
+                    Some(Repair::Epochs(older)) => log.restore_epochs(&older)?,
+                    Some(Repair::Start(offset)) => drop(log.increment_log_start_offset(offset)?),
+                    Some(Repair::Impossible) => return Err(no_segment(view.log_start_offset)),
                     None => break,
                 }
             }
@@ -246,14 +251,20 @@ impl RemoteLogManager {
         })
     }
 
-    pub(super) fn take_census(&self, replica: &Replica) {
-        let (view, config) = (replica.view(), log_config(&replica.settings()));
-        let census = self.with_tiered(replica, &view.log, |tiered| tiered.census(&config, view.leader_epoch));
-        *self.tasks_of(replica).census.lock() = census;
+    pub(super) fn update_stats(&self, replica: &Replica) {
+        let view = replica.view();
+        let config = log_config(&replica.settings());
+        let stats = self.with_tiered(replica, &view.log, |tiered| tiered.census(&config, view.leader_epoch));
+        *self.tasks_of(replica).stats.lock() = stats;
     }
 
-    /// Counts a failure, and logs it.
-    pub(super) fn failed(&self, Work(what, meter): Work, topic_id: Uuid, (topic, index): (&str, i32), error: &Error) {
+    pub(super) fn failed(
+        &self,
+        TaskKind(what, meter): TaskKind,
+        topic_id: Uuid,
+        (topic, index): (&str, i32),
+        error: &Error,
+    ) {
         self.replicas.metrics().mark_topic(topic_id, meter, 1);
         let store = &self.store;
         self.warn(
@@ -262,8 +273,8 @@ impl RemoteLogManager {
         );
     }
 
-    pub(super) fn failed_for(&self, work: Work, replica: &Replica, error: &Error) {
-        self.failed(work, replica.topic_id, (&replica.topic, replica.index), error);
+    pub(super) fn failed_for(&self, kind: TaskKind, replica: &Replica, error: &Error) {
+        self.failed(kind, replica.topic_id, (&replica.topic, replica.index), error);
     }
 
     pub(super) fn warn(&self, kind: &'static str, text: std::fmt::Arguments<'_>) {
@@ -279,7 +290,7 @@ impl RemoteLogManager {
 
 pub(super) fn no_segment(offset: i64) -> Error {
     Error(format!(
-        "__remote_log_metadata names no segment with offset {offset}. If its records are lost for good, move the log start offset \
-         past them with kafka-delete-records"
+        "__remote_log_metadata names no segment with offset {offset}. If its records are lost for good, move the log \
+         start offset past them with kafka-delete-records"
     ))
 }

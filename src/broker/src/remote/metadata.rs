@@ -1,9 +1,9 @@
-//! `__remote_log_metadata`: made, written and read (`TopicBasedRemoteLogMetadataManager`).
+//! Creates, writes and replays `__remote_log_metadata` (`TopicBasedRemoteLogMetadataManager`).
 //!
-//! A partition of it is read when somebody needs it to be current, and then up to its end. Between rounds no Fetch
-//! waits for it. Whatever is in a partition that has been read is kept, also of replicas that are elsewhere.
+//! A partition is read on demand and up to its end, so no Fetch is parked on it between rounds. All its records are
+//! kept in memory, also those of replicas on other brokers.
 //!
-//! Invariant: the segments are what committed records add up to. A broker learns of its own records by reading them.
+//! Invariant: only committed records change the known segments. A broker learns of its own records by reading them.
 
 use crate::controller::{ControllerHandle, MetadataCache};
 use crate::coordinator::{Brokers, Host, producing};
@@ -32,9 +32,11 @@ use std::time::Duration;
 
 const READ_BYTES: i32 = 1 << 20;
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
-/// The pauses before a call is repeated: together about as long as an election takes after a session has ended.
-const PAUSES_MS: [u64; 8] = [20, 80, 200, 500, 1_000, 2_000, 3_000, 4_000];
+/// The backoff between retries. Its sum covers an election after a broker's session has expired.
+const BACKOFFS_MS: [u64; 8] = [20, 80, 200, 500, 1_000, 2_000, 3_000, 4_000];
 const CREATION_MS_MAX: i32 = 30_000;
+
+pub(super) type KafkaResult<T> = std::result::Result<T, KafkaError>;
 
 #[derive(Debug)]
 pub(super) struct RemoteLogMetadata {
@@ -44,20 +46,20 @@ pub(super) struct RemoteLogMetadata {
     clock: Arc<dyn Clock>,
     replicas: Arc<ReplicaManager>,
     brokers: Arc<Brokers>,
-    /// By the topic's id and its partition.
-    feeds: Mutex<HashMap<Key, Arc<Feed>>>,
+    /// Keyed by the id of the metadata topic, which may be recreated, and the partition.
+    partitions: Mutex<HashMap<Key, Arc<Replayed>>>,
 }
 
-/// One partition of the topic, as far as it has been read.
+/// The replayed state of one partition of the metadata topic.
 #[derive(Debug, Default)]
-struct Feed {
-    /// The next offset. Who has its lock reads.
+struct Replayed {
+    /// The next offset to read. Only the holder of this lock reads.
     position: tokio::sync::Mutex<i64>,
     segments: Mutex<HashMap<Key, RemoteSegments>>,
-    has_reported_strays: AtomicBool,
+    has_reported_misplaced: AtomicBool,
 }
 
-/// The topic as the keys of the metadata manager describe it.
+/// Builds the topic from the keys of the remote log metadata manager.
 pub(super) fn topic_to_create(config: &BrokerConfig) -> std::result::Result<CreatableTopic, ConfigError> {
     let prefix = config.values.of(keys::REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX);
     let number = |name: &str, default: i64, least: i64, most: i64| {
@@ -71,7 +73,7 @@ pub(super) fn topic_to_create(config: &BrokerConfig) -> std::result::Result<Crea
         number("replication.factor", config.groups.offsets_topic_replication_factor.min(3).into(), 1, i16::MAX.into())?;
     let mut topic =
         CreatableTopic::new(TOPIC, number("num.partitions", 50, 1, i32::MAX.into())? as i32, replicas as i16);
-    // Kafka's key for the retention is accepted, but records must outlive every segment that they tell of.
+    // Kafka's key is validated and ignored: a record must outlive its segment.
     number("retention.ms", -1, -1, i64::MAX)?;
     let min_isr = number("min.isr", replicas.min(2), 1, i16::MAX.into())?;
     // Kafka and earlier releases know only the values that are stored with the topic.
@@ -81,12 +83,9 @@ pub(super) fn topic_to_create(config: &BrokerConfig) -> std::result::Result<Crea
     Ok(topic)
 }
 
-/// Repeats what a change of leaders may have failed.
-async fn patiently<T, F: Future<Output = std::result::Result<T, KafkaError>>>(
-    what: &str,
-    call: impl Fn() -> F,
-) -> Result<T> {
-    let mut pauses = PAUSES_MS.iter();
+/// Retries a call that a change of leader may have failed.
+async fn with_retries<T, F: Future<Output = KafkaResult<T>>>(what: &str, call: impl Fn() -> F) -> Result<T> {
+    let mut pauses = BACKOFFS_MS.iter();
     loop {
         match (call().await, pauses.next()) {
             (Ok(done), _) => return Ok(done),
@@ -96,7 +95,7 @@ async fn patiently<T, F: Future<Output = std::result::Result<T, KafkaError>>>(
     }
 }
 
-pub(super) fn check(code: i16) -> std::result::Result<(), KafkaError> {
+pub(super) fn check(code: i16) -> KafkaResult<()> {
     if code == 0 { Ok(()) } else { Err(KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)) }
 }
 
@@ -107,7 +106,7 @@ pub(super) async fn list_offset(
     (topic, index): (&str, i32),
     replica_id: i32,
     timestamp: i64,
-) -> std::result::Result<i64, KafkaError> {
+) -> KafkaResult<i64> {
     let partition = ListOffsetsPartition { partition_index: index, current_leader_epoch: leader_epoch, timestamp };
     let topics = vec![ListOffsetsTopic { name: ottla_client::text(topic), partitions: vec![partition] }];
     let response =
@@ -124,9 +123,15 @@ impl RemoteLogMetadata {
         replicas: Arc<ReplicaManager>,
         brokers: Arc<Brokers>,
     ) -> std::result::Result<RemoteLogMetadata, ConfigError> {
-        let (cluster, clock) = (Arc::clone(&host.metadata), Arc::clone(&host.clock));
-        let (node_id, to_create) = (config.node_id, topic_to_create(config)?);
-        Ok(RemoteLogMetadata { node_id, to_create, cluster, clock, replicas, brokers, feeds: Mutex::default() })
+        Ok(RemoteLogMetadata {
+            node_id: config.node_id,
+            to_create: topic_to_create(config)?,
+            cluster: Arc::clone(&host.metadata),
+            clock: Arc::clone(&host.clock),
+            replicas,
+            brokers,
+            partitions: Mutex::default(),
+        })
     }
 
     pub fn topic(&self) -> Option<Arc<TopicImage>> {
@@ -144,53 +149,53 @@ impl RemoteLogMetadata {
         failure.map_or(Ok(()), |failure| Err(Error(format!("{TOPIC} cannot be created: {failure}"))))
     }
 
-    /// The partition of `topic` that has the records of a tiered partition.
+    /// Returns the partition of `topic` that holds the records of a tiered partition.
     pub fn partition_of(topic: &TopicImage, (topic_id, index): Key) -> i32 {
         partition_of_key(&metadata_key(topic_id, index), topic.partition_count().max(1)) as i32
     }
 
-    fn feed(&self, topic: &TopicImage, index: i32) -> Arc<Feed> {
-        let mut feeds = self.feeds.lock();
-        if !feeds.contains_key(&(topic.id, index)) {
-            feeds.retain(|(id, _), _| *id == topic.id);
+    fn replayed(&self, topic: &TopicImage, index: i32) -> Arc<Replayed> {
+        let mut partitions = self.partitions.lock();
+        if !partitions.contains_key(&(topic.id, index)) {
+            partitions.retain(|(id, _), _| *id == topic.id);
         }
-        Arc::clone(feeds.entry((topic.id, index)).or_default())
+        Arc::clone(partitions.entry((topic.id, index)).or_default())
     }
 
-    /// As far as they have been read.
+    /// Returns a partition's segments, as far as the metadata has been read.
     pub fn segments(&self, key: Key) -> RemoteSegments {
         let Some(topic) = self.topic() else { return RemoteSegments::default() };
-        self.feed(&topic, Self::partition_of(&topic, key)).segments.lock().get(&key).cloned().unwrap_or_default()
+        self.replayed(&topic, Self::partition_of(&topic, key)).segments.lock().get(&key).cloned().unwrap_or_default()
     }
 
-    /// Notes that a read of a segment has failed.
     pub fn note_failure(&self, segment: &SegmentKey) {
         let key = (segment.topic_id, segment.partition);
-        let Ok((topic, index)) = self.place_of(key) else { return };
-        let feed = self.feed(&topic, index);
-        feed.segments.lock().entry(key).and_modify(|segments| segments.note_failure(segment.id));
+        let Ok((topic, index)) = self.locate(key) else { return };
+        let replayed = self.replayed(&topic, index);
+        replayed.segments.lock().entry(key).and_modify(|segments| segments.note_failure(segment.id));
     }
 
-    /// The tiered partitions that one partition of the topic tells of.
+    /// Returns the tiered partitions whose records are in partition `index` of the topic.
     pub fn partitions_in(&self, index: i32) -> Vec<Key> {
-        self.topic().map_or_else(Vec::new, |topic| self.feed(&topic, index).segments.lock().keys().copied().collect())
+        self.topic()
+            .map_or_else(Vec::new, |topic| self.replayed(&topic, index).segments.lock().keys().copied().collect())
     }
 
     /// Returns the segments of all tiered partitions, as far as they have been read.
     pub fn all_segments(&self) -> Vec<(Key, RemoteSegments)> {
-        let feeds = Vec::from_iter(self.feeds.lock().values().cloned());
-        feeds.iter().flat_map(|feed| feed.segments.lock().clone()).collect()
+        let partitions = Vec::from_iter(self.partitions.lock().values().cloned());
+        partitions.iter().flat_map(|replayed| replayed.segments.lock().clone()).collect()
     }
 
-    /// Logs once which segments a partition of the topic names although nobody looks for them there. That happens if
-    /// Kafka or an earlier release has added partitions to the topic.
-    pub fn report_strays(&self, index: i32) {
+    /// Logs once which segments are recorded in partition `index` although their key now maps to another one. That
+    /// happens if Kafka or an earlier release has added partitions to the topic.
+    pub fn report_misplaced(&self, index: i32) {
         let Some(topic) = self.topic() else { return };
-        let feed = self.feed(&topic, index);
-        if feed.has_reported_strays.swap(true, Ordering::Relaxed) {
+        let replayed = self.replayed(&topic, index);
+        if replayed.has_reported_misplaced.swap(true, Ordering::Relaxed) {
             return;
         }
-        let known = feed.segments.lock().clone();
+        let known = replayed.segments.lock().clone();
         for (_, segments) in known.iter().filter(|(key, _)| Self::partition_of(&topic, **key) != index) {
             let (Some(first), Some(last)) = (segments.all().next(), segments.all().last()) else { continue };
             tracing::error!(
@@ -206,24 +211,25 @@ impl RemoteLogMetadata {
 
     /// Forgets the partitions of deleted topics that have no segment left.
     pub fn forget_deleted(&self) {
-        let (feeds, image) = (Vec::from_iter(self.feeds.lock().values().cloned()), self.cluster.image());
-        for feed in feeds {
-            feed.segments.lock().retain(|key, segments| !segments.is_empty() || image.topic_by_id(key.0).is_some());
+        let partitions = Vec::from_iter(self.partitions.lock().values().cloned());
+        let image = self.cluster.image();
+        for replayed in partitions {
+            replayed.segments.lock().retain(|key, segments| !segments.is_empty() || image.topic_by_id(key.0).is_some());
         }
     }
 
-    fn place_of(&self, key: Key) -> std::result::Result<(Arc<TopicImage>, i32), KafkaError> {
+    fn locate(&self, key: Key) -> KafkaResult<(Arc<TopicImage>, i32)> {
         let topic = self.topic().ok_or(KafkaError::UnknownTopicOrPartition)?;
         let index = Self::partition_of(&topic, key);
         Ok((topic, index))
     }
 
-    /// Writes a record, and reads up to it. After an error it may have been written all the same.
+    /// Writes a record and reads up to it. An error does not prove that the record was not written.
     pub async fn record(&self, event: &Event) -> Result<()> {
         let key = (event.key().topic_id, event.key().partition);
         let batch = BatchBuilder::new(0).append_kv(self.clock.now().wall_ms, None, Some(&event.encode()?)).build()?;
-        patiently("written", || async {
-            let (topic, index) = self.place_of(key)?;
+        with_retries("written", || async {
+            let (topic, index) = self.locate(key)?;
             let producer =
                 producing::Producer { node_id: self.node_id, replicas: &self.replicas, brokers: &self.brokers };
             producer.send(&topic, index, batch.clone(), self.clock.now()).await
@@ -232,17 +238,16 @@ impl RemoteLogMetadata {
         self.catch_up(key).await
     }
 
-    /// Reads all that is committed now of a tiered partition.
+    /// Reads all committed records of a tiered partition.
     pub async fn catch_up(&self, key: Key) -> Result<()> {
-        patiently("read", || async { self.read_to_end(self.place_of(key)?.1).await }).await
+        with_retries("read", || async { self.read_to_end(self.locate(key)?.1).await }).await
     }
 
-    /// The same for a partition of the topic.
+    /// Reads all committed records in partition `index` of the topic.
     pub async fn catch_up_with(&self, index: i32) -> Result<()> {
-        patiently("read", || self.read_to_end(index)).await
+        with_retries("read", || self.read_to_end(index)).await
     }
 
-    /// The same for the whole topic.
     pub async fn catch_up_with_all(&self) -> Result<()> {
         for index in 0..self.topic().map_or(0, |topic| topic.partitions.len() as i32) {
             self.catch_up_with(index).await?;
@@ -250,24 +255,26 @@ impl RemoteLogMetadata {
         Ok(())
     }
 
-    async fn read_to_end(&self, index: i32) -> std::result::Result<(), KafkaError> {
+    async fn read_to_end(&self, index: i32) -> KafkaResult<()> {
         let topic = self.topic().ok_or(KafkaError::UnknownTopicOrPartition)?;
-        let feed = self.feed(&topic, index);
-        let mut position = feed.position.lock().await;
-        // Not older than that by which the last reader has asked.
+        let replayed = self.replayed(&topic, index);
+        let mut position = replayed.position.lock().await;
+        // Look the leader up under the lock, so that it is not older than the one that the previous reader used.
         let partition = self.cluster.image().partition(topic.id, index).map(|it| (it.leader, it.leader_epoch));
         let leader = partition.filter(|(id, _)| *id >= 0).ok_or(KafkaError::LeaderNotAvailable)?;
         let end = self.offset(topic.id, index, leader, -1).await?;
         if end >= *position {
-            return self.replay_to(end, (topic.id, index), leader, &mut position, &feed.segments).await;
+            return self.replay_to(end, (topic.id, index), leader, &mut position, &replayed.segments).await;
         }
         tracing::error!(
             "{TOPIC}-{index} has lost records: it ends at offset {end}, and had {position}. It is read again."
         );
-        // Nobody is to see only a part of what was known.
-        let (mut next, anew) = (0, Mutex::default());
-        self.replay_to(end, (topic.id, index), leader, &mut next, &anew).await?;
-        (*position, *feed.segments.lock()) = (next, anew.into_inner());
+        // Replay into a new map, so that no task sees a partial state.
+        let mut next = 0;
+        let fresh = Mutex::default();
+        self.replay_to(end, (topic.id, index), leader, &mut next, &fresh).await?;
+        *position = next;
+        *replayed.segments.lock() = fresh.into_inner();
         Ok(())
     }
 
@@ -278,7 +285,7 @@ impl RemoteLogMetadata {
         leader: (i32, i32),
         position: &mut i64,
         segments: &Mutex<HashMap<Key, RemoteSegments>>,
-    ) -> std::result::Result<(), KafkaError> {
+    ) -> KafkaResult<()> {
         while *position < end {
             let next = match self.fetch(id, index, leader, *position).await {
                 Ok(records) => replay(&mut segments.lock(), &records, *position, index),
@@ -293,14 +300,8 @@ impl RemoteLogMetadata {
         Ok(())
     }
 
-    /// Where a partition ends (−1) or starts (−2). A new leader tells the end only once it is not below its predecessor's.
-    async fn offset(
-        &self,
-        id: Uuid,
-        index: i32,
-        leader: (i32, i32),
-        timestamp: i64,
-    ) -> std::result::Result<i64, KafkaError> {
+    /// Returns a partition's end (−1) or start (−2). A new leader refuses until its high watermark has caught up.
+    async fn offset(&self, id: Uuid, index: i32, leader: (i32, i32), timestamp: i64) -> KafkaResult<i64> {
         if leader.0 != self.node_id {
             return list_offset(&self.brokers, leader, (TOPIC, index), -1, timestamp).await;
         }
@@ -311,13 +312,7 @@ impl RemoteLogMetadata {
         Ok(if timestamp == -1 { view.log.high_watermark } else { view.log.log_start_offset })
     }
 
-    async fn fetch(
-        &self,
-        id: Uuid,
-        index: i32,
-        leader: (i32, i32),
-        offset: i64,
-    ) -> std::result::Result<Bytes, KafkaError> {
+    async fn fetch(&self, id: Uuid, index: i32, leader: (i32, i32), offset: i64) -> KafkaResult<Bytes> {
         if leader.0 == self.node_id {
             let replica = self.replicas.get(id, index).ok_or(KafkaError::NotLeaderOrFollower)?;
             let log = Arc::clone(&replica.view().log);
@@ -331,17 +326,17 @@ impl RemoteLogMetadata {
         let request = FetchRequest::default().with_max_bytes(READ_BYTES).with_topics(vec![topic]);
         let mut response = self.brokers.ask(leader.0, &request, 13..=17).await?;
         check(response.error_code)?;
-        // A quota has it answered with nothing.
+        // A throttled response has no partitions.
         let answer =
             response.responses.pop().and_then(|mut it| it.partitions.pop()).ok_or(KafkaError::RequestTimedOut)?;
         check(answer.error_code).map(|()| answer.records.unwrap_or_default())
     }
 }
 
-/// Applies the records from offset `next` on, and returns the offset behind them. Anybody with the right may have written anything there, so
-/// what cannot be read is passed over.
+/// Applies the records from offset `next` on, and returns the offset behind them. Malformed records are skipped,
+/// because any client with the permission can write to the topic.
 fn replay(segments: &mut HashMap<Key, RemoteSegments>, records: &[u8], mut next: i64, index: i32) -> i64 {
-    let mut unread = None;
+    let mut skipped = None;
     for (header, range) in stored_batches(records).flatten() {
         let read = verify_stored_crc(&records[range.clone()]).and_then(|()| {
             for_each_record::<BatchError>(&records[range], DECOMPRESSED_BYTES_MAX, |of, record| {
@@ -351,15 +346,15 @@ fn replay(segments: &mut HashMap<Key, RemoteSegments>, records: &[u8], mut next:
                     Ok(event) => {
                         segments.entry((event.key().topic_id, event.key().partition)).or_default().apply(event)
                     }
-                    Err(error) => unread = Some((offset, error.to_string())),
+                    Err(error) => skipped = Some((offset, error.to_string())),
                 }
                 Ok(())
             })
         });
-        unread = read.err().map(|error| (header.base_offset, error.to_string())).or(unread);
+        skipped = read.err().map(|error| (header.base_offset, error.to_string())).or(skipped);
         next = next.max(header.next_offset());
     }
-    if let Some((offset, why)) = unread {
+    if let Some((offset, why)) = skipped {
         tracing::error!("{TOPIC}-{index} has records that are passed over, the last at offset {offset}: {why}");
     }
     next

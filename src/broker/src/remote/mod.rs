@@ -1,30 +1,30 @@
-//! Tiered storage on a broker (Kafka's `RemoteLogManager`). What is to be done is decided in `ottla_storage::remote_log`.
+//! Tiered storage on a broker (KIP-405, `RemoteLogManager`). [`ottla_storage::remote_log`] decides what is due.
 //!
-//! In reading order: `manager` (what all parts share), `metadata` (`__remote_log_metadata`), `rounds` (when tasks run),
-//! `copying`, `confirming` (before a local segment goes), `expiry` (retention), `sweeping` (deleted topics), `loading`
-//! (batches out of the store), `windows` (what readers get of them), `search` (by time), `following` (a follower that
-//! begins behind the store). The guards are `recognising` (a wrong store) and `protecting` (the metadata topic).
+//! In reading order: `manager` (shared state), `metadata` (`__remote_log_metadata`), `scheduler` (when tasks run),
+//! `copy`, `confirmation` (before a local segment is deleted), `expiration`, `topic_deletion`, `reader` with `caches`,
+//! `fetch` (loads and prefetches), `timestamp_search`, `tier_state` (followers), `store_guard` (a wrong store) and
+//! `metadata_guard`.
 //!
-//! Who runs it: a runtime of its own, which exists only with tiered storage. A store that hangs holds threads of that runtime alone.
+//! Everything runs on a runtime that exists only with tiered storage, so a store that hangs blocks no other thread.
 //!
-//! Invariant: whoever asks from another runtime gets an answer at once, or waits within a time that its request names.
+//! Invariant: a caller on another runtime gets its answer at once, or within the time-out of its request.
 
 mod caches;
-mod confirming;
-mod copying;
-mod expiry;
-mod following;
-mod loading;
+mod confirmation;
+mod copy;
+mod expiration;
+mod fetch;
 mod manager;
 mod metadata;
-mod protecting;
-mod recognising;
-mod rounds;
-mod search;
-mod sweeping;
-mod windows;
+mod metadata_guard;
+mod reader;
+mod scheduler;
+mod store_guard;
+mod tier_state;
+mod timestamp_search;
+mod topic_deletion;
 
+pub use fetch::{Loads, Source};
 pub use manager::{Parts, RemoteLogManager};
-pub use protecting::metadata_refusal;
-pub use search::Search;
-pub use windows::{Loads, Source};
+pub use metadata_guard::metadata_refusal;
+pub use timestamp_search::Search;

@@ -1,8 +1,8 @@
-//! A log that begins in remote storage (KIP-405): its local start, what an upload takes of a segment, and a new beginning behind what is remote.
+//! The local side of a tiered log (KIP-405): its local start, the data of a copy, and a restart behind remote segments.
 //!
 //! Invariants
-//! - The leader epochs reach back to the log start offset. They tell which remote segments are of this log.
-//! - Retention deletes a local segment of a log that is copied only below what [`Log::set_copied_end`] has said.
+//! - The leader epochs reach back to the log start offset. They tell which remote segments belong to this log.
+//! - While copying is on, retention deletes local segments only below the offset of [`Log::set_copied_end`].
 
 use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::{SNAPSHOT_SUFFIX, file_name};
@@ -23,34 +23,34 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct ClosedSegment {
     segment: Arc<Segment>,
-    /// Up to the base offset of the next one.
+    /// The range ends at the base offset of the next segment.
     pub offsets: Range<i64>,
     pub size: u64,
 }
 
 impl ClosedSegment {
-    /// Of its newest record; without timestamps, when it was written.
+    /// Returns the largest timestamp of the records, or the file's modification time if they have none.
     pub fn max_timestamp(&self) -> Result<i64, StorageError> {
         self.segment.largest_timestamp()
     }
 }
 
-/// What is uploaded of a segment (`LogSegmentData`). The indexes are as in their files.
+/// The data that a copy uploads (`LogSegmentData`). The indexes have the format of their files.
 #[derive(Clone, Debug)]
 pub struct SegmentData {
     pub log: Arc<dyn File>,
     pub offset_index: Bytes,
     pub time_index: Bytes,
-    /// Empty if no transaction is aborted in it.
+    /// The transaction index, which is empty if the segment has no abort marker.
     pub txn_index: Bytes,
-    /// At the base offset of the next segment.
+    /// The snapshot at the base offset of the next segment.
     pub producer_snapshot: Bytes,
-    /// All up to the segment's end.
+    /// All leader epochs up to the segment's end.
     pub leader_epochs: Bytes,
 }
 
 impl Log {
-    /// First offset that may be read from the segments.
+    /// Returns the first offset that may be read from the local segments.
     pub fn local_start_offset(&self) -> i64 {
         let first = self.segments.first().filter(|_| self.config.tiering.is_some());
         // A segment that was lost before it was copied is not in remote storage.
@@ -66,7 +66,7 @@ impl Log {
         }
     }
 
-    /// Puts epochs in front of those that are known: their checkpoint was lost, and the local batches do not go back as far.
+    /// Prepends leader epochs that were lost with their checkpoint, and that are older than the local batches.
     pub fn restore_epochs(&mut self, older: &[EpochEntry]) -> Result<(), StorageError> {
         self.check_online()?;
         let mut epochs = EpochCache::default();
@@ -74,12 +74,13 @@ impl Log {
             epochs.assign(entry.epoch, entry.start_offset);
         }
         epochs.truncate_from_start(self.log_start_offset);
-        (self.epochs, self.snapshot) = (Arc::new(epochs), None);
+        self.epochs = Arc::new(epochs);
+        self.snapshot = None;
         self.write_epochs_if_room()
     }
 
-    /// Deletes all records. The log then has `remote` in remote storage, with these epochs and these producers at its end
-    /// (`TierStateMachine`). A stop at any moment leaves that, or a log that has to begin anew once more.
+    /// Deletes all local records, and continues behind the offsets `remote` with these epochs and producers
+    /// (`TierStateMachine`). A crash leaves either that log, or one that has to be restarted again.
     pub fn start_behind_remote(
         &mut self,
         remote: Range<i64>,
@@ -100,22 +101,22 @@ impl Log {
         self.truncate_fully(remote.end, Some(remote.start), Some((epochs, producer_snapshot)), now)
     }
 
-    /// The segments below `base_offset` are about to go. If a transaction is open there, the snapshot has to be on the medium first: without
-    /// it a recovery would not know that the transaction has records in remote storage, and readers would get them although it is aborted.
+    /// Makes the producer snapshot at `base_offset` durable if a transaction is open there. It must run before older
+    /// segments are deleted: otherwise a recovery would not know that the transaction has remote records, and readers
+    /// would get them although it is aborted.
     pub(super) fn keep_open_transactions(&mut self, base_offset: i64) -> Result<(), LogError> {
         let snapshot = self.snapshot().producers_at(base_offset).map_err(log_error_of_read)?;
         if decode_snapshot(&snapshot).into_iter().flatten().any(|producer| producer.current_txn_first_offset.is_some())
         {
             let name = file_name(base_offset, SNAPSHOT_SUFFIX);
-            let (storage, path) = (&self.files.storage, self.files.path(&name));
-            let kept = match storage.read(&path) {
+            let storage = &self.files.storage;
+            let path = self.files.path(&name);
+            let kept = if storage.read(&path).is_ok_and(|stored| stored == snapshot) {
                 // Sync the existing file: the disk may be full.
-                Ok(there) if there == snapshot => self
-                    .files
-                    .open(&name, OpenMode::Read)
-                    .and_then(|file| file.sync())
-                    .and_then(|()| storage.sync_dir(&self.dir())),
-                _ => storage.write_atomically(&path, &snapshot),
+                let file = self.files.open(&name, OpenMode::Read);
+                file.and_then(|file| file.sync()).and_then(|()| storage.sync_dir(&self.dir()))
+            } else {
+                storage.write_atomically(&path, &snapshot)
             };
             kept.map_err(|error| self.files.error(&name, error))?;
             self.producers.add_snapshot(base_offset);
@@ -123,7 +124,7 @@ impl Log {
         Ok(())
     }
 
-    /// Tiering is switched on or off: from now on the log starts with its first segment, and nothing counts as copied.
+    /// Starts the log at its first local segment and forgets all copies. Runs when tiering is switched on or off.
     pub(super) fn give_up_remote(&mut self) {
         self.copied_end = 0;
         if let Err(error) = self.increment_log_start_offset(self.local_start_offset()) {
@@ -133,7 +134,7 @@ impl Log {
 }
 
 impl LogSnapshot {
-    /// Those that reach beyond `offset`, in order, up to the first lost offset.
+    /// Returns the closed segments that end beyond `offset`, in order, up to the first lost offset.
     pub fn closed_segments(&self, offset: i64) -> impl Iterator<Item = ClosedSegment> {
         let first = self.segments.partition_point(|s| s.base_offset <= offset).saturating_sub(1);
         let lost_from = self.lost.first_from(offset).map_or(i64::MAX, |lost| lost.start);
@@ -168,13 +169,13 @@ impl LogSnapshot {
         end
     }
 
-    /// Bytes of the segments that begin at `offset` or later.
+    /// Returns the bytes of the segments that begin at `offset` or later.
     pub fn size_from(&self, offset: i64) -> u64 {
         let first = self.segments.partition_point(|s| s.base_offset < offset);
         (first..self.segments.len()).map(|index| self.size_of(index)).sum()
     }
 
-    /// The offset of the first batch of a closed segment that is not as it was written. It reads the whole segment.
+    /// Reads a whole closed segment, and returns the offset of its first damaged batch.
     pub fn first_damage(&self, closed: &ClosedSegment) -> Result<Option<i64>, ReadError> {
         let mut next = closed.offsets.start.max(self.local_start_offset);
         while next < closed.offsets.end {
@@ -183,7 +184,8 @@ impl LogSnapshot {
                 Err(ReadError::Corrupt { .. } | ReadError::Lost { .. }) => return Ok(Some(next)),
                 plan => plan?,
             };
-            let (bytes, first) = (plan.read_all()?, next);
+            let bytes = plan.read_all()?;
+            let first = next;
             for (header, range) in stored_batches(&bytes).flatten() {
                 if verify_stored_crc(&bytes[range]).is_err() {
                     return Ok(Some(next));
@@ -218,8 +220,8 @@ impl LogSnapshot {
         })
     }
 
-    /// The producer snapshot at the base offset of a segment. One that is missing or damaged is made from an earlier one and the batches
-    /// behind it; no file is written.
+    /// Returns the producer snapshot at a segment's base offset. A missing or damaged one is rebuilt in memory, from an
+    /// earlier snapshot and the batches behind it.
     pub(super) fn producers_at(&self, base_offset: i64) -> Result<Vec<u8>, ReadError> {
         let segments = &self.segments[..self.segments.partition_point(|s| s.base_offset <= base_offset)];
         let mut producers = ProducerStateManager::new(Default::default(), i64::MAX);

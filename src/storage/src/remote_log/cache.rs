@@ -1,17 +1,17 @@
-//! The windows that a broker keeps for its readers: what is loaded, what is read ahead, and what gives way.
+//! The broker's cache of windows: decides what is loaded, prefetched and evicted.
 //!
-//! A reader asks for an offset. If no window has it, one is loaded *on demand*. While a window is read, the next one is
-//! loaded. If the reader still has to wait, later spans are *prefetched*, several at once; their queue moves from each
-//! window's slot to the next. `T` is the caller's handle of such a download, and dropping it cancels the download.
+//! A miss loads a window *on demand*. While a window is read, the next one is loaded. If the reader still has to wait,
+//! later spans are *prefetched*, several at once; their queue moves from each window's slot to the next. `T` is the
+//! caller's handle of such a download, and dropping it cancels the download.
 //!
 //! Invariants
-//! - A load begins only if [`CACHE_BYTES_MAX`] at most are held then. That counts whole chunks, both buffers of a running
-//!   load, and evicted windows that answers still hold. What a load cannot foresee counts once it is loaded: a batch
-//!   larger than its span, and the table of its batches.
-//! - Answers hold [`LENT_BYTES_MAX`] of windows at most, so clients that take no answers cannot stop other readers.
-//! - Reading ahead fills [`AHEAD_BYTES_MAX`] at most, and displaces only idle windows.
-//! - A window that is being read does not give way for [`TENURE_MS`]. If more partitions are read than fit, they take
-//!   turns in the order of their asking, so that each chunk is loaded once.
+//! - A load begins only if at most [`CACHE_BYTES_MAX`] are held then. That counts whole chunks, both buffers of a
+//!   running load, and evicted windows that responses still hold. A batch larger than its span, and the table of
+//!   batches, count once they are loaded.
+//! - Responses borrow at most [`LENT_BYTES_MAX`], so a client that does not read cannot stop other readers.
+//! - Prefetching fills at most [`PREFETCH_BYTES_MAX`], and evicts only idle windows.
+//! - A window that is being read is not evicted for [`READ_PROTECTION_MS`]. If more partitions are read than fit, they take
+//!   turns in the order of their requests, so that each chunk is loaded once.
 
 use super::{Continuation, Part, SPAN_BYTES, Span, Window, loading_bytes};
 use crate::log::EpochCache;
@@ -21,7 +21,7 @@ use std::sync::{Arc, Weak};
 
 /// Readers may cost the process 128 MiB. The remainder is for the buffers of connections and for the allocator.
 pub const CACHE_BYTES_MAX: usize = 96 << 20;
-const AHEAD_BYTES_MAX: usize = 64 << 20;
+const PREFETCH_BYTES_MAX: usize = 64 << 20;
 /// The most bytes of windows that answers refer to. Further answers get copies of their batches.
 const LENT_BYTES_MAX: usize = 40 << 20;
 /// While the cache is nearly full, freed memory goes back to the system each time that so much has been loaded.
@@ -37,16 +37,16 @@ const WAITING_BYTES_MAX: usize = 16 << 20;
 
 /// The pause before a failed load is repeated.
 pub const FAILURE_PAUSE_MS: u64 = 500;
-/// How long nobody must have asked for a window before it gives way, if its last batch has been served.
+/// The idle time after which a window may be evicted, if its last batch has been served.
 const DRAINED_MS: u64 = 500;
-/// The same for other windows.
+/// The idle time after which any other window may be evicted.
 const IDLE_MS: u64 = 3_000;
-/// An idle slot goes after this time even if there is room. A window whose reader has not returned gives way then.
+/// An idle slot expires after this time even if there is room. A window that still awaits its reader becomes evictable.
 const EXPIRY_MS: u64 = 10_000;
 /// The expiry of a window whose reader has not returned. A reader that also has local records may take long.
 const AWAITED_EXPIRY_MS: u64 = 3_600_000;
-/// A window that has been read for this long gives way to a waiting reader. Its own reader may never get to its end.
-const TENURE_MS: u64 = 10_000;
+/// A window that has been read for this long is evicted for a waiting reader. Its own reader may never finish it.
+const READ_PROTECTION_MS: u64 = 10_000;
 /// A waiting reader loses its turn if it does not ask for this long.
 const TURN_MS: u64 = 1_000;
 
@@ -63,7 +63,7 @@ pub struct WindowCache<T> {
     loaded_bytes: usize,
 }
 
-/// A window that answers may refer to. It stays in memory until they are sent, also if its slot goes.
+/// A window that responses may refer to. It stays in memory until they are sent, even after its eviction.
 #[derive(Debug)]
 struct Loan {
     place: Place,
@@ -71,7 +71,7 @@ struct Loan {
     bytes: usize,
 }
 
-/// A window that the caller has to load. It reports to [`WindowCache::finish`].
+/// A window that the caller has to load and pass to [`WindowCache::finish`].
 #[derive(Debug)]
 pub struct Load<T> {
     pub place: Place,
@@ -81,11 +81,10 @@ pub struct Load<T> {
     pub prefetch: Option<(Span, T)>,
 }
 
-/// How a load has ended.
 #[derive(Debug)]
 pub enum Loaded {
     Window(Window),
-    /// The load needs so many bytes, which [`WindowCache::grow`] has refused.
+    /// The load needs this many bytes, which [`WindowCache::grow`] has refused.
     NoRoom(usize, Option<Continuation>),
     Nothing,
 }
@@ -98,11 +97,10 @@ struct Slot<T> {
     claim: Claim,
     /// When the slot got its content, or was last asked for.
     used_ms: u64,
-    /// When its window was first read.
     first_read_ms: u64,
     /// When a reader began to wait for room. A load that turns out to need more room keeps this turn.
     turn_ms: Option<u64>,
-    ahead: Ahead<T>,
+    prefetches: Prefetches<T>,
 }
 
 #[derive(Debug)]
@@ -113,7 +111,7 @@ enum Content {
     Ready(Arc<Window>),
 }
 
-/// What is remembered of a place until there is room for its window.
+/// The state of a place that waits for room.
 #[derive(Debug, Default)]
 struct Waiting {
     after: Option<Continuation>,
@@ -124,25 +122,24 @@ struct Waiting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Claim {
     Read,
-    /// Nobody has asked for it yet.
-    Ahead,
-    /// A reader has asked for it, and has not got it yet.
+    /// No reader has asked for the window yet.
+    Prefetched,
+    /// A reader has asked for the window, and has not got it yet.
     Awaited,
 }
 
 /// The spans that are prefetched behind a slot's window.
 #[derive(Debug)]
-struct Ahead<T> {
+struct Prefetches<T> {
     queue: VecDeque<(Span, T)>,
-    /// The span that was requested last.
     last: Option<Span>,
     /// The length that the queue should have.
     depth: usize,
 }
 
-impl<T> Default for Ahead<T> {
+impl<T> Default for Prefetches<T> {
     fn default() -> Self {
-        Ahead { queue: VecDeque::new(), last: None, depth: 0 }
+        Prefetches { queue: VecDeque::new(), last: None, depth: 0 }
     }
 }
 
@@ -158,8 +155,8 @@ impl<T> WindowCache<T> {
         let (slot, window) = self.slots.range_mut((readers, 0)..=(readers, offset)).rev().find_map(|(_, slot)| {
             let Content::Ready(window) = &slot.content else { return None };
             // After an unclean election these offsets may have other records.
-            let is_of_log = epochs.epoch_for_offset(window.offsets.end - 1) == window.leader_epoch;
-            let window = (is_of_log && offset < window.offsets.end).then(|| Arc::clone(window))?;
+            let is_in_lineage = epochs.epoch_for_offset(window.offsets.end - 1) == window.leader_epoch;
+            let window = (is_in_lineage && offset < window.offsets.end).then(|| Arc::clone(window))?;
             Some((slot, window))
         })?;
         slot.used_ms = now_ms;
@@ -185,13 +182,13 @@ impl<T> WindowCache<T> {
         if let Some(slot) = self.slots.get_mut(&place) {
             match slot.content {
                 Content::Loading => {
-                    if std::mem::replace(&mut slot.claim, Claim::Awaited) == Claim::Ahead {
-                        slot.ahead.depth = DEPTH_MAX.min(slot.ahead.depth + DEPTH_STEP);
+                    if std::mem::replace(&mut slot.claim, Claim::Awaited) == Claim::Prefetched {
+                        slot.prefetches.depth = DEPTH_MAX.min(slot.prefetches.depth + DEPTH_STEP);
                     }
                     return None;
                 }
                 Content::Failed if slot.idle_ms(now_ms) < FAILURE_PAUSE_MS => return None,
-                // A window that was not found here is of the history before an unclean election.
+                // `read` has not found this window, so an unclean election has invalidated it.
                 Content::Failed | Content::Ready(_) => drop(self.slots.remove(&place)),
                 Content::Waiting(_) => {}
             }
@@ -205,7 +202,7 @@ impl<T> WindowCache<T> {
             _ => (Waiting::default(), now_ms),
         };
         self.expire(now_ms);
-        waiting.needed_bytes = booking(waiting.needed_bytes.max(estimate(size, waiting.after.as_ref())));
+        waiting.needed_bytes = reservation(waiting.needed_bytes.max(estimate(size, waiting.after.as_ref())));
         let bytes = waiting.needed_bytes;
         let reserved_bytes = self.reserved_bytes(|turn| turn < (turn_ms, place), now_ms);
         if !self.make_room(bytes + reserved_bytes, Claim::Awaited, now_ms) {
@@ -243,26 +240,26 @@ impl<T> WindowCache<T> {
         }
         let span = Span::after(&window.next, &part_at(place.1)?);
         let before = (readers, window.offsets.start);
-        let ahead = &mut self.slots.get_mut(&before)?.ahead;
-        if ahead.queue.front().is_some_and(|(own, _)| !span.as_ref().is_some_and(|span| span.is_same(own))) {
+        let prefetches = &mut self.slots.get_mut(&before)?.prefetches;
+        if prefetches.queue.front().is_some_and(|(own, _)| !span.as_ref().is_some_and(|span| span.is_same(own))) {
             // A batch was larger than its span, or a segment has other chunks than the one before.
-            *ahead = Ahead::default();
+            *prefetches = Prefetches::default();
         }
-        let bytes = booking(loading_bytes(span.as_ref().map_or(SPAN_BYTES, Span::held_bytes), Some(&window.next)));
-        let fits = match ahead.queue.front().map(|(span, _)| queued_bytes(span)) {
-            // A download that has begun is not given up for the limit on reading ahead.
-            Some(booked_bytes) => self.bytes() + bytes <= CACHE_BYTES_MAX + booked_bytes,
-            None => self.make_room(bytes, Claim::Ahead, now_ms),
+        let bytes = reservation(loading_bytes(span.as_ref().map_or(SPAN_BYTES, Span::held_bytes), Some(&window.next)));
+        let fits = match prefetches.queue.front().map(|(span, _)| queued_bytes(span)) {
+            // The prefetch limit does not cancel a download that has begun.
+            Some(counted_bytes) => self.bytes() + bytes <= CACHE_BYTES_MAX + counted_bytes,
+            None => self.make_room(bytes, Claim::Prefetched, now_ms),
         };
         if !fits {
             return None;
         }
-        let mut ahead = std::mem::take(&mut self.slots.get_mut(&before)?.ahead);
-        let prefetch = ahead.queue.pop_front();
+        let mut prefetches = std::mem::take(&mut self.slots.get_mut(&before)?.prefetches);
+        let prefetch = prefetches.queue.pop_front();
         if prefetch.is_none() {
-            ahead.last = span;
+            prefetches.last = span;
         }
-        self.slots.insert(place, Slot { ahead, ..Slot::new(Content::Loading, bytes, Claim::Ahead, now_ms) });
+        self.slots.insert(place, Slot { prefetches, ..Slot::new(Content::Loading, bytes, Claim::Prefetched, now_ms) });
         Some(Load { place, size: SPAN_BYTES, after: Some(window.next.detached()), prefetch })
     }
 
@@ -274,22 +271,22 @@ impl<T> WindowCache<T> {
         mut start: impl FnMut(&Span) -> Option<T>,
         now_ms: u64,
     ) {
-        while let Some(ahead) = self.slots.get(&place).map(|slot| &slot.ahead)
-            && ahead.queue.len() < ahead.depth
-            && ahead.queue.len() < self.fair_depth(now_ms)
-            && let Some(span) = ahead.last.as_ref().and_then(|last| last.next(&part_at))
-            && self.make_room(queued_bytes(&span), Claim::Ahead, now_ms)
+        while let Some(prefetches) = self.slots.get(&place).map(|slot| &slot.prefetches)
+            && prefetches.queue.len() < prefetches.depth
+            && prefetches.queue.len() < self.fair_depth(now_ms)
+            && let Some(span) = prefetches.last.as_ref().and_then(|last| last.next(&part_at))
+            && self.make_room(queued_bytes(&span), Claim::Prefetched, now_ms)
             && let Some(slot) = self.slots.get_mut(&place)
             && let Some(download) = start(&span)
         {
-            slot.ahead.last = Some(span.clone());
-            slot.ahead.queue.push_back((span, download));
+            slot.prefetches.last = Some(span.clone());
+            slot.prefetches.queue.push_back((span, download));
         }
     }
 
-    /// Raises the booking of a load that has learnt its size from the manifest. Returns false if there is no room.
+    /// Raises a load's reservation once the manifest has told its size. Returns false if there is no room.
     pub fn grow(&mut self, place: Place, bytes: usize, now_ms: u64) -> bool {
-        let more = booking(bytes).saturating_sub(self.slots.get(&place).map_or(0, |slot| slot.bytes));
+        let more = reservation(bytes).saturating_sub(self.slots.get(&place).map_or(0, |slot| slot.bytes));
         let fits = more == 0 || self.make_room(more, Claim::Awaited, now_ms);
         if let Some(slot) = self.slots.get_mut(&place).filter(|_| fits) {
             slot.bytes += more;
@@ -317,10 +314,10 @@ impl<T> WindowCache<T> {
         self.slots.insert(place, slot);
     }
 
-    /// Returns whether the caller should give freed memory back to the system now. An allocator keeps freed buffers for
-    /// a while, which adds half to a full cache. Readers that only read ahead are spared the page faults.
+    /// Returns whether the caller should release freed memory to the system now. An allocator keeps freed buffers for a
+    /// while, which adds half to a full cache. Below the prefetch limit, readers are spared the page faults.
     pub fn take_release(&mut self) -> bool {
-        let is_due = self.loaded_bytes >= RELEASE_BYTES && self.bytes() > AHEAD_BYTES_MAX;
+        let is_due = self.loaded_bytes >= RELEASE_BYTES && self.bytes() > PREFETCH_BYTES_MAX;
         if is_due {
             self.loaded_bytes = 0;
         }
@@ -334,7 +331,7 @@ impl<T> WindowCache<T> {
                 Content::Loading => true,
                 Content::Failed => idle_ms < FAILURE_PAUSE_MS,
                 Content::Ready(_) if slot.claim == Claim::Awaited && idle_ms >= EXPIRY_MS => {
-                    slot.ahead = Ahead::default();
+                    slot.prefetches = Prefetches::default();
                     idle_ms < AWAITED_EXPIRY_MS
                 }
                 Content::Ready(_) | Content::Waiting(_) => idle_ms < EXPIRY_MS,
@@ -342,7 +339,6 @@ impl<T> WindowCache<T> {
         });
     }
 
-    /// Returns the number of windows that are being loaded.
     pub fn loading(&self) -> usize {
         self.slots.values().filter(|slot| matches!(slot.content, Content::Loading)).count()
     }
@@ -391,7 +387,7 @@ impl<T> WindowCache<T> {
         }
     }
 
-    /// Removes a slot. Where a drained window has ended is kept, or its last chunk would be loaded again.
+    /// Removes a slot. The end of a drained window is remembered, or its last chunk would be loaded again.
     fn evict(&mut self, place: Place, now_ms: u64) {
         let Some(slot) = self.slots.remove(&place) else { return };
         if let Some(window) = slot.window().filter(|window| window.is_drained())
@@ -430,14 +426,14 @@ impl<T> WindowCache<T> {
     /// Returns how many spans each reader may prefetch, beside the window that it reads and the next one.
     fn fair_depth(&self, now_ms: u64) -> usize {
         let is_active = |slot: &&Slot<T>| slot.claim == Claim::Read && slot.idle_ms(now_ms) < IDLE_MS;
-        (AHEAD_BYTES_MAX / SPAN_BYTES / self.slots.values().filter(is_active).count().max(1)).saturating_sub(2)
+        (PREFETCH_BYTES_MAX / SPAN_BYTES / self.slots.values().filter(is_active).count().max(1)).saturating_sub(2)
     }
 
-    /// Returns whether `bytes` more fit for a load with this claim. Windows give way only if that is enough.
+    /// Returns whether `bytes` more fit for a load with this claim. It evicts only if that frees enough.
     fn make_room(&mut self, bytes: usize, claim: Claim, now_ms: u64) -> bool {
         let limit = match claim {
-            Claim::Ahead => {
-                let limit = CACHE_BYTES_MAX.min(AHEAD_BYTES_MAX + self.evicted_bytes());
+            Claim::Prefetched => {
+                let limit = CACHE_BYTES_MAX.min(PREFETCH_BYTES_MAX + self.evicted_bytes());
                 limit.saturating_sub(self.reserved_bytes(|_| true, now_ms))
             }
             Claim::Awaited | Claim::Read => CACHE_BYTES_MAX,
@@ -446,9 +442,9 @@ impl<T> WindowCache<T> {
         if excess == 0 {
             return true;
         }
-        // To evict a window that answers hold would free nothing.
+        // Evicting a window that responses hold would free nothing.
         let is_lent = |place: Place| self.loans.iter().any(|it| it.place == place && self.has(it) && self.is_open(it));
-        let spare = self.slots.iter().filter(|(place, slot)| slot.gives_way(claim, now_ms) && !is_lent(**place));
+        let spare = self.slots.iter().filter(|(place, slot)| slot.is_evictable(claim, now_ms) && !is_lent(**place));
         let mut spare = Vec::from_iter(spare.map(|(place, it)| (it.claim, it.used_ms, *place, it.total_bytes())));
         if spare.iter().map(|(.., bytes)| bytes).sum::<usize>() < excess {
             return false;
@@ -466,7 +462,15 @@ impl<T> WindowCache<T> {
 
 impl<T> Slot<T> {
     fn new(content: Content, bytes: usize, claim: Claim, now_ms: u64) -> Slot<T> {
-        Slot { content, bytes, claim, used_ms: now_ms, first_read_ms: now_ms, turn_ms: None, ahead: Ahead::default() }
+        Slot {
+            content,
+            bytes,
+            claim,
+            used_ms: now_ms,
+            first_read_ms: now_ms,
+            turn_ms: None,
+            prefetches: Prefetches::default(),
+        }
     }
 
     fn window(&self) -> Option<&Window> {
@@ -478,16 +482,16 @@ impl<T> Slot<T> {
     }
 
     fn total_bytes(&self) -> usize {
-        self.bytes + self.ahead.queue.iter().map(|(span, _)| queued_bytes(span)).sum::<usize>()
+        self.bytes + self.prefetches.queue.iter().map(|(span, _)| queued_bytes(span)).sum::<usize>()
     }
 
-    fn gives_way(&self, to: Claim, now_ms: u64) -> bool {
+    fn is_evictable(&self, to: Claim, now_ms: u64) -> bool {
         let Some(window) = self.window() else { return false };
         let idle_ms_min = match self.claim {
-            Claim::Read if to == Claim::Awaited && now_ms.saturating_sub(self.first_read_ms) >= TENURE_MS => 0,
+            Claim::Read if to == Claim::Awaited && now_ms.saturating_sub(self.first_read_ms) >= READ_PROTECTION_MS => 0,
             Claim::Read if window.is_drained() => DRAINED_MS,
-            Claim::Ahead if to == Claim::Awaited => 0,
-            Claim::Read | Claim::Ahead => IDLE_MS,
+            Claim::Prefetched if to == Claim::Awaited => 0,
+            Claim::Read | Claim::Prefetched => IDLE_MS,
             Claim::Awaited => EXPIRY_MS,
         };
         self.idle_ms(now_ms) >= idle_ms_min
@@ -503,7 +507,7 @@ fn queued_bytes(span: &Span) -> usize {
     span.loading_bytes().max(SLOT_BYTES_MIN)
 }
 
-/// A booking is capped at the room that always comes free, so that even a larger chunk is loaded at some time.
-fn booking(bytes: usize) -> usize {
+/// Caps a reservation at the room that always comes free, so that even a larger chunk is loaded eventually.
+fn reservation(bytes: usize) -> usize {
     bytes.clamp(SLOT_BYTES_MIN, CACHE_BYTES_MAX - LENT_BYTES_MAX - WAITING_BYTES_MAX)
 }

@@ -13,7 +13,6 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The ids of remote segments.
 pub type SegmentIds = BTreeSet<Uuid>;
 
 /// The next step towards deleting the local segments that are due.
@@ -21,7 +20,7 @@ pub type SegmentIds = BTreeSet<Uuid>;
 pub enum Confirmation {
     /// Every due segment is confirmed, or waits for its first upload.
     Done,
-    /// All below this offset is confirmed, and this copy of it is to be looked for.
+    /// Everything below this offset is confirmed. This copy of the offset is to be looked up next.
     LookFor(i64, Arc<RemoteSegment>),
     /// The store has none of the recorded copies of this offset.
     Missing(i64),
@@ -33,7 +32,7 @@ impl TieredLog<'_> {
         self.end_covered_by(self.log.local_start_offset, i64::MAX, |it| seen.contains(&it.key.id))
     }
 
-    /// Forgets the copies that no due segment needs, so that an old look never decides a later deletion.
+    /// Forgets the copies that no due segment needs, so that an old check never decides a later deletion.
     pub fn forget_undue(&self, seen: &mut SegmentIds, due_end: i64) {
         let start = self.log.local_start_offset;
         let is_due = |it: &Arc<RemoteSegment>| it.offsets.start.max(start) < it.offsets.end.min(due_end);

@@ -1,25 +1,25 @@
-//! Tiered storage (KIP-405): which segments of a partition are in remote storage, what is to be copied and deleted, and what a read makes of
-//! a store's bytes.
+//! The decisions of tiered storage (KIP-405): which segments are copied, which expire, and how they are read.
 //!
-//! In reading order: `segment` (one, and its records in `__remote_log_metadata`), `metadata_topic` (that topic's
-//! settings), `segments` (those of a partition, replayed), `tiered` (which of them are of a replica's log), `tasks`
-//! (copying and retention), `confirmation` (before a local segment goes), `window` (reads), `span` (what is
-//! downloaded), `cache` (what is kept and read ahead).
+//! In reading order: `segment` (remote log metadata), `metadata_topic` (that topic's settings), `segments` (a
+//! partition's replayed metadata), `lineage` (which segments belong to a replica's log), `tasks` (copy and expiration),
+//! `confirmation` (before a local segment is deleted), `window` (batches in memory), `span` (byte ranges to download),
+//! `cache` (eviction and prefetch). `tests` simulates three replicas with a failing store.
 //!
-//! Every task is decided from a view of the log and the replayed records, so a new leader has nothing to learn first.
-//! The broker's `remote/` does what is decided.
+//! Each decision is a function of a log's view and the replayed metadata, so a new leader has no state to learn. The
+//! broker's `remote/` carries the decisions out.
 //!
 //! Invariants
-//! - A local segment goes only when this replica has seen finished copies of this log's history that cover it, or the
-//!   log starts behind it.
-//! - While its topic is tiered, a remote segment goes only when the log starts behind its offsets or its epochs, or it
-//!   is unfinished and finished ones cover it.
-//! - The log start offset passes records only by retention, or if the epochs or a recorded deletion show that it had passed them before.
+//! - A local segment is deleted only if the log starts behind it, or if this replica has seen finished copies in its
+//!   leader epoch lineage that cover it.
+//! - While its topic is tiered, a remote segment is deleted only if the log starts behind its offsets or its epochs, or
+//!   if it is unfinished and finished segments cover it.
+//! - Only retention moves the log start offset, or epochs or a recorded deletion that show where it had been.
 
 mod cache;
 #[cfg(test)]
 mod cache_tests;
 mod confirmation;
+mod lineage;
 pub mod metadata_topic;
 mod segment;
 mod segments;
@@ -27,14 +27,15 @@ mod span;
 mod tasks;
 #[cfg(test)]
 mod tests;
-mod tiered;
 mod window;
 
 pub use cache::{CACHE_BYTES_MAX, FAILURE_PAUSE_MS, Load, Loaded, Place, Readers, WindowCache};
 pub use confirmation::{Confirmation, SegmentIds};
+pub use lineage::{Part, TieredLog};
 pub use segment::{Event, RemoteSegment, SegmentKey, State, Update, metadata_key};
 pub use segments::RemoteSegments;
 pub use span::{Continuation, SPAN_BYTES, Span, loading_bytes};
-pub use tasks::{Census, Mending};
-pub use tiered::{Part, TieredLog};
-pub use window::{AbortSearch, Cut, Window, Wrong};
+pub use tasks::{RemoteLogStats, Repair};
+pub use window::{AbortSearch, CorruptSegment, Cut, Window};
+#[doc(hidden)]
+pub use {CorruptSegment as Wrong, RemoteLogStats as Census, Repair as Mending};

@@ -1,4 +1,4 @@
-//! One segment in remote storage (`RemoteLogSegmentMetadata`), and the records of `__remote_log_metadata` that tell of it.
+//! A remote segment (`RemoteLogSegmentMetadata`), and its records in `__remote_log_metadata`.
 
 use crate::log::{ClosedSegment, EpochCache, EpochEntry, MAX_OFFSET};
 use bytes::{Bytes, BytesMut};
@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 const FRAME_VERSION: u32 = 1;
 
-/// `RemoteLogSegmentState`. A segment goes through them in this order, and may leave out the second.
+/// `RemoteLogSegmentState`. A segment passes the states in this order, and may skip the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     CopyStarted,
-    /// The only one that is read from.
+    /// Only a segment in this state is read.
     CopyFinished,
     DeleteStarted,
     DeleteFinished,
@@ -44,34 +44,34 @@ pub struct SegmentKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteSegment {
     pub key: SegmentKey,
-    /// Up to the base offset of the next segment, where it was copied.
+    /// The range ends at the base offset of the next segment on the broker that made the copy.
     pub offsets: Range<i64>,
     pub broker_id: i32,
     pub max_timestamp: i64,
     pub event_timestamp: i64,
-    /// Never empty. The first begins with the segment.
+    /// The leader epochs, never empty. The first one begins at the segment's start.
     pub epochs: Vec<EpochEntry>,
     pub size: u64,
-    /// What the store has noted of it.
+    /// The store's own data about the segment (KIP-917).
     pub custom_metadata: Option<Bytes>,
     pub state: State,
-    /// It has no index of aborted transactions (KIP-1058). Old records do not say so.
+    /// Whether the transaction index is empty (KIP-1058). Older records do not say so.
     pub has_no_aborts: bool,
 }
 
 impl RemoteSegment {
-    /// A copy of `local` that is about to begin; `None` if the log knows no epoch.
+    /// Returns the metadata for a new copy of `local`, or `None` if the log has no leader epoch.
     pub fn starting(
         key: SegmentKey,
         local: &ClosedSegment,
         (max_timestamp, has_no_aborts): (i64, bool),
-        of_log: &EpochCache,
+        log_epochs: &EpochCache,
         (broker_id, wall_ms): (i32, i64),
     ) -> Option<RemoteSegment> {
         let Range { start, end } = local.offsets;
-        // The epochs begin at the log start offset, which may lie in the segment, and behind messages of the old formats.
-        let first = of_log.epoch_for_offset(start).or(of_log.earliest().map(|entry| entry.epoch))?;
-        let later = of_log.entries().iter().filter(|entry| entry.epoch > first && entry.start_offset < end);
+        // The epochs may begin within the segment: at the log start offset, or behind messages of the old formats.
+        let first = log_epochs.epoch_for_offset(start).or(log_epochs.earliest().map(|entry| entry.epoch))?;
+        let later = log_epochs.entries().iter().filter(|entry| entry.epoch > first && entry.start_offset < end);
         Some(RemoteSegment {
             key,
             offsets: start..end,
@@ -86,21 +86,22 @@ impl RemoteSegment {
         })
     }
 
-    /// Its epochs with their offsets.
+    /// Returns each leader epoch with its offsets.
     pub fn spans(&self) -> impl DoubleEndedIterator<Item = (i32, Range<i64>)> {
         let end_of = |at: usize| self.epochs.get(at + 1).map_or(self.offsets.end, |next| next.start_offset);
         let spans = self.epochs.iter().enumerate().map(move |(at, it)| (it.epoch, it.start_offset..end_of(at)));
         spans.filter(|(_, offsets)| !offsets.is_empty())
     }
 
-    /// The epoch of its last offset.
+    /// Returns the leader epoch of the last offset.
     pub fn last_epoch(&self) -> i32 {
         self.spans().next_back().map_or(-1, |(epoch, _)| epoch)
     }
 
-    /// The record that gives it another state.
+    /// Returns the record that moves the segment to `state`.
     pub fn update(&self, state: State, broker_id: i32, wall_ms: i64) -> Update {
-        let (key, custom_metadata) = (self.key.clone(), self.custom_metadata.clone());
+        let key = self.key.clone();
+        let custom_metadata = self.custom_metadata.clone();
         Update { key, broker_id, event_timestamp: wall_ms, custom_metadata, state }
     }
 }
@@ -128,10 +129,11 @@ pub enum Event {
     },
 }
 
-/// Each of the two records has types of its own for the segment's id.
+/// Reads a segment's key. The two records have different generated types for it.
 macro_rules! key_of {
     ($record:expr) => {{
-        let (id, partition) = ($record.remote_log_segment_id.id, &$record.remote_log_segment_id.topic_id_partition);
+        let id = $record.remote_log_segment_id.id;
+        let partition = &$record.remote_log_segment_id.topic_id_partition;
         SegmentKey { topic: partition.name.as_str().into(), topic_id: partition.id, partition: partition.partition, id }
     }};
 }
@@ -141,7 +143,9 @@ macro_rules! with_key {
         let mut record = $record;
         record.remote_log_segment_id.id = $key.id;
         let partition = &mut record.remote_log_segment_id.topic_id_partition;
-        (partition.name, partition.id, partition.partition) = ($key.topic.to_string(), $key.topic_id, $key.partition);
+        partition.name = $key.topic.to_string();
+        partition.id = $key.topic_id;
+        partition.partition = $key.partition;
         record
     }};
 }
@@ -155,7 +159,7 @@ impl Event {
         }
     }
 
-    /// The record's value. It has no key.
+    /// Encodes the record's value. These records have no key.
     pub fn encode(&self) -> Result<Bytes, WireError> {
         let mut out = BytesMut::new();
         let mut frame = |kind: i16| [FRAME_VERSION, kind as u32, 0].into_iter().for_each(|it| out.put_uvarint(it));
@@ -196,8 +200,9 @@ impl Event {
                 let mut record =
                     Marked { broker_id: *broker_id, event_timestamp_ms: *event_timestamp, ..Marked::default() };
                 let partition = &mut record.topic_id_partition;
-                (partition.name, partition.id, partition.partition) =
-                    (key.topic.to_string(), key.topic_id, key.partition);
+                partition.name = key.topic.to_string();
+                partition.id = key.topic_id;
+                partition.partition = key.partition;
                 record.encode(0, &mut out)?;
             }
         }
@@ -230,7 +235,8 @@ impl Event {
 }
 
 fn added(record: Added) -> Result<RemoteSegment, WireError> {
-    let (start, last) = (record.start_offset, record.end_offset);
+    let start = record.start_offset;
+    let last = record.end_offset;
     // Kafka's first epoch may begin outside the segment.
     let entry = |it: &SegmentLeaderEpochEntry| EpochEntry {
         epoch: it.leader_epoch,
@@ -258,7 +264,7 @@ fn added(record: Added) -> Result<RemoteSegment, WireError> {
     })
 }
 
-/// The bytes by whose hash a partition's records find their partition of `__remote_log_metadata`, as a producer's key would.
+/// Returns the bytes that select a partition of `__remote_log_metadata`, hashed as a producer's key is.
 pub fn metadata_key(topic_id: Uuid, partition: i32) -> [u8; 4] {
     let (high, low) = topic_id.as_u64_pair();
     let parts = [long_hash(low.cast_signed()), long_hash(high.cast_signed()), partition];

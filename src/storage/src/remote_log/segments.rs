@@ -1,6 +1,5 @@
-//! The remote segments of one partition, as its records in `__remote_log_metadata` add up (`RemoteLogMetadataCache`). A copy is cheap.
-//!
-//! Nothing fences a former leader's records, so segments overlap, and some are of another history.
+//! The remote segments of one partition, replayed from `__remote_log_metadata` (`RemoteLogMetadataCache`). Cloning is
+//! cheap. Nothing fences a former leader's records, so segments may overlap or belong to another lineage.
 
 use super::{Event, RemoteSegment, State};
 use imbl::OrdMap;
@@ -18,14 +17,14 @@ pub struct RemoteSegments {
     /// For each segment that this broker has failed to read, the number of the last such failure. No record has this.
     failures: OrdMap<Uuid, u64>,
     failure_count: u64,
-    /// The ends of the finished ones, by their [`length_class`] and as in `by_start`. One that has an offset begins at most its length before it,
-    /// and this keeps a single long one from making every look-up go back that far.
+    /// The end offsets of finished segments, by [`length_class`], start and id. A segment that has an offset begins at
+    /// most its length before it. The classes keep one long segment from making every look-up go back that far.
     by_length: OrdMap<(u32, i64, Uuid), i64>,
-    /// Their topic has been deleted.
+    /// Whether the topic has been deleted.
     pub is_marked: bool,
-    /// Up to where each epoch was ever copied.
+    /// The highest end offset that was ever copied in each leader epoch.
     pub(super) epoch_ends: OrdMap<i32, i64>,
-    /// Up to where finished segments were deleted, and none was copied since.
+    /// The offset below which finished segments were deleted, and none was copied since.
     pub(super) deleted_end: i64,
 }
 
@@ -34,23 +33,27 @@ impl RemoteSegments {
     pub fn apply(&mut self, event: Event) {
         let known = self.get(event.key().id).cloned();
         let segment = match (event, known) {
-            (Event::Marked { .. }, _) => return self.is_marked = true,
+            (Event::Marked { .. }, _) => {
+                self.is_marked = true;
+                return;
+            }
             (Event::Added(segment), None) if segment.state == State::CopyStarted => segment,
-            (Event::Updated(update), Some(known)) if follows(known.state, update.state) => {
+            (Event::Updated(update), Some(known)) if is_valid_transition(known.state, update.state) => {
                 let begins_deletion = (known.state, update.state) == (State::CopyFinished, State::DeleteStarted);
                 if begins_deletion && known.offsets.end > self.deleted_end {
-                    self.deleted_end = self.deleted_end.max(self.end_passed_with(&known));
+                    self.deleted_end = self.deleted_end.max(self.start_implied_by(&known));
                 }
                 let custom_metadata = update.custom_metadata.or_else(|| known.custom_metadata.clone());
                 RemoteSegment { state: update.state, custom_metadata, ..(*known).clone() }
             }
             _ => return,
         };
-        let (start, id) = (segment.offsets.start, segment.key.id);
+        let start = segment.offsets.start;
+        let id = segment.key.id;
         let place = (length_class(&segment), start, id);
         if segment.state == State::CopyFinished {
             self.by_length.insert(place, segment.offsets.end);
-            // Tiering was switched off, which has deleted everything, and on again.
+            // A copy below that offset means that tiering was switched off, which deleted everything, and on again.
             self.deleted_end = self.deleted_end.min(start);
         } else {
             self.by_length.remove(&place);
@@ -70,10 +73,11 @@ impl RemoteSegments {
         self.by_start.insert((start, id), Arc::new(segment));
     }
 
-    /// Returns how far the deletion of a finished segment shows the log start to have moved. A segment of an abandoned
-    /// history is deleted while later epochs still have records at its offsets.
-    fn end_passed_with(&self, deleted: &RemoteSegment) -> i64 {
-        let (mut end, mut least_class) = (deleted.offsets.end, 0);
+    /// Returns how far the log start offset must have moved for a finished segment to be deleted. A segment of an
+    /// abandoned lineage is deleted while later epochs still have records at its offsets.
+    fn start_implied_by(&self, deleted: &RemoteSegment) -> i64 {
+        let mut end = deleted.offsets.end;
+        let mut least_class = 0;
         // Only finished segments are visited: when tiering is switched off, all the others wait for their deletion.
         while let Some((&(class, ..), _)) = self.by_length.range((least_class, i64::MIN, Uuid::nil())..).next() {
             let earlier = self.by_length.range((class, i64::MIN, Uuid::nil())..(class, end, Uuid::nil()));
@@ -107,7 +111,7 @@ impl RemoteSegments {
         (Reverse(self.failures.get(&segment.key.id).copied().unwrap_or(0)), self.rank(segment))
     }
 
-    /// In any state, by their first offsets.
+    /// Returns the segments in any state, ordered by start offset.
     pub fn all(&self) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         self.by_start.values()
     }
@@ -126,14 +130,15 @@ impl RemoteSegments {
         self.by_start.is_empty()
     }
 
-    /// The finished one that begins last.
+    /// Returns the finished segment with the highest start offset.
     pub fn last_finished(&self) -> Option<&Arc<RemoteSegment>> {
         self.by_start.values().rev().find(|segment| segment.state == State::CopyFinished)
     }
 
-    /// The finished ones that reach beyond `offset`, by their first offsets.
+    /// Returns the finished segments that end beyond `offset`, ordered by start offset.
     pub fn finished_from(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
-        let (mut first, mut least_class) = (offset, 0);
+        let mut first = offset;
+        let mut least_class = 0;
         while let Some(&(class, ..)) = self.by_length.range((least_class, 0, Uuid::nil())..).next().map(|(key, _)| key)
         {
             let from = offset.saturating_sub(i64::MAX >> (63 - class)).min(first);
@@ -145,18 +150,18 @@ impl RemoteSegments {
         near.filter(move |segment| segment.state == State::CopyFinished && segment.offsets.end > offset)
     }
 
-    /// The finished ones that have `offset`, in whatever history.
+    /// Returns the finished segments of any lineage that have `offset`.
     pub fn finished_at(&self, offset: i64) -> impl Iterator<Item = &Arc<RemoteSegment>> {
         self.finished_from(offset).take_while(move |segment| segment.offsets.start <= offset)
     }
 }
 
-/// The number of bits in the number of its offsets.
+/// Returns the bit length of the segment's offset count.
 fn length_class(segment: &RemoteSegment) -> u32 {
     (segment.offsets.end - segment.offsets.start).max(1).ilog2() + 1
 }
 
-fn follows(from: State, to: State) -> bool {
+fn is_valid_transition(from: State, to: State) -> bool {
     from < to && (to != State::DeleteFinished || from == State::DeleteStarted)
 }
 

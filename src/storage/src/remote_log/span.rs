@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ottla_base::ids::Uuid;
 use std::ops::Range;
 
-/// The size of a range that is read ahead. The time of a request to a store depends little on its size.
+/// The size of a prefetched range. The time of a request to a store depends little on its size.
 pub const SPAN_BYTES: usize = 4 << 20;
 
 /// Where a window has ended in its segment.
@@ -74,8 +74,7 @@ impl Span {
     pub fn held_bytes(&self) -> usize {
         (self.range.end - self.range.start + self.range.start % self.chunk_bytes) as usize
     }
-
-    /// Returns the memory that its download takes: compressed bytes live beside their output for a while.
+    /// Returns the memory that the download takes: compressed bytes live beside their output for a while.
     pub fn loading_bytes(&self) -> usize {
         self.held_bytes().saturating_mul(if self.chunk_bytes > 1 { 2 } else { 1 })
     }

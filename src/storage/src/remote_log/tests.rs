@@ -306,7 +306,7 @@ impl World {
             let is_trusting = self.bug == Some(Bug::TrustsTheRecord);
             log.set_copied_end(if is_trusting { tiered.copied_end() } else { tiered.confirmed_end(seen) });
             match tiered.mending() {
-                Some(Mending::Epochs(older)) => {
+                Some(Repair::Epochs(older)) => {
                     self.seen.insert("epochs are restored");
                     let is_own = |entry: &EpochEntry| {
                         let mut batches = history.iter().map(|batch| header(batch));
@@ -316,11 +316,11 @@ impl World {
                     self.is_undecidable |= !older.iter().all(is_own);
                     log.restore_epochs(&older)?;
                 }
-                Some(Mending::Start(offset)) => {
+                Some(Repair::Start(offset)) => {
                     self.seen.insert("a start is mended");
                     log.increment_log_start_offset(offset)?;
                 }
-                Some(Mending::Impossible) | None => return Ok(()),
+                Some(Repair::Impossible) | None => return Ok(()),
             }
         }
     }

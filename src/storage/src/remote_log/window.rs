@@ -1,7 +1,7 @@
-//! Reads of remote segments: where to begin, and whole batches out of the bytes that a store has given.
+//! Cuts the bytes of a remote segment into a *window*: whole, checked batches in memory.
 //!
-//! Invariant: a store is not believed. What a reader gets has its checksums, lies in its segment's offsets in order, and leaves out no batch
-//! between the offset that was asked for and its first one.
+//! Invariant: the store is not trusted. A reader gets only batches with valid checksums, in order and within their
+//! segment's offsets, and no batch is skipped between the requested offset and the first one.
 
 use super::{Continuation, Part, RemoteSegment};
 use crate::log::{AbortedTxn, FetchPlan, OffsetEntry, PlanPart, TimeEntry, TimestampAndOffset, first_record};
@@ -15,13 +15,13 @@ use thiserror::Error;
 /// A length above this is taken for damage, and no memory is spent on it.
 const BATCH_BYTES_MAX: usize = 256 << 20;
 
-/// Why bytes of a store are not what was uploaded.
+/// The store has returned other bytes than were uploaded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
-pub struct Wrong(String);
+pub struct CorruptSegment(String);
 
 impl RemoteSegment {
-    /// Where a read of `offset` begins in the segment, by its offset index.
+    /// Returns the position at which a read of `offset` begins, by the offset index.
     pub fn position_of(&self, offset: i64, index: &[u8]) -> u64 {
         let entries = index.as_chunks().0;
         let is_before =
@@ -30,7 +30,8 @@ impl RemoteSegment {
         floor.and_then(|entry| OffsetEntry::decode(entry).position.try_into().ok()).unwrap_or(0)
     }
 
-    /// An offset up to which all records are older than `timestamp`, and the largest timestamp of the batch that has it, by the time index.
+    /// Looks `timestamp` up in the time index. Returns an offset up to which all records are older, and the largest
+    /// timestamp of that offset's batch.
     pub fn older_than(&self, timestamp: i64, index: &[u8]) -> Option<(i64, i64)> {
         let entries = index.as_chunks().0;
         let older =
@@ -40,29 +41,28 @@ impl RemoteSegment {
     }
 }
 
-/// What bytes of a segment have given.
 #[derive(Debug)]
 pub enum Cut {
     Window(Window),
-    /// No whole batch that is wanted. The next one lies here.
+    /// The bytes have no whole batch that is wanted. The next one lies in this range.
     Needs(Range<u64>),
 }
 
-/// Batches of one remote segment that follow each other, in memory.
+/// Consecutive batches of one remote segment, in memory.
 #[derive(Debug)]
 pub struct Window {
-    /// It has all batches with one of these. After compaction that may be none.
+    /// The window has every batch in this range. After compaction there may be none.
     pub offsets: Range<i64>,
-    /// Of the last of them, as the log had it.
+    /// The log's leader epoch at the last offset, when the window was loaded.
     pub leader_epoch: Option<i32>,
     pub next: Continuation,
-    /// The memory that it keeps from being freed.
+    /// The memory that the window keeps from being freed.
     pub held_bytes: usize,
-    /// Those with records here, once [`AbortSearch`] has found them.
+    /// The aborted transactions with records here, once [`AbortSearch`] has found them.
     pub aborted: Vec<AbortedTxn>,
     pub has_transactions: bool,
     bytes: Bytes,
-    /// For each batch the offset behind it, and where it ends in `bytes`.
+    /// Each batch's next offset, and its end in `bytes`.
     ends: Vec<(i64, usize)>,
     is_drained: AtomicBool,
     /// Whether answers may refer to `bytes`. The cache then counts this window until they are sent.
@@ -79,53 +79,61 @@ impl AsRef<[u8]> for Borrowed {
 }
 
 impl Window {
-    /// The batches of `part` in `bytes`, which lie at `position` of its segment. `is_exact`: a batch before `part` is known to end there.
-    pub fn cut(part: &Part, position: u64, is_exact: bool, bytes: Bytes) -> Result<Cut, Wrong> {
+    /// Returns the batches of `part` in `bytes`, which lie at `position` of its segment. `is_exact` says that a batch
+    /// before `part` is known to end at that position.
+    pub fn cut(part: &Part, position: u64, is_exact: bool, bytes: Bytes) -> Result<Cut, CorruptSegment> {
         let Part { segment, offsets } = part;
-        let (mut next, mut from, mut at) = (segment.offsets.start, 0, 0);
-        let (mut ends, mut has_transactions, mut is_at_end) = (Vec::new(), false, false);
-        let wrong =
-            |at: usize, why: &dyn std::fmt::Display| Wrong(format!("at position {}: {why}", position + at as u64));
-        // A damaged batch that seems to lie before `part`, with its place. It does no harm if the next one shows that to be true.
-        let (mut stop, mut doubt) = (Ok(1), None);
+        let mut next = segment.offsets.start;
+        let mut from = 0;
+        let mut at = 0;
+        let mut ends = Vec::new();
+        let mut has_transactions = false;
+        let mut is_at_end = false;
+        let corrupt = |at: usize, why: &dyn std::fmt::Display| {
+            CorruptSegment(format!("at position {}: {why}", position + at as u64))
+        };
+        let mut stop = Ok(1);
+        // A damaged batch that seems to precede `part`, with its position. It is harmless if the next batch confirms
+        // that.
+        let mut suspect = None;
         for batch in stored_batches(&bytes) {
             let (header, range) = match batch {
                 Ok(batch) => batch,
                 Err(error) => {
-                    stop = if let BatchError::Truncated { needed, .. } = error {
-                        Ok(needed)
-                    } else {
-                        Err(wrong(at, &error))
+                    stop = match error {
+                        BatchError::Truncated { needed, .. } => Ok(needed),
+                        _ => Err(corrupt(at, &error)),
                     };
                     break;
                 }
             };
             let last = header.base_offset.saturating_add(header.last_offset_delta.into());
-            if let Some((_, error)) = doubt.take().filter(|_| header.base_offset > offsets.start) {
+            if let Some((_, error)) = suspect.take().filter(|_| header.base_offset > offsets.start) {
                 stop = Err(error);
                 break;
             }
             match verify_stored_crc(&bytes[range]) {
                 Ok(()) => {}
-                Err(error) if last < offsets.start => doubt = Some((at, wrong(at, &error))),
+                Err(error) if last < offsets.start => suspect = Some((at, corrupt(at, &error))),
                 Err(error) => {
-                    stop = Err(wrong(at, &error));
+                    stop = Err(corrupt(at, &error));
                     break;
                 }
             }
             let skips =
                 at == 0 && position > 0 && !is_exact && header.base_offset > offsets.start && !header.is_legacy();
             if skips || header.base_offset < next || !(header.base_offset..segment.offsets.end).contains(&last) {
-                // No checksum covers an offset, so it may be that of the batch before that is wrong.
+                // No checksum covers an offset, so the previous batch may be the wrong one.
                 ends.pop();
-                stop = Err(wrong(at, &format_args!("a batch begins at offset {}", header.base_offset)));
+                stop = Err(corrupt(at, &format_args!("a batch begins at offset {}", header.base_offset)));
                 break;
             }
             if last >= offsets.end {
                 is_at_end = true;
                 break;
             }
-            (next, at) = (last + 1, at + header.size_in_bytes());
+            next = last + 1;
+            at += header.size_in_bytes();
             if next <= offsets.start {
                 from = at;
             } else {
@@ -136,33 +144,30 @@ impl Window {
         let behind = position + at as u64;
         let has_all = position + bytes.len() as u64 >= segment.size;
         let is_cut_short = stop.is_ok() && !is_at_end && !ends.is_empty();
-        let (end, len) = match (ends.last(), stop, doubt) {
+        let (end, len) = match (ends.last(), stop, suspect) {
             (Some(last), ..) => *last,
-            (None, Err(wrong), _) => return Err(wrong),
-            (None, _, Some((_, wrong))) if has_all => return Err(wrong),
+            (None, Err(corrupt), _) => return Err(corrupt),
+            (None, _, Some((_, corrupt))) if has_all => return Err(corrupt),
             (None, ..) if is_at_end || (behind == segment.size && (at > 0 || is_exact || position == 0)) => {
                 (offsets.end, 0)
             }
             (None, Ok(needed), _) if has_all || needed > BATCH_BYTES_MAX => {
-                return Err(wrong(at, &format_args!("there is no batch of {needed} bytes")));
+                return Err(corrupt(at, &format_args!("there is no batch of {needed} bytes")));
             }
-            (None, Ok(needed), doubt) => {
-                let from = doubt.map_or(behind, |(at, _)| position + at as u64);
+            (None, Ok(needed), suspect) => {
+                let from = suspect.map_or(behind, |(at, _)| position + at as u64);
                 return Ok(Cut::Needs(from..segment.size.min(behind + needed as u64)));
             }
         };
         ends.shrink_to_fit();
         let rest = if is_cut_short { bytes.slice(from + len..) } else { Bytes::new() };
+        let next =
+            Continuation { segment: segment.key.id, position: position + (from + len) as u64, rest, chunk_bytes: 1 };
         Ok(Cut::Window(Window {
             offsets: offsets.start..end,
             leader_epoch: None,
             held_bytes: bytes.len() + ends.len() * size_of::<(i64, usize)>(),
-            next: Continuation {
-                segment: segment.key.id,
-                position: position + (from + len) as u64,
-                rest,
-                chunk_bytes: 1,
-            },
+            next,
             aborted: Vec::new(),
             has_transactions,
             bytes: bytes.slice(from..from + len),
@@ -185,13 +190,13 @@ impl Window {
         self.is_lent.store(is_lent, Ordering::Relaxed);
     }
 
-    /// The index of the batch that has `offset` or follows it, and where it begins.
+    /// Returns the index and the position of the batch that has `offset` or follows it.
     fn locate(&self, offset: i64) -> (usize, usize) {
         let index = self.ends.partition_point(|(next, _)| *next <= offset);
         (index, index.checked_sub(1).map_or(0, |before| self.ends[before].1))
     }
 
-    /// As [`crate::log::LogSnapshot::read`], but no batch is cut. Also the offset behind the last one.
+    /// Reads as [`crate::log::LogSnapshot::read`] does, but cuts no batch. Also returns the next offset.
     pub fn read(
         self: &Arc<Self>,
         offset: i64,
@@ -220,33 +225,33 @@ impl Window {
         (FetchPlan { parts, size: (end - from) as u64, base_offset, ..FetchPlan::default() }, next)
     }
 
-    /// The batches from the one that has `offset` on.
+    /// Returns the batches, beginning with the one that has `offset`.
     pub fn batches(&self, offset: i64) -> impl Iterator<Item = (BatchHeader, &[u8])> {
         let bytes = &self.bytes[self.locate(offset).1..];
         stored_batches(bytes).flatten().map(|(header, range)| (header, &bytes[range]))
     }
 
-    /// The aborted transactions that overlap `offsets`.
+    /// Returns the aborted transactions that overlap `offsets`.
     pub fn aborted_in(&self, offsets: Range<i64>) -> Vec<AbortedTxn> {
         let overlaps = |txn: &&AbortedTxn| txn.last_offset >= offsets.start && txn.first_offset < offsets.end;
         self.aborted.iter().filter(overlaps).copied().collect()
     }
 
-    /// Its first record at or after `timestamp`.
-    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, Wrong> {
+    /// Returns the first record at or after `timestamp`.
+    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, CorruptSegment> {
         let matches = |offset, time| offset >= self.offsets.start && time >= timestamp;
         let late = self.batches(self.offsets.start).filter(|(header, _)| header.max_timestamp >= timestamp);
         let mut found = late.filter_map(|(header, batch)| first_record(&header, batch, &matches).transpose());
-        found.next().transpose().map_err(|error| Wrong(error.to_string()))
+        found.next().transpose().map_err(|error| CorruptSegment(error.to_string()))
     }
 }
 
-/// Collects the aborted transactions that have records among some offsets. Their markers may be in any later segment, remote or local.
+/// Collects the aborted transactions that overlap a range. Their markers may be in any later segment, remote or local.
 #[derive(Debug)]
 pub struct AbortSearch {
     offsets: Range<i64>,
     pub found: Vec<AbortedTxn>,
-    /// No later segment can have one.
+    /// Whether no later segment can have such a transaction.
     pub is_done: bool,
 }
 
@@ -256,13 +261,13 @@ impl AbortSearch {
     }
 
     /// Takes the index of the next part's segment.
-    pub fn take_index(&mut self, part: &Part, index: &[u8]) -> Result<(), Wrong> {
+    pub fn take_index(&mut self, part: &Part, index: &[u8]) -> Result<(), CorruptSegment> {
         let (entries, rest) = index.as_chunks();
         let is_possible =
             |txn: &AbortedTxn| part.segment.offsets.contains(&txn.last_offset) && txn.first_offset <= txn.last_offset;
         let all: Option<Vec<_>> = entries.iter().map(|entry| AbortedTxn::decode(entry).filter(is_possible)).collect();
         let all = all.filter(|all| rest.is_empty() && all.is_sorted_by_key(|txn| txn.last_offset));
-        let all = all.ok_or_else(|| Wrong("its index of aborted transactions is damaged".to_owned()))?;
+        let all = all.ok_or_else(|| CorruptSegment("its index of aborted transactions is damaged".to_owned()))?;
         self.take(all.into_iter().filter(|txn| part.offsets.contains(&txn.last_offset)));
         Ok(())
     }

@@ -44,7 +44,7 @@ pub(super) fn build(settings: &Settings, environment: Environment<'_>, container
     Ok(Arc::new(builder.with_container_name(container).with_retry(retries(&http)).with_http_connector(http).build()?))
 }
 
-/// An emulator has the account in its path, and Azure in its host.
+/// Returns the account of an endpoint. An emulator has it in the path, and Azure in the host.
 fn account_of(endpoint: &str) -> Option<String> {
     let url = Url::parse(endpoint).ok()?;
     let in_path = url.path_segments()?.find(|segment| !segment.is_empty());

@@ -20,7 +20,7 @@ const ANSWER_BYTES_MAX: usize = 1 << 20;
 const TIME_MAX: Duration = Duration::from_secs(10);
 /// Google's default for both kinds of token.
 const LIFE_SECONDS: u64 = 3_600;
-/// After a renewal has failed, the old token is used for so long before the next try.
+/// The pause after a failed renewal, during which the old token is used.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(30);
 
 pub(super) struct Federation {
@@ -119,7 +119,7 @@ impl Federation {
         }
     }
 
-    /// `name` is the field of the credentials that has the request's URL.
+    /// Sends a request. Errors call it by `name`, the field of the credentials that has its URL.
     async fn call(&self, name: &str, request: Request) -> Result<Vec<u8>, String> {
         let answer = self.client.call(request, ANSWER_BYTES_MAX, TIME_MAX).await;
         let answer = answer.map_err(|failure| format!("{name}: {failure}"))?;

@@ -50,7 +50,7 @@ pub(super) fn build(
     Ok(builder.with_retry(retries(&http)).with_http_connector(http).build().map(|store| Arc::new(store) as _))
 }
 
-/// Where the JSON with the credentials is.
+/// The location of the JSON credentials.
 enum Source {
     Text(String),
     File(String),
@@ -66,7 +66,7 @@ impl std::fmt::Debug for Source {
 }
 
 impl Source {
-    /// `None` also where one of `object_store`'s own variables names a service account or a token.
+    /// Returns `None` also if one of `object_store`'s own variables names a service account or a token.
     fn find(settings: &Settings, environment: Environment<'_>) -> Option<Source> {
         if let Some(text) = settings.get("storage.gcs.credentials.json") {
             return Some(Source::Text(text.to_owned()));

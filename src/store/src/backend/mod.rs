@@ -1,5 +1,5 @@
-//! Which store it is, and how `object_store` is told of it. Aiven's keys come before the variables of each cloud
-//! (`AWS_*`, `GOOGLE_*`, `AZURE_*`). Nothing is asked of the store here.
+//! Configures `object_store` for S3, GCS, Azure or a directory, without a request. Aiven's keys take precedence over
+//! the variables of each cloud (`AWS_*`, `GOOGLE_*`, `AZURE_*`).
 
 mod azure;
 mod federation;
@@ -39,9 +39,9 @@ pub(crate) struct Backend {
     pub directory: Option<PathBuf>,
     /// The HTTP client, if it has a key store or a trust store of its own.
     pub secured: Option<Arc<Client>>,
-    /// What a URL has behind its bucket, with a slash at its end.
+    /// The URL's path behind the bucket, ending with a slash.
     pub prefix: String,
-    /// For the log.
+    /// The store's name in the log.
     pub name: String,
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn servers(settings: &Settings, environment: Environment<'_>, name: &
     };
     let set = keys.iter().filter_map(|key| settings.get(&format!("storage.{key}")));
     let values = set.chain(variables.iter().filter_map(|name| variable(environment, name)));
-    // Of a connection string, only these fields say where the store is.
+    // Only these fields of a connection string say where the store is.
     let places = values.flat_map(|value| value.split(';')).filter_map(|field| match field.split_once('=') {
         Some((key, value)) => ["accountname", "blobendpoint"].contains(&&*key.trim().to_lowercase()).then_some(value),
         None => Some(field),
@@ -96,12 +96,12 @@ pub(crate) fn servers(settings: &Settings, environment: Environment<'_>, name: &
     Vec::from_iter(places).join(" ")
 }
 
-/// `None` for a variable that is empty.
+/// Returns a variable, unless it is empty.
 fn variable<'a>(environment: Environment<'a>, name: &str) -> Option<&'a str> {
     environment.iter().find(|(own, value)| own == name && !value.is_empty()).map(|(_, value)| value.as_str())
 }
 
-/// The plugin's SOCKS5 proxy if there is one, otherwise the proxies of the environment.
+/// Returns the plugin's SOCKS5 proxy if there is one, otherwise the proxies of the environment.
 fn proxies(settings: &Settings, environment: Environment<'_>) -> Result<Proxies, ConfigError> {
     const PORT: &str = "storage.proxy.port";
     let Some(host) = settings.get("storage.proxy.host") else {
@@ -114,7 +114,7 @@ fn proxies(settings: &Settings, environment: Environment<'_>) -> Result<Proxies,
     Ok(Proxies::new(|name| (name == "all_proxy").then(|| format!("socks5h://{login}{host}:{port}"))))
 }
 
-/// The scheme, the bucket or directory, and the prefix.
+/// Returns the scheme, the bucket or directory, and the prefix.
 fn location(settings: &Settings) -> Result<(&'static str, String, String), ConfigError> {
     let Some(url) = &settings.url else {
         let class = settings.required(CLASS)?.strip_prefix(PACKAGE);
@@ -162,18 +162,19 @@ fn directory(settings: &Settings, path: &str) -> Result<PathBuf, ConfigError> {
 
 type Built = object_store::Result<Arc<dyn ObjectStore>>;
 
-/// Few and quick, because a task that fails is run again anyway. The connector adds the patience of uploads.
+/// Allows few and quick retries, because a failed task runs again anyway. The connector retries uploads for longer.
 fn retries(http: &Connector) -> RetryConfig {
     RetryConfig { backoff: BackoffConfig::default(), max_retries: 3, retry_timeout: http.timeouts.call }
 }
 
-/// `object_store`'s keys with their values: the variables that begin with `of_cloud`, then Aiven's keys by their `names` there.
+/// Returns `object_store`'s options: the variables with the prefix `prefix`, then Aiven's keys, translated by
+/// `names`.
 fn options<K: FromStr>(
-    (environment, of_cloud): (Environment<'_>, &str),
+    (environment, prefix): (Environment<'_>, &str),
     values: &BTreeMap<String, String>,
     names: &[(&str, &str)],
 ) -> Vec<(K, String)> {
-    let variables = environment.iter().filter(|(name, value)| name.starts_with(of_cloud) && !value.is_empty());
+    let variables = environment.iter().filter(|(name, value)| name.starts_with(prefix) && !value.is_empty());
     let variables = variables.map(|(name, value)| (name.to_ascii_lowercase(), value));
     let set = names.iter().filter_map(|(key, name)| Some(((*name).to_owned(), values.get(*key)?)));
     variables.chain(set).filter_map(|(name, value)| Some((name.parse().ok()?, value.clone()))).collect()

@@ -21,7 +21,6 @@ pub(super) struct Profile {
     credentials_file: Option<String>,
 }
 
-/// How a profile logs in.
 pub(super) enum Login {
     Keys(AwsCredential),
     WebIdentity { role: String, token_file: String },
@@ -42,7 +41,7 @@ impl Profile {
         }
     }
 
-    /// The login and the region. `None` if the profile has no login, or if it is the default one and does not exist.
+    /// Returns the login and the region, or `None` if the profile has no login or is a missing default profile.
     pub fn read(&self) -> Result<Option<(Login, Option<String>)>, String> {
         let mut values = BTreeMap::new();
         for path in [&self.config_file, &self.credentials_file].into_iter().flatten() {
@@ -85,7 +84,7 @@ impl CredentialProvider for Profile {
     }
 }
 
-/// The properties below `[name]` or `[profile name]`. Nested ones, which belong to a service, are left out.
+/// Returns the properties below `[name]` or `[profile name]`, without the nested ones of a service.
 fn section(text: &str, name: &str) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
     let mut is_wanted = false;

@@ -54,7 +54,7 @@ pub(super) fn build(
         settings.flag("storage.s3.path.style.access.enabled")?.unwrap_or(endpoint.is_some() || bucket.contains('.'));
     let asks_for_checksums = Settings::or_default(settings.flag("storage.aws.checksum.check.enabled")) == Some(true);
     if builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_none()
-        && (asks_for_checksums || is_of_aws(endpoint.as_deref()))
+        && (asks_for_checksums || is_aws_endpoint(endpoint.as_deref()))
     {
         // A bucket with Object Lock demands a checksum. This one is computed for the signature anyway.
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
@@ -87,8 +87,8 @@ pub(super) fn build(
     Ok(builder.build().map(|store| Arc::new(store) as _))
 }
 
-/// Not every other S3 knows AWS's checksums.
-fn is_of_aws(endpoint: Option<&str>) -> bool {
+/// Returns whether the endpoint is AWS's own. Other S3 stores may not know its checksums.
+fn is_aws_endpoint(endpoint: Option<&str>) -> bool {
     let is_aws = |host: &str| host.trim_end_matches(".cn").ends_with(".amazonaws.com");
     endpoint.is_none_or(|endpoint| Url::parse(endpoint).is_ok_and(|url| url.host_str().is_some_and(is_aws)))
 }
@@ -120,7 +120,7 @@ fn with_profile(mut builder: AmazonS3Builder, profile: Profile) -> AmazonS3Build
     }
 }
 
-/// Properties that something else renews.
+/// A properties file with credentials, which another program renews.
 #[derive(Debug)]
 struct CredentialsFile(String);
 
@@ -150,11 +150,11 @@ impl CredentialProvider for CredentialsFile {
 
 #[cfg(test)]
 mod tests {
-    use super::is_of_aws;
+    use super::is_aws_endpoint;
 
     #[test]
     fn only_endpoints_of_aws_get_checksums_unasked() {
-        assert!(is_of_aws(None) && is_of_aws(Some("https://s3.cn-north-1.amazonaws.com.cn/")));
-        assert!(!is_of_aws(Some("http://minio:9000/.amazonaws.com")));
+        assert!(is_aws_endpoint(None) && is_aws_endpoint(Some("https://s3.cn-north-1.amazonaws.com.cn/")));
+        assert!(!is_aws_endpoint(Some("http://minio:9000/.amazonaws.com")));
     }
 }

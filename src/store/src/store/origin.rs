@@ -1,6 +1,6 @@
-//! Tells whether a segment was uploaded to the place that is configured now: the end of its id is a hash of that place.
+//! Tells whether a segment was uploaded to the configured location: its id ends with a hash of that location.
 //!
-//! The id is otherwise random, and Kafka gives it no meaning. So the store and the records need nothing of their own.
+//! Kafka gives the id no meaning, so neither the store nor the remote log metadata needs a field for this.
 
 use super::Store;
 use crate::Result;
@@ -17,7 +17,7 @@ const HASH_BITS: u32 = 0b0111_1101_1111_0111_1101_1111_0111_1111;
 impl Store {
     /// Turns a random id into that of a segment for this store.
     pub fn segment_id(&self, random: Uuid) -> Uuid {
-        Uuid::from_u128((random.as_u128() & !u128::from(u32::MAX)) | u128::from(self.place_hash & HASH_BITS))
+        Uuid::from_u128((random.as_u128() & !u128::from(u32::MAX)) | u128::from(self.location_hash & HASH_BITS))
     }
 
     pub fn is_origin_of(&self, segment: &RemoteSegment) -> bool {

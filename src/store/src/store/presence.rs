@@ -1,11 +1,11 @@
-//! Looks whether the store has a segment, without reading its records.
+//! Checks whether the store has a segment, without reading its records.
 //!
 //! Invariant: a store that fails or does not answer gives an error, never a [`Presence`].
 
 use super::{Store, content};
 use crate::http::ANSWER_BYTES_MAX;
 use crate::manifest::Manifest;
-use crate::names::{INDEXES, LOG, MANIFEST};
+use crate::object_keys::{INDEXES, LOG, MANIFEST};
 use crate::{Result, directory};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
@@ -19,7 +19,7 @@ pub enum Presence {
     /// The store has only a part of the segment.
     Incomplete,
     Absent,
-    /// It answers 403. S3 also says that of missing objects, unless the caller has `s3:ListBucket`.
+    /// The store answers 403. S3 also does so for a missing object, unless the caller has `s3:ListBucket`.
     Forbidden,
 }
 
@@ -35,8 +35,8 @@ impl Store {
             (Err(presence), Err(_), Err(_)) => return Ok(presence),
             _ => return Ok(Presence::Incomplete),
         };
-        let found = self.in_time(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
-        let is_whole = Manifest::decode(&self.in_time(content(found)).await?, segment).is_ok_and(|manifest| {
+        let found = self.with_timeout(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
+        let is_whole = Manifest::decode(&self.with_timeout(content(found)).await?, segment).is_ok_and(|manifest| {
             let stored_bytes = manifest.compressed.as_ref().and_then(|bounds| bounds.last().copied());
             log_bytes == stored_bytes.unwrap_or(segment.size) && manifest.indexes.iter().all(|it| it.end <= index_bytes)
         });
@@ -53,7 +53,7 @@ impl Store {
     }
 
     pub(super) async fn size_at(&self, path: &Path) -> Result<std::result::Result<u64, Presence>> {
-        self.in_time(async {
+        self.with_timeout(async {
             match self.objects.head(path).await {
                 Err(object_store::Error::NotFound { .. }) => Ok(Err(Presence::Absent)),
                 Err(object_store::Error::PermissionDenied { .. }) => Ok(Err(Presence::Forbidden)),
@@ -66,6 +66,6 @@ impl Store {
     /// Whether the store is a directory that is empty or missing, as one whose volume is not mounted.
     pub async fn is_empty_directory(&self) -> Result<bool> {
         let Some(root) = self.directory.clone() else { return Ok(false) };
-        Ok(tokio::task::spawn_blocking(move || directory::is_vacant(&root).unwrap_or(true)).await?)
+        Ok(tokio::task::spawn_blocking(move || directory::is_empty_or_missing(&root).unwrap_or(true)).await?)
     }
 }

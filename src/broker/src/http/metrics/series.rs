@@ -13,7 +13,7 @@ use ottla_os::file::{self, Space};
 use ottla_replication::broker_lifecycle::Phase;
 use ottla_replication::partition::PartitionView;
 use ottla_replication::progress::Pace;
-use ottla_storage::remote_log::Census;
+use ottla_storage::remote_log::RemoteLogStats;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
@@ -196,7 +196,7 @@ fn schema_validation(page: &mut Page<'_>, node: &Node) -> fmt::Result {
 }
 
 fn tiered_storage(page: &mut Page<'_>, remote: &RemoteLogManager) -> fmt::Result {
-    let values: [(&str, fn(&Census) -> u64); 6] = [
+    let values: [(&str, fn(&RemoteLogStats) -> u64); 6] = [
         ("RemoteCopyLagBytes", |census| census.copy_lag_bytes),
         ("RemoteCopyLagSegments", |census| census.copy_lag_segments),
         ("RemoteDeleteLagBytes", |census| census.delete_lag_bytes),

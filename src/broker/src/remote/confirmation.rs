@@ -1,9 +1,9 @@
-//! Looks for copies in the store: before a replica deletes their local segments, and before an upload.
+//! Checks that the store has a copy: before its local segment is deleted, and before the next one is uploaded.
 //!
-//! Invariant: only an answer of the store counts. While it is away, nothing is confirmed and nothing is missing.
+//! Invariant: only an answer of the store counts. While it is unreachable, a copy is neither confirmed nor missing.
 
 use super::manager::{RemoteLogManager, key_of};
-use super::recognising::WITNESSES_MAX;
+use super::store_guard::SAMPLES_MAX;
 use crate::replica::{Replica, log_config};
 use ottla_base::ids::Uuid;
 use ottla_storage::remote_log::{Confirmation, RemoteSegment, SegmentIds, TieredLog};
@@ -11,22 +11,19 @@ use ottla_store::{Error, Presence, Result};
 use std::sync::Arc;
 
 impl RemoteLogManager {
-    /// Looks for the copies of the local segments that retention would delete now, and lets it delete those that are
-    /// there. The first offset without a copy is left in `Tasks::missing`. `uploaded` was seen a moment ago.
+    /// Looks for the copies of the local segments that retention would delete now, and releases the segments whose copy
+    /// is there. The first offset without one goes to `Tasks::missing`. The caller has just checked `uploaded`.
     pub(super) async fn confirm(&self, replica: &Arc<Replica>, uploaded: Option<Uuid>) -> Result<()> {
         let tasks = self.tasks_of(replica);
-        let _alone = match uploaded {
-            Some(id) => {
-                let alone = tasks.confirming.lock().await;
-                tasks.seen.lock().insert(id);
-                *tasks.missing.lock() = None;
-                alone
-            }
-            None => {
-                let Ok(alone) = tasks.confirming.try_lock() else { return Ok(()) };
-                alone
-            }
+        let _running = match (uploaded, tasks.confirming.try_lock()) {
+            (_, Ok(running)) => running,
+            (Some(_), Err(_)) => tasks.confirming.lock().await,
+            (None, Err(_)) => return Ok(()),
         };
+        if let Some(id) = uploaded {
+            tasks.seen.lock().insert(id);
+            *tasks.missing.lock() = None;
+        }
         let log = Arc::clone(&replica.view().log);
         let remote = self.metadata.segments(key_of(replica));
         let tiered = TieredLog { log: &log, remote: &remote };
@@ -57,8 +54,8 @@ impl RemoteLogManager {
                 Err(error) => break Err(error),
             };
         };
-        // A round reports what fails here.
-        let _ = self.align(replica);
+        // The next round repeats this and reports its error.
+        let _ = self.reconcile(replica);
         let found = found?;
         *tasks.missing.lock() = found;
         if let Some(offset) = found {
@@ -76,7 +73,7 @@ impl RemoteLogManager {
 
     async fn presence(&self, segment: &RemoteSegment) -> Result<Presence> {
         let limits = self.limits.load_full();
-        let _turn = limits.expirers.acquire().await?;
+        let _permit = limits.expirers.acquire().await?;
         self.store.presence(segment).await
     }
 
@@ -84,37 +81,37 @@ impl RemoteLogManager {
     /// if the store shows none of this broker's segments, and either is an empty directory or should have records of
     /// this partition that are not on disk. Other partitions go on: after a restore, segments are missing for good.
     pub(super) async fn check_store(&self, replica: &Replica) -> Result<()> {
-        // What is known of replicas elsewhere may be old.
+        // The metadata of replicas on other brokers may be stale.
         let keys = Vec::from_iter([key_of(replica)].into_iter().chain(self.tasks.lock().keys().copied()));
         let of_partition = |key| {
             let segments = self.metadata.segments(key);
             [segments.last_finished().cloned(), segments.finished_from(0).next().cloned()]
         };
-        // The copies that readers of this partition are sent to come first: others may be missing and replaced.
+        // Sample the copies that this partition's readers use first: others may be missing and replaced.
         let log = Arc::clone(&replica.view().log);
         let ends = [log.local_start_offset - 1, log.log_start_offset].into_iter().filter(|it| log.is_remote(*it));
         let needed = self.with_tiered(replica, &log, |tiered| Vec::from_iter(ends.filter_map(|it| tiered.part_at(it))));
         let is_needed = !needed.is_empty();
-        let mut witnesses = Vec::<Arc<RemoteSegment>>::new();
-        // What was uploaded after those may have gone to the wrong store already, and proves nothing.
+        let mut samples = Vec::<Arc<RemoteSegment>>::new();
+        // A later upload may already have gone to the wrong store, and proves nothing.
         let newest_ms = needed.iter().map(|part| part.segment.event_timestamp).max().unwrap_or(i64::MAX);
         let others = keys.into_iter().flat_map(of_partition).flatten().filter(|it| it.event_timestamp <= newest_ms);
         for segment in needed.into_iter().map(|part| part.segment).chain(others) {
-            if witnesses.iter().all(|it| it.key.id != segment.key.id) {
-                witnesses.push(segment);
+            if samples.iter().all(|it| it.key.id != segment.key.id) {
+                samples.push(segment);
             }
-            if witnesses.len() == WITNESSES_MAX {
+            if samples.len() == SAMPLES_MAX {
                 break;
             }
         }
         let mut is_forbidden = false;
-        for segment in &witnesses {
+        for segment in &samples {
             match self.store.presence(segment).await? {
                 Presence::Whole | Presence::Incomplete => return Ok(()),
                 presence => is_forbidden |= presence == Presence::Forbidden,
             }
         }
-        if !witnesses.is_empty() && self.store.is_empty_directory().await? {
+        if !samples.is_empty() && self.store.is_empty_directory().await? {
             let why = "it lacks segments that were uploaded, and is empty: its volume may not be mounted. If they are \
                        lost for good, create any file in it";
             return Err(Error(why.to_owned()));

@@ -1,18 +1,17 @@
 //! Deletes the remote segments of topics that are deleted, or whose tiering is switched off.
 //!
-//! Kafka leaves that to the broker that led the topic, once. Here the leader of the partition of `__remote_log_metadata` goes on until no
-//! segment is left. That one may be Kafka's, so a topic's last leader looks too, a little later.
+//! In Kafka the topic's leader tries once. Here the leader of the partition of `__remote_log_metadata` *sweeps* until
+//! no segment is left. That leader may be a Kafka broker, so the topic's last leader also sweeps, a little later.
 //!
 //! Invariants
-//! - Segments go because a record says so, never because an image lacks their topic or its keys: the metadata may be of an old backup. A
-//!   deletion that this broker has seen is marked in `__remote_log_metadata`, for whoever goes on with it.
-//! - Tiering counts as switched off only in an image that has all which the controller had committed after the segments were read.
+//! - A topic or key that the image lacks deletes nothing, because the image may come from an old backup. A broker that
+//!   sees a deletion records it in `__remote_log_metadata`, so that any broker can finish it.
+//! - Tiering counts as off only in an image that has everything that was committed after the segments were read.
 
-use super::manager::{DELETE, RemoteLogManager};
+use super::manager::{DELETE, RemoteLogManager, is_enabled};
 use crate::replica::manager::Key;
 use ottla_base::config::keys;
 use ottla_base::ids::Uuid;
-use ottla_metadata::ConfigResource;
 use ottla_storage::remote_log::{Event, SegmentKey, State};
 use ottla_store::{Error, Result};
 use std::sync::Arc;
@@ -23,7 +22,7 @@ const CONTROLLER_TIME_MAX: Duration = Duration::from_secs(10);
 const DELETED_MAX: usize = 65_536;
 
 impl RemoteLogManager {
-    /// Records of the cluster's metadata have deleted these.
+    /// Remembers the topics that metadata records have deleted, and starts a sweep.
     pub fn topics_deleted(&self, ids: impl Iterator<Item = Uuid>) {
         let mut deleted = self.deleted.lock();
         deleted.extend(ids);
@@ -31,42 +30,40 @@ impl RemoteLogManager {
             let old = deleted.len() - DELETED_MAX;
             deleted.drain(..old);
         }
-        self.hurry.notify_one();
+        self.sweep_requested.notify_one();
     }
 
     fn is_switched_off(&self, topic_id: Uuid) -> bool {
         let image = self.cluster.image();
         let Some(name) = image.topic_name(topic_id) else { return false };
-        let is_set = |key| {
-            image.config(&ConfigResource::topic(&**name), key).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
-        };
+        let is_set = |key| is_enabled(&image, name, key);
         is_set(keys::topic::REMOTE_LOG_DELETE_ON_DISABLE) && !is_set(keys::topic::REMOTE_STORAGE_ENABLE)
     }
 
-    /// Sweeps the tiered partitions that a partition of the metadata topic tells of: all, or `only` these.
+    /// Sweeps the tiered partitions that are recorded in partition `index` of the metadata topic: all, or `only` these.
     pub(super) async fn sweep(self: Arc<Self>, index: i32, only: Option<Vec<Key>>) {
         let swept = async {
             self.metadata.catch_up_with(index).await?;
-            self.metadata.report_strays(index);
-            let mut doomed = Vec::new();
+            self.metadata.report_misplaced(index);
+            let mut marked = Vec::new();
             for key in only.unwrap_or_else(|| self.metadata.partitions_in(index)) {
-                if self.doom(key).await? {
-                    doomed.push(key);
+                if self.mark_for_deletion(key).await? {
+                    marked.push(key);
                 }
             }
-            Result::Ok(doomed)
+            Result::Ok(marked)
         };
         match swept.await {
-            // Objects take their time, and what is deleted meanwhile has to be marked.
-            Ok(doomed) => doomed.into_iter().for_each(|key| drop(tokio::spawn(Arc::clone(&self).delete_doomed(key)))),
+            // Delete in other tasks: the store may be slow, and the next sweep has to mark new deletions.
+            Ok(marked) => marked.into_iter().for_each(|key| drop(tokio::spawn(Arc::clone(&self).delete_marked(key)))),
             Err(error) => self
                 .warn("sweep", format_args!("Segments of deleted topics may stay in remote storage for now: {error}")),
         }
     }
 
-    /// Marks a partition's segments for deletion if their topic is deleted or untiered. That waits for no store, so it is over long before tiering can be on again
-    /// and a replica relies on them.
-    async fn doom(&self, key: Key) -> Result<bool> {
+    /// Marks a partition's segments for deletion if their topic is deleted or untiered. It does not wait for the store,
+    /// so it ends long before tiering can be on again and a replica relies on these segments.
+    async fn mark_for_deletion(&self, key: Key) -> Result<bool> {
         let segments = self.metadata.segments(key);
         let Some(first) = segments.all().next() else { return Ok(false) };
         if self.cluster.image().topic_by_id(key.0).is_none() {
@@ -76,11 +73,8 @@ impl RemoteLogManager {
                 let mark = Event::Marked { key, broker_id: self.node_id, event_timestamp: self.clock.now().wall_ms };
                 self.metadata.record(&mark).await?;
             } else if !segments.is_marked {
-                tracing::debug!(
-                    "Remote storage has segments of {}-{}, whose topic is not known here",
-                    first.key.topic,
-                    key.1
-                );
+                let name = format!("{}-{}", first.key.topic, key.1);
+                tracing::debug!("Remote storage has segments of {name}, whose topic is not known here");
             }
             return Ok(is_deleted || segments.is_marked);
         }
@@ -97,7 +91,7 @@ impl RemoteLogManager {
         Ok(true)
     }
 
-    async fn delete_doomed(self: Arc<Self>, key: Key) {
+    async fn delete_marked(self: Arc<Self>, key: Key) {
         if !self.sweeping.lock().insert(key) {
             return;
         }

@@ -1,7 +1,6 @@
-//! A replica's log together with its partition's remote segments: which of them are of this log, and where an offset is.
+//! Matches remote segments with a replica's leader epoch lineage, and finds the segment that has an offset.
 //!
-//! An epoch has one leader, and that has one history. So where a segment and the log have the same epoch at an offset, they have the same
-//! records up to there.
+//! An epoch has one leader. So a segment and a log with the same epoch at an offset have the same records up to there.
 
 use super::{RemoteSegment, RemoteSegments};
 use crate::log::{LogSnapshot, TimestampAndOffset};
@@ -14,7 +13,7 @@ pub struct TieredLog<'a> {
     pub remote: &'a RemoteSegments,
 }
 
-/// Offsets of the log, and a finished segment that has them.
+/// A range of the log's offsets, and a finished segment that has them.
 #[derive(Clone, Debug)]
 pub struct Part {
     pub segment: Arc<RemoteSegment>,
@@ -22,11 +21,11 @@ pub struct Part {
 }
 
 impl TieredLog<'_> {
-    /// Up to where `segment` has this log's records; its start if it has none.
+    /// Returns the offset up to which `segment` has this log's records, or its start if it has none.
     pub(super) fn shared_end(&self, segment: &RemoteSegment) -> i64 {
         let shared = |(epoch, offsets): (i32, Range<i64>)| {
             let own = self.log.end_offset_for_epoch(epoch).filter(|own| own.epoch == epoch)?;
-            // For an epoch before all that it knows, the cache answers as if it knew it.
+            // The epoch cache also answers for an epoch that precedes all its entries.
             let is_known = self.log.epochs.earliest().is_some_and(|earliest| earliest.epoch <= epoch);
             is_known.then_some(offsets.end.min(own.offset))
         };
@@ -40,7 +39,7 @@ impl TieredLog<'_> {
         Some(Part { segment: Arc::clone(segment), offsets: offset..end })
     }
 
-    /// What follows from `offset` up to the local start. It ends with the first offset that no segment has.
+    /// Returns the parts from `offset` up to the local start. An offset that no segment has ends them, as an error.
     pub fn parts_from(self, offset: i64) -> impl Iterator<Item = Result<Part, i64>> {
         let mut next = Some(offset);
         std::iter::from_fn(move || {
@@ -51,7 +50,8 @@ impl TieredLog<'_> {
         })
     }
 
-    /// The first offset from `offset` on that is in no finished segment which is wholly of this log. A follower can begin only behind such a one.
+    /// Returns the first offset from `offset` on that is in no finished segment which lies wholly in this lineage. A
+    /// follower can begin only behind such a segment.
     pub(super) fn covered_end(&self, offset: i64, until: i64) -> i64 {
         self.end_covered_by(offset, until, |_| true)
     }
@@ -69,12 +69,12 @@ impl TieredLog<'_> {
         offset
     }
 
-    /// Up to where the local records are in remote storage too.
+    /// Returns the offset up to which the local records are also in remote storage.
     pub fn copied_end(&self) -> i64 {
         self.covered_end(self.log.local_start_offset, i64::MAX)
     }
 
-    /// The highest offset of this log that was ever copied, or −1. Deletion does not lower it.
+    /// Returns the highest offset of this log that was ever copied, or −1. Deletion does not lower it.
     fn highest_offset(&self) -> i64 {
         let copied = self.log.epochs.entries().iter().rev().find_map(|entry| {
             let end = *self.remote.epoch_ends.get(&entry.epoch)?;
@@ -83,12 +83,12 @@ impl TieredLog<'_> {
         copied.unwrap_or(0) - 1
     }
 
-    /// ListOffsets −5.
+    /// Answers ListOffsets for the timestamp −5.
     pub fn latest_tiered(&self) -> TimestampAndOffset {
         self.log.with_epoch(self.highest_offset())
     }
 
-    /// ListOffsets −6 (KIP-1023): −1 while it is not known.
+    /// Answers ListOffsets for the timestamp −6 (KIP-1023). The offset is −1 while it is unknown.
     pub fn earliest_pending_upload(&self) -> TimestampAndOffset {
         let is_unknown = self.highest_offset() < 0 && self.log.log_start_offset < self.log.local_start_offset;
         self.log.with_epoch(if is_unknown { -1 } else { self.copied_end() })

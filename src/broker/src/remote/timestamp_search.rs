@@ -1,9 +1,9 @@
-//! The first record at or after a time, in a log that begins in remote storage (KIP-1075).
+//! Finds the first record at or after a timestamp, in a log that begins in remote storage (KIP-1075).
 //!
-//! Invariant: a segment that cannot be read is not passed over. The search is repeated until whoever asked gives up.
+//! Invariant: an unreadable segment is never skipped. The search is retried until its caller gives up.
 
+use super::fetch::{FAILURE_PAUSE, WINDOW_BYTES_MIN};
 use super::manager::{READ, RemoteLogManager, no_segment};
-use super::windows::{FAILURE_PAUSE, WINDOW_BYTES_MIN};
 use crate::replica::Replica;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
@@ -15,17 +15,14 @@ use tokio::task::JoinHandle;
 
 type Found = std::result::Result<Option<TimestampAndOffset>, KafkaError>;
 
-/// A search that runs while this is kept.
+/// A running search. Dropping it cancels the search.
 #[derive(Debug)]
 pub struct Search(JoinHandle<Found>);
 
 impl Search {
     pub async fn found_by(mut self, deadline: Instant) -> Found {
-        time::timeout_at(deadline, &mut self.0)
-            .await
-            .ok()
-            .and_then(|ended| ended.ok())
-            .unwrap_or(Err(KafkaError::RequestTimedOut))
+        let ended = time::timeout_at(deadline, &mut self.0).await;
+        ended.ok().and_then(|ended| ended.ok()).unwrap_or(Err(KafkaError::RequestTimedOut))
     }
 }
 
@@ -37,7 +34,8 @@ impl Drop for Search {
 
 impl RemoteLogManager {
     pub fn search(self: &Arc<Self>, replica: &Arc<Replica>, timestamp: i64) -> Search {
-        let (this, replica) = (Arc::clone(self), Arc::clone(replica));
+        let this = Arc::clone(self);
+        let replica = Arc::clone(replica);
         Search(self.runtime.spawn(async move {
             loop {
                 match this.search_once(&replica, timestamp).await {
@@ -50,13 +48,15 @@ impl RemoteLogManager {
     }
 
     async fn search_once(&self, replica: &Arc<Replica>, timestamp: i64) -> Result<Found> {
-        let (log, remote) = self.look(replica, 0).await?;
+        let (log, remote) = self.view_at(replica, 0).await?;
         for part in (TieredLog { log: &log, remote: &remote }).parts_from(log.log_start_offset) {
             let part = part.map_err(no_segment)?;
             if part.segment.max_timestamp >= timestamp {
                 let limits = self.limits.load_full();
-                let _turn = limits.readers.acquire().await?;
-                if let Some(found) = self.blame(&part.segment, self.search_in(replica, &part, timestamp).await)? {
+                let _permit = limits.readers.acquire().await?;
+                if let Some(found) =
+                    self.with_segment_context(&part.segment, self.search_in(replica, &part, timestamp).await)?
+                {
                     return Ok(Ok(Some(found)));
                 }
             }
@@ -68,20 +68,22 @@ impl RemoteLogManager {
     async fn search_in(&self, replica: &Replica, whole: &Part, timestamp: i64) -> Result<Option<TimestampAndOffset>> {
         let older = whole.segment.older_than(timestamp, &self.index(&whole.segment, Index::Time).await?);
         let mut older = older.filter(|(offset, _)| whole.offsets.contains(offset));
-        let (mut part, mut after) = (whole.clone(), None);
+        let mut part = whole.clone();
+        let mut after = None;
         part.offsets.start = older.map_or(whole.offsets.start, |(offset, _)| offset);
         while !part.offsets.is_empty() {
-            let window = self.cut(replica, &part, WINDOW_BYTES_MIN, after.take(), None).await?;
+            let window = self.read_window(replica, &part, WINDOW_BYTES_MIN, after.take(), None).await?;
             let first = window.batches(part.offsets.start).next().map(|(header, _)| header.max_timestamp);
             if older.take().is_some_and(|(_, indexed)| first != Some(indexed)) {
-                // The index is not that of these batches.
+                // The time index does not match these batches, so search the whole part.
                 part = whole.clone();
                 continue;
             }
             if let Some(found) = window.offset_for_timestamp(timestamp)? {
                 return Ok(Some(found));
             }
-            (part.offsets.start, after) = (window.offsets.end, Some(window.next.detached()));
+            part.offsets.start = window.offsets.end;
+            after = Some(window.next.detached());
         }
         Ok(None)
     }

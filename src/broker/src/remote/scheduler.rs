@@ -1,7 +1,7 @@
-//! When the tasks of tiered replicas run: every `remote.log.manager.task.interval.ms`, and soon after the cluster's metadata has changed.
+//! Starts the tasks of tiered replicas in *rounds*: every `remote.log.manager.task.interval.ms`, and soon after the
+//! cluster's metadata has changed. A task that is still running is not started again.
 //!
-//! A round begins with reading `__remote_log_metadata` to its end, so no task decides by what an earlier process or leader has outdated
-//! (KAFKA-15260). A task that is still running is left alone.
+//! A round first reads `__remote_log_metadata` to its end, so that no task acts on stale segments (KAFKA-15260).
 
 use super::manager::{CONFIRM, COPY, DELETE, READ, RemoteLogManager, key_of};
 use super::metadata::RemoteLogMetadata;
@@ -13,34 +13,34 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// Between two rounds, however often the metadata changes.
+/// The least time between two rounds, however often the metadata changes.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Between the sweeps that follow deletions of topics at once: until one is marked, a stop of this node could leave its objects for ever.
-const HURRIED_PAUSE: Duration = Duration::from_millis(100);
-/// Until a partition's last leader looks whether its segments have been swept.
-const LAST_LOOK_AFTER: Duration = Duration::from_secs(3);
+/// The least time between two sweeps. It is short because a stop before a deletion is recorded could leak objects.
+const SWEEP_PAUSE: Duration = Duration::from_millis(100);
+/// The delay after which the last leader of a deleted or untiered partition sweeps it too.
+const LAST_LEADER_DELAY: Duration = Duration::from_secs(3);
 
-/// What one round leaves to the next.
+/// The state that passes from one round to the next.
 #[derive(Default)]
 struct Running {
-    /// By the partition of the metadata topic.
+    /// The running rounds and sweeps, by partition of the metadata topic.
     rounds: HashMap<i32, JoinHandle<()>>,
     sweeps: HashMap<i32, JoinHandle<()>>,
     /// The tiered partitions that this node leads.
     led: Vec<Key>,
-    /// Those that it led when they went away, or ceased to be tiered.
+    /// The partitions that this node led when they were removed or untiered.
     left: Vec<(Instant, Key)>,
 }
 
 impl RemoteLogManager {
-    /// Runs rounds until the runtime ends. Precondition: the node serves.
+    /// Runs rounds until the runtime ends. The node must be serving.
     pub fn start(self: &Arc<Self>) {
         tracing::info!("Tiered storage is on, with the remote storage {}", self.store);
         self.runtime.spawn(Arc::clone(self).run());
         self.runtime.spawn(Arc::clone(self).probe());
     }
 
-    /// Without this, a store that cannot work would show only when the first segment closes, perhaps after a week.
+    /// Reports an unusable store at the start. The first segment may close only after a week.
     async fn probe(self: Arc<Self>) {
         if let Err(fault) = self.store.probe().await {
             tracing::warn!("The remote storage {} {fault}", self.store);
@@ -72,9 +72,9 @@ impl RemoteLogManager {
             loop {
                 tokio::select! {
                     () = &mut pause => break,
-                    () = self.hurry.notified() => self.start_sweeps(&mut running),
+                    () = self.sweep_requested.notified() => self.start_sweeps(&mut running),
                 }
-                time::sleep(HURRIED_PAUSE).await;
+                time::sleep(SWEEP_PAUSE).await;
             }
         }
     }
@@ -109,29 +109,30 @@ impl RemoteLogManager {
         }
         self.start_sweeps(running);
         let mut left: BTreeMap<i32, Vec<Key>> = BTreeMap::new();
-        for (_, key) in running.left.extract_if(.., |(since, _)| since.elapsed() >= LAST_LOOK_AFTER) {
+        for (_, key) in running.left.extract_if(.., |(since, _)| since.elapsed() >= LAST_LEADER_DELAY) {
             left.entry(index_of(key)).or_default().push(key);
         }
-        left.into_iter().for_each(|(index, keys)| drop(tokio::spawn(Arc::clone(self).sweep(index, Some(keys)))));
+        for (index, keys) in left {
+            tokio::spawn(Arc::clone(self).sweep(index, Some(keys)));
+        }
     }
 
     async fn start_tasks(self: Arc<Self>, index: i32, replicas: Vec<Arc<Replica>>) {
         if let Err(error) = self.metadata.catch_up_with(index).await {
-            return replicas
-                .iter()
-                .filter(|it| it.is_leader())
-                .for_each(|replica| self.failed_for(COPY, replica, &error));
+            replicas.iter().filter(|it| it.is_leader()).for_each(|it| self.failed_for(COPY, it, &error));
+            return;
         }
         for replica in replicas {
-            if let Err(error) = self.align(&replica) {
+            if let Err(error) = self.reconcile(&replica) {
                 self.failed_for(READ, &replica, &error);
             }
             tokio::spawn(Arc::clone(&self).confirm_and_replace(Arc::clone(&replica)));
             if !replica.is_leader() {
                 continue;
             }
-            self.take_census(&replica);
-            let (this, led) = (Arc::clone(&self), Arc::clone(&replica));
+            self.update_stats(&replica);
+            let this = Arc::clone(&self);
+            let led = Arc::clone(&replica);
             tokio::spawn(async move { this.copy(&led).await.inspect_err(|error| this.failed_for(COPY, &led, error)) });
             let this = Arc::clone(&self);
             tokio::spawn(

@@ -1,14 +1,13 @@
-//! What readers get of remote storage: windows of batches in memory, which are loaded in the background.
-//! [`WindowCache`] decides what is loaded and kept; this file runs the loads.
+//! Serves remote reads from windows of batches in memory. [`ottla_storage::remote_log::WindowCache`] decides what is
+//! loaded, prefetched and evicted; this file runs the downloads.
 //!
-//! A reader never waits here. It asks, and if its window is not there, that is loaded and the reader asks again. A load
-//! outlasts the request that began it, so a store that is slower than `remote.fetch.max.wait.ms` is still read.
+//! A reader never waits here: a miss starts a load, and the reader asks again. A load outlives the request that began
+//! it, so a store that is slower than `remote.fetch.max.wait.ms` can still be read.
 
-use super::caches::{Download, Windows};
+use super::caches::{Prefetch, Windows};
 use super::manager::{READ, RemoteLogManager, key_of};
 use crate::replica::Replica;
 use crate::time::{self, Instant};
-use bytes::Bytes;
 use ottla_storage::log::LogSnapshot;
 use ottla_storage::remote_log::{FAILURE_PAUSE_MS, Load, Loaded, Span, Window};
 use std::sync::Arc;
@@ -19,20 +18,20 @@ use tokio::sync::watch;
 pub(super) const WINDOW_BYTES_MIN: usize = 1 << 20;
 const WINDOW_BYTES_MAX: usize = 16 << 20;
 pub(super) const FAILURE_PAUSE: Duration = Duration::from_millis(FAILURE_PAUSE_MS);
-/// Until a reader asks again although no load has ended: the quota, or the room, may allow one by then.
+/// A reader asks again after this time even if no load has ended: the quota or the cache may allow one by then.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Where the records from an offset on are.
 #[derive(Debug)]
 pub enum Source {
-    /// In the local segments, from this offset on.
+    /// The records are in the local segments, from this offset on.
     Local(i64),
     Remote(Arc<Window>),
-    /// Not at hand yet.
+    /// The records are not loaded yet.
     Pending,
 }
 
-/// Tells a reader when to ask again. It has to be made before the reader asks.
+/// Tells a reader when to ask again. The reader must create it before it asks.
 #[derive(Debug)]
 pub struct Loads(watch::Receiver<()>);
 
@@ -47,12 +46,12 @@ impl RemoteLogManager {
         Loads(self.loads.subscribe())
     }
 
-    /// Reads that run or wait.
+    /// Returns the number of reads that run or wait.
     pub fn pending_reads(&self) -> usize {
         self.windows.lock().loading()
     }
 
-    /// For a reader of `log`, which is a view of `replica`, who takes `max_bytes` at a time.
+    /// Finds the records at `offset` of `log`, a view of `replica`, for a reader that takes `max_bytes` at a time.
     pub fn source(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
@@ -100,18 +99,18 @@ impl RemoteLogManager {
         }
     }
 
-    fn begin_load(self: &Arc<Self>, replica: &Arc<Replica>, load: Load<Download>) {
+    fn begin_load(self: &Arc<Self>, replica: &Arc<Replica>, load: Load<Prefetch>) {
         let this = Arc::clone(self);
         let replica = Arc::clone(replica);
         self.runtime.spawn(async move {
             let Load { place, size, after, prefetch } = load;
-            // The prefetch needs a reader's turn too, so none is held while it is awaited.
+            // The prefetch needs a permit too, so hold none while waiting for it.
             let prefetched = match prefetch {
                 Some((span, mut download)) => (&mut download.0).await.ok().flatten().map(|bytes| (span, bytes)),
                 None => None,
             };
             let limits = this.limits.load_full();
-            let _turn = limits.readers.acquire().await;
+            let _permit = limits.readers.acquire().await;
             let loaded = this.load(&replica, place, size, after, prefetched).await.unwrap_or_else(|error| {
                 this.failed_for(READ, &replica, &error);
                 Loaded::Nothing
@@ -125,13 +124,13 @@ impl RemoteLogManager {
         });
     }
 
-    fn begin_prefetch(self: &Arc<Self>, replica: &Arc<Replica>, span: &Span) -> Download {
+    fn begin_prefetch(self: &Arc<Self>, replica: &Arc<Replica>, span: &Span) -> Prefetch {
         let this = Arc::clone(self);
         let replica = Arc::clone(replica);
         let span = span.clone();
-        Download(self.runtime.spawn(async move {
+        Prefetch(self.runtime.spawn(async move {
             let limits = this.limits.load_full();
-            let _turn = limits.readers.acquire().await;
+            let _permit = limits.readers.acquire().await;
             let manifest = this.manifest(&span.part.segment).await.ok()?;
             if manifest.chunk_bytes() != span.chunk_bytes {
                 return None;

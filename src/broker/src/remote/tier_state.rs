@@ -1,10 +1,10 @@
-//! A follower that its leader has sent to remote storage begins behind a segment there, with that segment's epochs and producers
-//! (`TierStateMachine`). Its fetcher goes on with the other replicas meanwhile.
+//! Restarts a follower's log behind a remote segment, with that segment's leader epochs and producers, after
+//! OFFSET_MOVED_TO_TIERED_STORAGE (`TierStateMachine`). The fetcher goes on with its other replicas meanwhile.
 //!
-//! Invariant: the leader has confirmed that the segment is wholly of its log.
+//! Invariant: the leader has confirmed that the whole segment is in its leader epoch lineage.
 
 use super::manager::{FOLLOW, RemoteLogManager, key_of};
-use super::metadata::{check, list_offset};
+use super::metadata::{KafkaResult, check, list_offset};
 use crate::replica::Replica;
 use crate::replica::fetchers::RemoteStart;
 use crate::telemetry::metrics::TopicMeter;
@@ -28,13 +28,13 @@ impl RemoteStart for RemoteLogManager {
     }
 
     fn begin(self: Arc<Self>, replica: Arc<Replica>, asked: FetchPosition) {
-        let Ok(alone) = Arc::clone(&self.tasks_of(&replica).following).try_lock_owned() else { return };
+        let Ok(running) = Arc::clone(&self.tasks_of(&replica).following).try_lock_owned() else { return };
         self.runtime.clone().spawn(async move {
             let limits = self.limits.load_full();
-            let _held = (alone, limits.followers.acquire().await);
+            let _held = (running, limits.followers.acquire().await);
             if replica.fetch_position() == Some(asked) {
                 replica.meters.mark(TopicMeter::BuildRemoteLogAuxStateRequests, 1);
-                if let Err(error) = self.begin_behind_store(&replica, asked).await {
+                if let Err(error) = self.build_aux_state(&replica, asked).await {
                     self.failed_for(FOLLOW, &replica, &error);
                 }
             }
@@ -42,21 +42,23 @@ impl RemoteStart for RemoteLogManager {
     }
 }
 
-pub(super) fn refusal(error: KafkaError) -> Error {
+pub(super) fn leader_error(error: KafkaError) -> Error {
     Error(format!("its leader answers {}", error.name()))
 }
 
 impl RemoteLogManager {
-    async fn begin_behind_store(&self, replica: &Arc<Replica>, asked: FetchPosition) -> Result<()> {
-        let (leader, partition) = ((asked.leader, asked.leader_epoch), (&*replica.topic, replica.index));
+    async fn build_aux_state(&self, replica: &Arc<Replica>, asked: FetchPosition) -> Result<()> {
+        let leader = (asked.leader, asked.leader_epoch);
+        let partition = (&*replica.topic, replica.index);
         let list = |timestamp| list_offset(&self.brokers, leader, partition, self.node_id, timestamp);
-        let (start, local_start) =
-            (list(EARLIEST).await.map_err(refusal)?, list(EARLIEST_LOCAL).await.map_err(refusal)?);
-        // Kafka before 4.2 does not know it.
+        let start = list(EARLIEST).await.map_err(leader_error)?;
+        let local_start = list(EARLIEST_LOCAL).await.map_err(leader_error)?;
+        // Kafka before 4.2 does not know this timestamp.
         let pending = list(EARLIEST_PENDING_UPLOAD).await.unwrap_or(-1);
         self.metadata.catch_up(key_of(replica)).await?;
         let segments = self.metadata.segments(key_of(replica));
-        // After an unclean election the segment below the local start may go on with another history, and a later one is needed.
+        // After an unclean election the segment below the local start may end in another lineage. A later one is needed
+        // then.
         let skips = self.skips_tiered() && asked.fetch_offset == 0;
         let targets = if skips { [pending, local_start] } else { [local_start, pending] };
         for target in targets.into_iter().filter(|target| *target > start.max(asked.fetch_offset)) {
@@ -64,24 +66,20 @@ impl RemoteLogManager {
             let mut copies = Vec::from_iter(segments.finished_at(target - 1));
             copies.sort_by_key(|segment| Reverse(segments.preference(segment)));
             for segment in copies {
-                if self.is_of_leader(replica, leader, segment).await.map_err(refusal)? {
-                    return self.blame(segment, self.begin_behind(replica, asked, start, segment).await);
+                if self.is_in_lineage(replica, leader, segment).await.map_err(leader_error)? {
+                    return self
+                        .with_segment_context(segment, self.restart_behind(replica, asked, start, segment).await);
                 }
             }
         }
         if start == local_start {
-            // Nothing is in remote storage alone.
+            // The leader has all its records on disk.
             return Ok(replica.on_out_of_range(&asked, start, i64::MAX).map(drop)?);
         }
         Err(Error(format!("no segment of the leader's log has offset {}", local_start - 1)))
     }
 
-    async fn is_of_leader(
-        &self,
-        replica: &Replica,
-        leader: (i32, i32),
-        segment: &RemoteSegment,
-    ) -> std::result::Result<bool, KafkaError> {
+    async fn is_in_lineage(&self, replica: &Replica, leader: (i32, i32), segment: &RemoteSegment) -> KafkaResult<bool> {
         let partition =
             OffsetForLeaderPartition::default().with_partition(replica.index).with_current_leader_epoch(leader.1);
         let topic = OffsetForLeaderTopic::default().with_topic(TopicName(ottla_client::text(&replica.topic)));
@@ -95,19 +93,21 @@ impl RemoteLogManager {
             .map(|()| end.leader_epoch == segment.last_epoch() && end.end_offset >= segment.offsets.end)
     }
 
-    async fn begin_behind(
+    async fn restart_behind(
         &self,
         replica: &Arc<Replica>,
         asked: FetchPosition,
         start: i64,
         segment: &RemoteSegment,
     ) -> Result<()> {
-        let (end, epochs) = (segment.offsets.end, self.index(segment, Index::LeaderEpochs).await?);
+        let end = segment.offsets.end;
+        let epochs = self.index(segment, Index::LeaderEpochs).await?;
         let epochs = std::str::from_utf8(&epochs).ok().and_then(EpochCache::parse);
         let epochs =
             epochs.filter(|epochs| epochs.epoch_for_offset(end - 1).is_none_or(|it| it == segment.last_epoch()));
         let epochs = epochs.ok_or_else(|| Error("its leader epochs are damaged".to_owned()))?;
-        let (producers, replica) = (self.index(segment, Index::ProducerSnapshot).await?, Arc::clone(replica));
+        let producers = self.index(segment, Index::ProducerSnapshot).await?;
+        let replica = Arc::clone(replica);
         let begin = move || replica.start_behind_remote(&asked, start..end, (epochs, &producers));
         Ok(tokio::task::spawn_blocking(begin).await??)
     }

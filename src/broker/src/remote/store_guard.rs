@@ -1,8 +1,8 @@
 //! Keeps uploads and deletions away from a store that may be the wrong one.
 //!
-//! A segment's id tells whether it was uploaded to the place that is configured now. If so, a copy that is absent is
-//! really lost. All other segments are *foreign*: they were uploaded under another URL, by Kafka, or by a release that
-//! did not mark ids. The store is *recognised* once it has shown one of them, or an operator has accepted it.
+//! A segment's id tells whether it was uploaded to the location that is configured now. If so, an absent copy is lost.
+//! All other segments are *foreign*: they were uploaded under another URL, by Kafka, or by a release that did not mark
+//! ids. The store is *verified* once it has shown a foreign segment, or an operator has accepted it.
 //!
 //! Invariant: an upload to the configured place never vouches for a foreign segment.
 
@@ -13,8 +13,8 @@ use ottla_store::{Error, Result};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The number of segments that are looked for to recognise the store.
-pub(super) const WITNESSES_MAX: usize = 8;
+/// The most segments that are looked up to verify the store.
+pub(super) const SAMPLES_MAX: usize = 8;
 
 impl RemoteLogManager {
     /// Refuses a partition's upload while the store lacks the foreign segments of the topics that exist. A partition
@@ -25,46 +25,46 @@ impl RemoteLogManager {
             |it: &RemoteSegment| it.state == State::CopyFinished && image.topic_by_id(it.key.topic_id).is_some();
         let has_foreign = self.metadata.segments(key).all().any(|it| is_live(it) && !self.store.is_origin_of(it));
         let is_enough = |it: &RemoteSegment| !has_foreign && is_live(it) && self.store.is_origin_of(it);
-        self.recognise(key, &is_live, &is_enough).await
+        self.verify_store(key, &is_live, &is_enough).await
     }
 
     /// Refuses the deletion of a foreign segment whose objects may be in another store. Returns whether the store shows
     /// the segment.
     pub(super) async fn check_deletion(&self, segment: &RemoteSegment) -> Result<bool> {
         if self.store.shows(segment).await? {
-            self.is_recognised.fetch_or(!self.store.is_origin_of(segment), Ordering::Relaxed);
+            self.is_verified.fetch_or(!self.store.is_origin_of(segment), Ordering::Relaxed);
             return Ok(true);
         }
-        let is_witness = |it: &RemoteSegment| it.state == State::CopyFinished || it.key.id != segment.key.id;
+        let is_sample = |it: &RemoteSegment| it.state == State::CopyFinished || it.key.id != segment.key.id;
         if !self.store.is_origin_of(segment) {
-            self.recognise((segment.key.topic_id, segment.key.partition), &is_witness, &|_| false).await?;
+            self.verify_store((segment.key.topic_id, segment.key.partition), &is_sample, &|_| false).await?;
         }
         Ok(false)
     }
 
-    /// Succeeds if the store is recognised, a segment `is_enough`, or the cluster has no foreign witness.
-    async fn recognise(&self, key: Key, is_witness: Filter<'_>, is_enough: Filter<'_>) -> Result<()> {
+    /// Succeeds if the store is verified, a segment `is_enough`, or the cluster has no foreign segment to sample.
+    async fn verify_store(&self, key: Key, is_sample: Filter<'_>, is_enough: Filter<'_>) -> Result<()> {
         let mut lacking = None;
         for reads_all in [false, true] {
-            if self.is_recognised.load(Ordering::Relaxed) {
+            if self.is_verified.load(Ordering::Relaxed) {
                 return Ok(());
             }
             if reads_all {
                 // This broker's replicas may all be new.
                 self.metadata.catch_up_with_all().await?;
             }
-            let Some(witnesses) = self.witnesses(key, is_witness, is_enough) else { return Ok(()) };
-            for segment in &witnesses {
+            let Some(samples) = self.samples(key, is_sample, is_enough) else { return Ok(()) };
+            for segment in &samples {
                 if self.store.shows(segment).await? {
-                    self.is_recognised.store(true, Ordering::Relaxed);
+                    self.is_verified.store(true, Ordering::Relaxed);
                     return Ok(());
                 }
             }
-            lacking = witnesses.into_iter().next();
+            lacking = samples.into_iter().next();
         }
         let Some(segment) = lacking else { return Ok(()) };
         if self.store.is_accepted().await? {
-            self.is_recognised.store(true, Ordering::Relaxed);
+            self.is_verified.store(true, Ordering::Relaxed);
             return Ok(());
         }
         Err(Error(format!(
@@ -77,20 +77,20 @@ impl RemoteLogManager {
         )))
     }
 
-    /// Returns the last and the first foreign witness of some partitions, beginning with that of `key`. Returns `None`
-    /// if a segment `is_enough`.
-    fn witnesses(&self, key: Key, is_witness: Filter<'_>, is_enough: Filter<'_>) -> Option<Vec<Arc<RemoteSegment>>> {
+    /// Returns the last and the first foreign sample of a few partitions, beginning with `key`, or `None` if a segment
+    /// `is_enough`.
+    fn samples(&self, key: Key, is_sample: Filter<'_>, is_enough: Filter<'_>) -> Option<Vec<Arc<RemoteSegment>>> {
         let mut partitions = self.metadata.all_segments();
         if partitions.iter().any(|(_, segments)| segments.all().any(|it| is_enough(it))) {
             return None;
         }
         partitions.sort_by_key(|(other, _)| *other != key);
         let ends = partitions.iter().flat_map(|(_, segments)| {
-            let mut foreign = segments.stored().filter(|it| is_witness(it) && !self.store.is_origin_of(it));
+            let mut foreign = segments.stored().filter(|it| is_sample(it) && !self.store.is_origin_of(it));
             let first = foreign.next();
             [foreign.last(), first]
         });
-        Some(ends.flatten().take(WITNESSES_MAX).cloned().collect())
+        Some(ends.flatten().take(SAMPLES_MAX).cloned().collect())
     }
 }
 

@@ -1,7 +1,7 @@
-//! A partition's leader moves its log start offset by retention, and deletes the remote segments that nothing needs (`RLMExpirationTask`).
+//! Applies retention on a leader: raises the log start offset, then deletes remote segments (`RLMExpirationTask`).
 //!
-//! Invariant: "delete started" is recorded before an object goes. Retention deletes a finished segment only once the log start offset
-//! has passed its offsets or its epochs; `sweeping` has its own reasons.
+//! Invariant: DELETE_SEGMENT_STARTED is recorded before an object is deleted. A finished segment expires only once the
+//! log start offset has passed its offsets or its epochs. `topic_deletion` deletes regardless of that.
 
 use super::manager::RemoteLogManager;
 use crate::replica::{Replica, log_config};
@@ -13,7 +13,8 @@ use std::sync::Arc;
 impl RemoteLogManager {
     pub(super) async fn expire(&self, replica: &Arc<Replica>) -> Result<()> {
         let tasks = self.tasks_of(replica);
-        let (view, config) = (replica.view(), log_config(&replica.settings()));
+        let view = replica.view();
+        let config = log_config(&replica.settings());
         if !view.is_leader || config.tiering.is_none() {
             return Ok(());
         }
@@ -26,8 +27,9 @@ impl RemoteLogManager {
                 if is_as_seen { partition.log_mut().increment_log_start_offset(start) } else { Ok(false) }
             })?;
         }
-        let Ok(_alone) = tasks.expiry.try_lock() else { return Ok(()) };
-        let (view, uploading) = (replica.view(), tasks.attempt.lock().as_ref().map(|(_, segment)| segment.key.id));
+        let Ok(_running) = tasks.expiration.try_lock() else { return Ok(()) };
+        let view = replica.view();
+        let uploading = tasks.open_copy.lock().as_ref().map(|(_, segment)| segment.key.id);
         let garbage: Vec<_> = self.with_tiered(replica, &view.log, |tiered| {
             let mut garbage = Vec::from_iter(tiered.garbage(view.leader_epoch, uploading).cloned());
             garbage.extend(tiered.abandoned(&config, self.clock.now().wall_ms).cloned());
@@ -37,7 +39,7 @@ impl RemoteLogManager {
             self.delete(segment).await?;
         }
         if !garbage.is_empty() {
-            self.take_census(replica);
+            self.update_stats(replica);
         }
         Ok(())
     }
@@ -48,7 +50,7 @@ impl RemoteLogManager {
 
     pub(super) async fn delete(&self, segment: &RemoteSegment) -> Result<()> {
         let limits = self.limits.load_full();
-        let _turn = limits.expirers.acquire().await?;
+        let _permit = limits.expirers.acquire().await?;
         let key = &segment.key;
         self.replicas.metrics().mark_topic(key.topic_id, TopicMeter::RemoteDeleteRequests, 1);
         // The check comes first, because only a finished segment proves by its absence that the store is wrong.
@@ -58,22 +60,17 @@ impl RemoteLogManager {
         }
         self.store.delete(segment).await?;
         self.record_state(segment, State::DeleteFinished).await?;
-        let (topic, index, offsets) = (&key.topic, key.partition, &segment.offsets);
-        if !is_shown && segment.state != State::CopyStarted {
+        let name = format!("{}-{}", key.topic, key.partition);
+        let offsets = format!("the offsets {} to {} of {name}", segment.offsets.start, segment.offsets.end - 1);
+        if is_shown || segment.state == State::CopyStarted {
+            tracing::info!("Deleted a segment with {offsets} in remote storage");
+        } else {
             tracing::warn!(
-                "The remote storage {} did not have the deleted segment with the offsets {} to {} of {topic}-{index}. \
-                 If its objects are in another store, they stay there",
-                self.store,
-                offsets.start,
-                offsets.end - 1
+                "The remote storage {} did not have the deleted segment with {offsets}. If its objects are in another \
+             store, they stay there",
+                self.store
             );
-            return Ok(());
         }
-        tracing::info!(
-            "Deleted a segment with the offsets {} to {} of {topic}-{index} in remote storage",
-            offsets.start,
-            offsets.end - 1
-        );
         Ok(())
     }
 }

@@ -2,29 +2,26 @@
 //!
 //! Kafka allows both. The reset of the test controls goes to the controller, and does not ask here.
 
-use super::RemoteLogManager;
+use super::manager::{RemoteLogManager, is_enabled};
 use crate::time;
 use ottla_base::config::keys;
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC as TOPIC;
-use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_metadata::MetadataImage;
 use std::sync::Arc;
 use std::time::Duration;
 
 const READ_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Returns why the topic has to keep its records now, and what to do, if so.
+/// Returns why the topic must keep its records and what an operator can do, or `None` if it may be deleted.
 pub async fn metadata_refusal(image: &MetadataImage, remote: Option<&Arc<RemoteLogManager>>) -> Option<String> {
-    let why = need(image, remote).await?;
+    let why = reason_to_keep(image, remote).await?;
     Some(format!("{TOPIC} has to keep its records, which are the only trace of the segments in remote storage: {why}."))
 }
 
-async fn need(image: &MetadataImage, remote: Option<&Arc<RemoteLogManager>>) -> Option<String> {
+async fn reason_to_keep(image: &MetadataImage, remote: Option<&Arc<RemoteLogManager>>) -> Option<String> {
     const GIVE_UP: &str = "or ask a broker without tiered storage, which leaves the objects in the store for ever";
     image.topic(TOPIC)?;
-    let is_tiered = |name: &str| {
-        let value = image.config(&ConfigResource::topic(name), keys::topic::REMOTE_STORAGE_ENABLE);
-        name != TOPIC && value.is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
-    };
+    let is_tiered = |name: &str| name != TOPIC && is_enabled(image, name, keys::topic::REMOTE_STORAGE_ENABLE);
     if let Some(topic) = image.topics().find(|topic| is_tiered(&topic.name)) {
         return Some(format!(
             "the topic {} is tiered. First delete the tiered topics, or give them \

@@ -1,5 +1,4 @@
-//! Loads batches of a replica's log out of the store, and keeps the manifests and indexes that this takes (`RemoteLogReader`,
-//! `RemoteIndexCache`).
+//! Loads a window of batches from the store, by way of the segment's manifest and indexes (`RemoteLogReader`).
 
 use super::caches::Cached;
 use super::manager::{RemoteLogManager, key_of, no_segment};
@@ -40,9 +39,9 @@ impl RemoteLogManager {
         Ok(bytes)
     }
 
-    /// Names the segment in an error, and forgets what the store has said of it: it may be right next time.
-    /// The next read takes another copy, if there is one.
-    pub(super) fn blame<T>(&self, segment: &RemoteSegment, result: Result<T>) -> Result<T> {
+    /// Adds the segment to an error, and drops its cached indexes, which may be the cause. The next read prefers
+    /// another copy.
+    pub(super) fn with_segment_context<T>(&self, segment: &RemoteSegment, result: Result<T>) -> Result<T> {
         result.map_err(|error| {
             self.indexes.lock().forget(segment.key.id);
             self.metadata.note_failure(&segment.key);
@@ -50,18 +49,18 @@ impl RemoteLogManager {
         })
     }
 
-    /// A view of the log and its remote segments. If these lack `offset`, the metadata is read to its end first.
-    pub(super) async fn look(&self, replica: &Replica, offset: i64) -> Result<(Arc<LogSnapshot>, RemoteSegments)> {
-        let look = || (Arc::clone(&replica.view().log), self.metadata.segments(key_of(replica)));
-        let (log, remote) = look();
+    /// Returns a view of the log and its remote segments. If none has `offset`, the metadata is read to its end first.
+    pub(super) async fn view_at(&self, replica: &Replica, offset: i64) -> Result<(Arc<LogSnapshot>, RemoteSegments)> {
+        let view_at = || (Arc::clone(&replica.view().log), self.metadata.segments(key_of(replica)));
+        let (log, remote) = view_at();
         let offset = offset.max(log.log_start_offset);
         if !log.is_remote(offset) || (TieredLog { log: &log, remote: &remote }).part_at(offset).is_some() {
             return Ok((log, remote));
         }
         self.metadata.catch_up(key_of(replica)).await?;
-        // What cannot be mended shows when it is read.
-        let _ = self.align(replica);
-        Ok(look())
+        // A log that cannot be repaired fails the read that follows.
+        let _ = self.reconcile(replica);
+        Ok(view_at())
     }
 
     /// Loads about `size` bytes of batches at `place`. `after` is where the window before it has ended.
@@ -74,7 +73,7 @@ impl RemoteLogManager {
         prefetched: Option<(Span, Bytes)>,
     ) -> Result<Loaded> {
         let ((_, is_committed), offset) = place;
-        let (log, remote) = self.look(replica, offset).await?;
+        let (log, remote) = self.view_at(replica, offset).await?;
         if !log.is_remote(offset) {
             return Ok(Loaded::Nothing);
         }
@@ -83,14 +82,15 @@ impl RemoteLogManager {
         // Another copy may have become the preferred one since the prefetch began.
         let prefetched = prefetched.filter(|(span, _)| span.part.segment.key.id == part.segment.key.id);
         if prefetched.is_none() {
-            let manifest = self.blame(&part.segment, self.manifest(&part.segment).await)?;
+            let manifest = self.with_segment_context(&part.segment, self.manifest(&part.segment).await)?;
             let held_bytes = Span::new(&part, 0, size, manifest.chunk_bytes()).map_or(0, |span| span.held_bytes());
             let bytes = loading_bytes(held_bytes, after.as_ref());
             if !self.windows.lock().grow(place, bytes, self.clock.now().mono_ms) {
                 return Ok(Loaded::NoRoom(bytes, after));
             }
         }
-        let mut window = self.blame(&part.segment, self.cut(replica, &part, size, after, prefetched).await)?;
+        let mut window =
+            self.with_segment_context(&part.segment, self.read_window(replica, &part, size, after, prefetched).await)?;
         window.leader_epoch = log.epochs.epoch_for_offset(window.offsets.end - 1);
         if is_committed && window.has_transactions {
             window.aborted = self.aborted_in(tiered, window.offsets.clone()).await?;
@@ -104,7 +104,10 @@ impl RemoteLogManager {
             let part = part.map_err(no_segment)?;
             if !part.segment.has_no_aborts {
                 let index = self.index(&part.segment, Index::Transactions).await;
-                self.blame(&part.segment, index.and_then(|index| Ok(search.take_index(&part, &index)?)))?;
+                self.with_segment_context(
+                    &part.segment,
+                    index.and_then(|index| Ok(search.take_index(&part, &index)?)),
+                )?;
             }
             if search.is_done {
                 return Ok(search.found);
@@ -117,7 +120,7 @@ impl RemoteLogManager {
     }
 
     /// Returns the first batches of `part`, without their aborted transactions.
-    pub(super) async fn cut(
+    pub(super) async fn read_window(
         &self,
         replica: &Replica,
         part: &Part,

@@ -1,12 +1,12 @@
-//! A leader uploads its closed segments (`RLMCopyTask`): "started" is recorded, then the objects are written, then "finished".
-//! A copy that is missing in the store is uploaded again as a new segment: by the leader, or by a follower if the leader
-//! no longer has the records.
+//! Copies closed segments to the store (`RLMCopyTask`): records COPY_SEGMENT_STARTED, writes the objects, and records
+//! COPY_SEGMENT_FINISHED. A missing copy is replaced by a new segment, which a follower uploads if the leader no longer
+//! has the records.
 //!
-//! A copy that has failed is tried again under the same id, so a store that is away for a week adds one record, and not one for each round.
+//! A failed copy is retried under the same id, so a week's outage adds one record, and not one for each round.
 
-use super::following::{EARLIEST_LOCAL, refusal};
 use super::manager::{RemoteLogManager, key_of};
 use super::metadata::list_offset;
+use super::tier_state::{EARLIEST_LOCAL, leader_error};
 use crate::replica::{Replica, log_config};
 use crate::telemetry::metrics::TopicMeter;
 use crate::time;
@@ -14,74 +14,79 @@ use ottla_base::ids::random_uuid;
 use ottla_storage::log::SegmentData;
 use ottla_storage::remote_log::{Event, RemoteSegment, SegmentKey, State, TieredLog, Update};
 use ottla_store::{Error, Result};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 const QUOTA_PAUSE: Duration = Duration::from_millis(200);
 
 impl RemoteLogManager {
-    /// Copies all that is due.
+    /// Copies segments until none is due.
     pub(super) async fn copy(&self, replica: &Arc<Replica>) -> Result<()> {
         let tasks = self.tasks_of(replica);
-        let Ok(_alone) = tasks.copying.try_lock() else { return Ok(()) };
+        let Ok(_running) = tasks.copying.try_lock() else { return Ok(()) };
         let mut copied = None;
         loop {
             let limits = self.limits.load_full();
-            let _turn = limits.copiers.acquire().await?;
+            let _permit = limits.copiers.acquire().await?;
             while self.copy_quota.lock().is_exceeded(self.clock.now().mono_ms) {
                 time::sleep(QUOTA_PAUSE).await;
             }
             let Some((leader_epoch, next, data)) = self.next_copy(replica).await? else {
-                *tasks.attempt.lock() = None;
+                *tasks.open_copy.lock() = None;
                 return Ok(());
             };
-            if copied.replace((leader_epoch, next.offsets.clone())) == Some((leader_epoch, next.offsets.clone())) {
+            let range = (leader_epoch, next.offsets.clone());
+            if copied.replace(range.clone()) == Some(range) {
                 return Err(Error(format!("the copy of the offsets {:?} has not been taken", next.offsets)));
             }
             let known = self.metadata.segments(key_of(replica));
-            let goes_on = |(epoch, begun): &(i32, Arc<RemoteSegment>)| {
+            let is_retry = |(epoch, begun): &(i32, Arc<RemoteSegment>)| {
                 let is_open = known.get(begun.key.id).is_some_and(|known| known.state == State::CopyStarted);
                 is_open && (*epoch, &begun.offsets, begun.size) == (leader_epoch, &next.offsets, next.size)
             };
-            let begun = tasks.attempt.lock().clone().filter(goes_on);
+            let begun = tasks.open_copy.lock().clone().filter(is_retry);
             let is_new = begun.is_none();
             let segment = begun.map_or_else(|| Arc::new(next), |(_, begun)| begun);
-            *tasks.attempt.lock() = Some((leader_epoch, Arc::clone(&segment)));
+            *tasks.open_copy.lock() = Some((leader_epoch, Arc::clone(&segment)));
             if is_new {
                 self.check_upload(key_of(replica)).await?;
                 self.check_local(replica, &segment).await?;
                 self.metadata.record(&Event::Added((*segment).clone())).await?;
             }
             self.upload(replica, &segment, &data).await?;
-            *tasks.attempt.lock() = None;
-            // A round reports what fails here.
+            *tasks.open_copy.lock() = None;
+            // The next round repeats this and reports its error.
             let _ = self.confirm(replica, Some(segment.key.id)).await;
-            self.take_census(replica);
+            self.update_stats(replica);
         }
     }
 
     /// Returns the offset whose missing copy this replica has to replace.
-    async fn to_replace(&self, replica: &Replica) -> Result<Option<i64>> {
+    async fn offset_to_replace(&self, replica: &Replica) -> Result<Option<i64>> {
         let missing = *self.tasks_of(replica).missing.lock();
         let Some(offset) = missing.filter(|_| !replica.is_leader()) else { return Ok(missing) };
         let Some(position) = replica.fetch_position() else { return Ok(None) };
         let leader = (position.leader, position.leader_epoch);
         let partition = (&*replica.topic, replica.index);
         let local_start = list_offset(&self.brokers, leader, partition, self.node_id, EARLIEST_LOCAL).await;
-        Ok((local_start.map_err(refusal)? > offset).then_some(offset))
+        Ok((local_start.map_err(leader_error)? > offset).then_some(offset))
     }
 
     /// Returns the next upload, with the replica's leader epoch.
     async fn next_copy(&self, replica: &Arc<Replica>) -> Result<Option<(i32, RemoteSegment, SegmentData)>> {
-        let missing = self.to_replace(replica).await?;
-        let (view, config) = (replica.view(), log_config(&replica.settings()));
+        let missing = self.offset_to_replace(replica).await?;
+        let view = replica.view();
+        let config = log_config(&replica.settings());
         let remote = self.metadata.segments(key_of(replica));
         let id = self.store.segment_id(random_uuid(&mut self.rng.lock()));
         let key =
             SegmentKey { topic: Arc::clone(&replica.topic), topic_id: replica.topic_id, partition: replica.index, id };
-        let (node_id, wall_ms) = (self.node_id, self.clock.now().wall_ms);
-        let (replicas, replica) = (Arc::clone(&self.replicas), Arc::clone(replica));
-        // Indexes are read, and old records are checked.
+        let node_id = self.node_id;
+        let wall_ms = self.clock.now().wall_ms;
+        let replicas = Arc::clone(&self.replicas);
+        let replica = Arc::clone(replica);
+        // This blocks: it reads indexes and checks old records.
         let find = move || {
             let tiered = TieredLog { log: &view.log, remote: &remote };
             let next = match missing.filter(|_| config.copying().is_some()).and_then(|it| tiered.replacement(it)) {
@@ -99,12 +104,14 @@ impl RemoteLogManager {
         tokio::task::spawn_blocking(find).await?
     }
 
-    /// Followers delete their copies too once this one is uploaded. So a leader with a damaged one gives way to another, if there is one.
+    /// Checks a segment's checksums, because followers delete their segment once it is copied. A leader that finds
+    /// damage hands over to another in-sync replica. Without one, the segment is copied unchecked.
     async fn check_local(&self, replica: &Arc<Replica>, segment: &RemoteSegment) -> Result<()> {
         if replica.is_leader() && replica.with_partition(|partition, _| partition.isr().len()) < 2 {
             return Ok(());
         }
-        let (log, start) = (Arc::clone(&replica.view().log), segment.offsets.start);
+        let log = Arc::clone(&replica.view().log);
+        let start = segment.offsets.start;
         let check = move || {
             let damage = log.closed_segments(start).next().map(|closed| log.first_damage(&closed)).transpose()?;
             Result::Ok(damage.flatten().and_then(|offset| log.verify(offset).err()))
@@ -130,16 +137,17 @@ impl RemoteLogManager {
         }
         let state = self.metadata.segments(key_of(replica)).get(segment.key.id).map(|known| known.state);
         if state.is_none_or(|state| state >= State::DeleteStarted) {
-            // Its deletion has overtaken the upload, so nobody else knows of these objects.
+            // The segment was deleted during the upload, so no record names these objects.
             return self.store.delete(segment).await;
         }
         finished?;
         replica.meters.mark(TopicMeter::RemoteCopyBytes, segment.size as usize);
-        let (topic, index, offsets) = (&replica.topic, replica.index, &segment.offsets);
+        let Range { start, end } = segment.offsets;
         tracing::info!(
-            "Copied the offsets {} to {} of {topic}-{index} to remote storage",
-            offsets.start,
-            offsets.end - 1
+            "Copied the offsets {start} to {} of {}-{} to remote storage",
+            end - 1,
+            replica.topic,
+            replica.index
         );
         Ok(())
     }
