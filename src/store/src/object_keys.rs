@@ -32,7 +32,8 @@ impl ObjectKeys {
         let prefix = format!("{url_prefix}{}", settings.get("key.prefix").unwrap_or_default());
         if prefix.starts_with('/') || Path::parse(format!("{root}{prefix}x")).is_err() {
             return Err(ConfigError(format!(
-                "names of remote segments cannot begin with {root}{prefix}: no part between slashes may be empty, . or .."
+                "names of remote segments cannot begin with {root}{prefix}: no part between slashes may be empty, \
+                 . or .."
             )));
         }
         let listed: Vec<&str> =

@@ -92,18 +92,12 @@ impl RemoteLogManager {
         let ends = [log.local_start_offset - 1, log.log_start_offset].into_iter().filter(|it| log.is_remote(*it));
         let needed = self.with_tiered(replica, &log, |tiered| Vec::from_iter(ends.filter_map(|it| tiered.part_at(it))));
         let is_needed = !needed.is_empty();
-        let mut samples = Vec::<Arc<RemoteSegment>>::new();
         // A later upload may already have gone to the wrong store, and proves nothing.
         let newest_ms = needed.iter().map(|part| part.segment.event_timestamp).max().unwrap_or(i64::MAX);
         let others = keys.into_iter().flat_map(of_partition).flatten().filter(|it| it.event_timestamp <= newest_ms);
-        for segment in needed.into_iter().map(|part| part.segment).chain(others) {
-            if samples.iter().all(|it| it.key.id != segment.key.id) {
-                samples.push(segment);
-            }
-            if samples.len() == SAMPLES_MAX {
-                break;
-            }
-        }
+        let mut ids = SegmentIds::new();
+        let distinct = needed.into_iter().map(|part| part.segment).chain(others).filter(|it| ids.insert(it.key.id));
+        let samples = Vec::from_iter(distinct.take(SAMPLES_MAX));
         let mut is_forbidden = false;
         for segment in &samples {
             match self.store.presence(segment).await? {

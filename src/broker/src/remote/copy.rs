@@ -14,7 +14,6 @@ use ottla_base::ids::random_uuid;
 use ottla_storage::log::SegmentData;
 use ottla_storage::remote_log::{Event, RemoteSegment, SegmentKey, State, TieredLog, Update};
 use ottla_store::{Error, Result};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -142,13 +141,8 @@ impl RemoteLogManager {
         }
         finished?;
         replica.meters.mark(TopicMeter::RemoteCopyBytes, segment.size as usize);
-        let Range { start, end } = segment.offsets;
-        tracing::info!(
-            "Copied the offsets {start} to {} of {}-{} to remote storage",
-            end - 1,
-            replica.topic,
-            replica.index
-        );
+        let offsets = format!("the offsets {} to {}", segment.offsets.start, segment.offsets.end - 1);
+        tracing::info!("Copied {offsets} of {}-{} to remote storage", replica.topic, replica.index);
         Ok(())
     }
 }

@@ -22,18 +22,17 @@ impl RemoteLogManager {
             self.with_tiered(replica, &view.log, |tiered| tiered.retained_start(&config, self.clock.now().wall_ms));
         if start > view.log.log_start_offset {
             replica.with_partition(|partition, _| {
-                let is_as_seen =
+                let is_unchanged =
                     partition.view().leader_epoch == view.leader_epoch && *partition.log().config() == config;
-                if is_as_seen { partition.log_mut().increment_log_start_offset(start) } else { Ok(false) }
+                if is_unchanged { partition.log_mut().increment_log_start_offset(start) } else { Ok(false) }
             })?;
         }
         let Ok(_running) = tasks.expiration.try_lock() else { return Ok(()) };
         let view = replica.view();
         let uploading = tasks.open_copy.lock().as_ref().map(|(_, segment)| segment.key.id);
-        let garbage: Vec<_> = self.with_tiered(replica, &view.log, |tiered| {
-            let mut garbage = Vec::from_iter(tiered.garbage(view.leader_epoch, uploading).cloned());
-            garbage.extend(tiered.abandoned(&config, self.clock.now().wall_ms).cloned());
-            garbage
+        let garbage = self.with_tiered(replica, &view.log, |tiered| {
+            let abandoned = tiered.abandoned(&config, self.clock.now().wall_ms);
+            Vec::from_iter(tiered.garbage(view.leader_epoch, uploading).chain(abandoned).cloned())
         });
         for segment in garbage.iter().take_while(|_| view.is_leader && replica.is_leader()) {
             self.delete(segment).await?;
@@ -67,7 +66,7 @@ impl RemoteLogManager {
         } else {
             tracing::warn!(
                 "The remote storage {} did not have the deleted segment with {offsets}. If its objects are in another \
-             store, they stay there",
+                 store, they stay there",
                 self.store
             );
         }

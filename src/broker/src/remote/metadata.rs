@@ -7,8 +7,7 @@
 
 use crate::controller::{ControllerHandle, MetadataCache};
 use crate::coordinator::{Brokers, Host, producing};
-use crate::replica::ReplicaManager;
-use crate::replica::manager::Key;
+use crate::replica::{Key, ReplicaManager};
 use crate::time;
 use bytes::Bytes;
 use ottla_base::clock::Clock;

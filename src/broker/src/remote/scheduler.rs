@@ -5,8 +5,7 @@
 
 use super::manager::{CONFIRM, COPY, DELETE, READ, RemoteLogManager, key_of};
 use super::metadata::RemoteLogMetadata;
-use crate::replica::Replica;
-use crate::replica::manager::Key;
+use crate::replica::{Key, Replica};
 use crate::time::{self, Instant};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

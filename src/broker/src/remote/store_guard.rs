@@ -4,10 +4,10 @@
 //! All other segments are *foreign*: they were uploaded under another URL, by Kafka, or by a release that did not mark
 //! ids. The store is *verified* once it has shown a foreign segment, or an operator has accepted it.
 //!
-//! Invariant: an upload to the configured place never vouches for a foreign segment.
+//! Invariant: an upload to the configured location never vouches for a foreign segment.
 
 use super::manager::RemoteLogManager;
-use crate::replica::manager::Key;
+use crate::replica::Key;
 use ottla_storage::remote_log::{RemoteSegment, State};
 use ottla_store::{Error, Result};
 use std::sync::Arc;

@@ -57,8 +57,7 @@ impl RemoteLogManager {
         let pending = list(EARLIEST_PENDING_UPLOAD).await.unwrap_or(-1);
         self.metadata.catch_up(key_of(replica)).await?;
         let segments = self.metadata.segments(key_of(replica));
-        // After an unclean election the segment below the local start may end in another lineage. A later one is needed
-        // then.
+        // After an unclean election the segment below the local start may be of another lineage; a later one may do.
         let skips = self.skips_tiered() && asked.fetch_offset == 0;
         let targets = if skips { [pending, local_start] } else { [local_start, pending] };
         for target in targets.into_iter().filter(|target| *target > start.max(asked.fetch_offset)) {
@@ -67,8 +66,8 @@ impl RemoteLogManager {
             copies.sort_by_key(|segment| Reverse(segments.preference(segment)));
             for segment in copies {
                 if self.is_in_lineage(replica, leader, segment).await.map_err(leader_error)? {
-                    return self
-                        .with_segment_context(segment, self.restart_behind(replica, asked, start, segment).await);
+                    let restarted = self.restart_behind(replica, asked, start, segment).await;
+                    return self.with_segment_context(segment, restarted);
                 }
             }
         }

@@ -9,7 +9,7 @@
 //! - Tiering counts as off only in an image that has everything that was committed after the segments were read.
 
 use super::manager::{DELETE, RemoteLogManager, is_enabled};
-use crate::replica::manager::Key;
+use crate::replica::Key;
 use ottla_base::config::keys;
 use ottla_base::ids::Uuid;
 use ottla_storage::remote_log::{Event, SegmentKey, State};

@@ -72,21 +72,18 @@ pub async fn run(manager: Arc<ReplicaManager>) {
                 }
             }
         }
-        match running.len() {
-            0 => {
-                pause().await;
-                if !again || !settings.enabled {
-                    changes.wait().await;
-                }
+        if running.is_empty() {
+            pause().await;
+            if !again || !settings.enabled {
+                changes.wait().await;
             }
-            _ => {
-                let cleaned = tokio::select! {
-                    ended = running.join_next() => matches!(ended, Some(Ok(true))),
-                    () = pause() => true,
-                };
-                if !cleaned {
-                    pause().await;
-                }
+        } else {
+            let cleaned = tokio::select! {
+                ended = running.join_next() => matches!(ended, Some(Ok(true))),
+                () = pause() => true,
+            };
+            if !cleaned {
+                pause().await;
             }
         }
     }
@@ -117,7 +114,7 @@ pub fn clean_all(manager: &Arc<ReplicaManager>, deadline: time::Instant) -> bool
 pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
     let state = &manager.cleaner;
     let _alone = state.looking.lock();
-    let now_ms = manager.clock().now().wall_ms;
+    let now_ms = manager.clock.now().wall_ms;
     // Nobody asks any more for those that were deleted.
     let is_here = |(topic_id, index): &Key| manager.get(*topic_id, *index).is_some();
     state.held_up.lock().retain(|key, _| is_here(key));
@@ -218,10 +215,9 @@ impl Job {
     /// True when the log was cleaned.
     pub(super) fn run(mut self, manager: &Arc<ReplicaManager>) -> bool {
         let state = &manager.cleaner;
-        let started = manager.clock().now().mono_ms;
-
+        let started = manager.clock.now().mono_ms;
         let cleaned = self.clean(manager);
-        let took_ms = manager.clock().now().mono_ms.saturating_sub(started);
+        let took_ms = manager.clock.now().mono_ms.saturating_sub(started);
         match &cleaned {
             Err(CleanError::Storage(_) | CleanError::Aborted) => state.hold_up(self.key),
             _ => _ = state.held_up.lock().remove(&self.key),
@@ -233,10 +229,8 @@ impl Job {
             }
             Err(CleanError::Aborted) => {}
             Err(CleanError::Storage(error)) if error.is_disk_full() => {
-                tracing::warn!(
-                    "Failed to clean up log for {}: {error}; it is tried again",
-                    manager::directory_name(&self.replica)
-                );
+                let name = manager::directory_name(&self.replica);
+                tracing::warn!("Failed to clean up log for {name}: {error}; it is tried again");
             }
             Err(CleanError::Storage(error)) => manager.report(&self.replica, error),
             Err(CleanError::Sync(error)) => {
@@ -322,7 +316,7 @@ impl Job {
 /// Waits as long as `log.cleaner.io.max.bytes.per.second` wants. False when the cleaning is to end.
 fn pace(manager: &ReplicaManager, abort: &AbortFlag, bytes: usize) -> bool {
     let state = &manager.cleaner;
-    let now_ms = || manager.clock().now().mono_ms;
+    let now_ms = || manager.clock.now().mono_ms;
     let rate = state.settings.borrow().bytes_per_second;
     let until = {
         let mut paid_until = state.paid_until_ms.lock();

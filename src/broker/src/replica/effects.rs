@@ -282,12 +282,7 @@ impl EffectRunner {
                         Err(error) => tracing::warn!(%error, "a removal did not finish"),
                     }
                 }
-                Some(due) => {
-                    tokio::select! {
-                        () = changed => {}
-                        () = time::sleep(Duration::from_millis(due - now)) => {}
-                    }
-                }
+                Some(due) => _ = time::timeout(Duration::from_millis(due - now), changed).await,
                 None => changed.await,
             }
         }

@@ -14,10 +14,9 @@
 
 use super::Replica;
 use super::manager::{Key, ReplicaManager};
-use crate::client::Connection;
-use crate::client::Dialer;
 use crate::client::fetch::{self, Limits, Session};
 use crate::client::fetched::{self, FetchedPartition};
+use crate::client::{Connection, Dialer};
 use crate::controller::{ControllerHandle, MetadataCache, failure_detection};
 use crate::time::{self, Instant};
 use ottla_base::config::{BrokerConfig, keys};
@@ -150,7 +149,7 @@ impl Fetchers {
     /// Has the fetchers look at followers whose position has changed without an answer: a repair has begun or ended.
     async fn follow_moves(self: Arc<Self>) {
         loop {
-            let moved = self.replicas.effects().moved_followers.take().await;
+            let moved = self.replicas.effects.moved_followers.take().await;
             let state = self.state.lock();
             for key in moved.into_keys() {
                 let wanted = state.places.get(&key).and_then(|place| state.fetchers.get(&place.fetcher));
@@ -167,9 +166,8 @@ impl Fetchers {
         if !tokio::task::spawn_blocking(move || replicas.repair(&repaired, &asked)).await.unwrap_or(false) {
             time::sleep(REPAIR_BACKOFF).await;
         }
-        let (replicas, key) = (Arc::clone(&self.replicas), (replica.topic_id, replica.index));
         replica.with_partition(|partition, _| partition.resume_fetching());
-        replicas.effects().moved_followers.add(key, ());
+        self.replicas.effects.moved_followers.add((replica.topic_id, replica.index), ());
     }
 
     /// Takes over who follows whom from here on. Called by the metadata publisher, when the replicas have their roles.
@@ -181,12 +179,11 @@ impl Fetchers {
         }
         for follower in &local.followers {
             let key = (follower.topic_id, follower.index);
-            let replica = self.replicas.get(key.0, key.1).filter(|_| follower.partition.leader >= 0);
-            let Some(replica) = replica else {
-                state.take(&key);
-                continue;
-            };
-            self.give(&mut state, key, (follower.partition.leader, follower.partition.leader_epoch), replica);
+            let leader = (follower.partition.leader, follower.partition.leader_epoch);
+            match self.replicas.get(key.0, key.1).filter(|_| leader.0 >= 0) {
+                Some(replica) => self.give(&mut state, key, leader, replica),
+                None => state.take(&key),
+            }
         }
     }
 
@@ -313,13 +310,8 @@ impl Fetcher {
                 }
                 Err(error) => {
                     tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] No connection: {error}", self.shared.node_id, self.leader);
-                    failure_detection::report_refusal(
-                        self.leader,
-                        &error,
-                        &self.shared.metadata,
-                        &self.shared.controller,
-                    )
-                    .await;
+                    let Fetchers { metadata, controller, .. } = &*self.shared;
+                    failure_detection::report_refusal(self.leader, &error, metadata, controller).await;
                 }
             }
             let _ = time::timeout(Duration::from_millis(self.backoff_ms), self.wanted.has_changed()).await;
@@ -472,10 +464,7 @@ impl Fetcher {
             () = self.wanted.has_changed(), if !is_first => {}
             () = sleep_until(next), if !is_first => {}
         }
-        match time::timeout(GRACE, &mut fetching).await {
-            Ok(response) => Ok(Some(response?)),
-            Err(_) => Ok(None),
-        }
+        time::timeout(GRACE, &mut fetching).await.ok().transpose()
     }
 
     async fn take_over(&mut self, connection: &mut Connection, partitions: Vec<FetchedPartition>) -> io::Result<()> {
@@ -501,7 +490,7 @@ impl Fetcher {
                         log_start_offset: partition.log_start_offset,
                         diverging: partition.diverging,
                     };
-                    self.shared.replicas.effects().metrics.replication_bytes_in.mark(fetched.records.len());
+                    self.shared.replicas.effects.metrics.replication_bytes_in.mark(fetched.records.len());
                     replica.on_fetched(&asked, &fetched)
                 }
                 error => match self.remedy(connection, &replica, &asked, error, partition.diverging).await? {

@@ -4,7 +4,7 @@
 //! Owner: the node; two tasks on the control runtime. One request at a time carries all proposals that wait.
 
 use super::blocking::off_worker;
-use super::manager::{Key, ReplicaManager};
+use super::manager::{Key, ReplicaManager, directory_name};
 use crate::controller::ControllerHandle;
 use crate::time;
 use ottla_base::errors::KafkaError;
@@ -21,7 +21,7 @@ const RETRY: Duration = Duration::from_millis(50);
 /// Asks the controller for what leaders propose, until dropped.
 pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<ControllerHandle>) {
     loop {
-        let proposals = replicas.effects().isr_proposals.take().await;
+        let proposals = replicas.effects.isr_proposals.take().await;
         let request = Request::AlterPartition(AlterPartition {
             broker_id: node_id,
             broker_epoch: controller.broker_epoch(),
@@ -45,25 +45,22 @@ pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<Co
                 let Some(replica) = replicas.get(key.0, key.1) else { continue };
                 let answer = answers.remove(&key).unwrap_or(Err(failure));
                 if answer == Err(KafkaError::NewLeaderElected) && proposal.isr.iter().all(|(id, _)| *id != node_id) {
-                    replicas.effects().metrics.handovers.mark(1);
-                    tracing::warn!(
-                        "Handed {}-{} over, because no in-sync follower reaches this broker",
-                        replica.topic,
-                        key.1
-                    );
+                    replicas.effects.metrics.handovers.mark(1);
+                    let name = directory_name(&replica);
+                    tracing::warn!("Handed {name} over, because no in-sync follower reaches this broker");
                 } else if let Err(error) = &answer {
-                    replicas.effects().metrics.failed_isr_updates.mark(1);
+                    replicas.effects.metrics.failed_isr_updates.mark(1);
                     tracing::info!("Failed to alter partition {}-{} because of {}", replica.topic, key.1, error.name());
                 }
                 if replicas.directories().hangs_for(&replica) {
                     // Its owner may be caught in the disk, and the other proposals must not wait for that.
-                    replicas.effects().later(move |replicas| {
+                    replicas.effects.later(move |replicas| {
                         if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
-                            replicas.effects().isr_proposals.add_again(key, proposal);
+                            replicas.effects.isr_proposals.add_again(key, proposal);
                         }
                     });
                 } else if replica.on_isr_answered(&proposal, answer) == ProposalFate::Again {
-                    replicas.effects().isr_proposals.add_again(key, proposal);
+                    replicas.effects.isr_proposals.add_again(key, proposal);
                     is_asked_again = true;
                 }
             }
@@ -97,10 +94,9 @@ pub async fn look_out(replicas: Arc<ReplicaManager>, lag_ms_max: u64) {
         let replicas = Arc::clone(&replicas);
         let look = move || {
             for replica in replicas.all().into_iter().filter(|replica| replica.view().is_leader) {
-                if replicas.directories().is_out_of_service(&replica) {
-                    continue;
+                if !replicas.directories().is_out_of_service(&replica) {
+                    replica.with_partition(|partition, now| partition.maybe_shrink_isr(now));
                 }
-                replica.with_partition(|partition, now| partition.maybe_shrink_isr(now));
             }
         };
         if let Err(error) = tokio::task::spawn_blocking(look).await {

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 /// Holds one value for each local replica at most.
 #[derive(Debug)]
 pub struct Latest<V> {
-    waiting: Mutex<BTreeMap<Key, V>>,
+    pub(super) waiting: Mutex<BTreeMap<Key, V>>,
     added: Notify,
 }
 

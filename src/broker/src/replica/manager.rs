@@ -23,6 +23,7 @@ use super::cleaner_state::CleanerState;
 use super::directories::Directories;
 pub use super::directories::LogDir;
 use super::effects::EffectRunner;
+use super::latest::Latest;
 use super::local::{LocalReplicas, TopicReplicas};
 use super::move_state::Moves;
 use super::replica::Replica;
@@ -45,7 +46,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64};
 use tokio::sync::Notify;
 
 mod checkpointing;
@@ -70,15 +71,14 @@ mod tests;
 #[derive(Debug)]
 pub struct ReplicaManager {
     node_id: i32,
-    storage: Arc<dyn Storage>,
-    clock: Arc<dyn Clock>,
+    pub(super) storage: Arc<dyn Storage>,
+    pub(super) clock: Arc<dyn Clock>,
     directories: Directories,
     config: BrokerConfig,
     /// The directories of replicas, until they are sent to the controller.
-    assignments: Mutex<BTreeMap<Key, Uuid>>,
+    assignments: Latest<Uuid>,
     /// Logs that were missing at the start and have been recreated, until the controller knows.
     recreated: Mutex<RecreatedLogs>,
-    assigned: Notify,
     /// `producer.id.expiration.ms`; follows the dynamic configuration.
     producer_id_expiration_ms: AtomicI64,
     /// The settings of topics without overrides; follows the cluster's dynamic configuration.
@@ -86,7 +86,7 @@ pub struct ReplicaManager {
     cache: Arc<TailCache>,
     /// What leaders know of the other brokers.
     peers: Arc<Peers>,
-    effects: Arc<EffectRunner>,
+    pub(super) effects: Arc<EffectRunner>,
     pub(super) rng: Mutex<Rng>,
     pub(super) cleaner: CleanerState,
     pub(super) moves: Moves,
@@ -148,9 +148,8 @@ impl ReplicaManager {
             directories: Directories::new(parts.dirs, parts.metadata_dir, &parts.storage),
             storage: parts.storage,
             clock: parts.clock,
-            assignments: Mutex::default(),
+            assignments: Latest::default(),
             recreated: Mutex::new(recreated),
-            assigned: Notify::new(),
             producer_id_expiration_ms: AtomicI64::new(parts.config.logs.producer_id_expiration_ms),
             defaults: RwLock::new(parts.config.topic_defaults.clone()),
             cleaner: CleanerState::new(&parts.config, found.cleaned, uncleaned),
@@ -207,18 +206,12 @@ impl ReplicaManager {
 
     /// Where the log of a replica is.
     pub fn path_of(&self, replica: &Replica) -> PathBuf {
-        self.directories
-            .path(self.directories.index_of(replica.directory()))
-            .join(log_dir_name(&replica.topic, replica.index))
+        self.directories.path(self.directories.index_of(replica.directory())).join(directory_name(replica))
     }
 
     /// The checkpoints of the log directories. The lock is held while they are written.
     pub(super) fn logs(&self) -> MutexGuard<'_, LogManager> {
         self.logs.lock()
-    }
-
-    pub(super) fn storage(&self) -> &Arc<dyn Storage> {
-        &self.storage
     }
 
     /// How fast replicas may be copied between brokers.
@@ -242,18 +235,6 @@ impl ReplicaManager {
 
     pub fn metrics(&self) -> &Metrics {
         &self.effects.metrics
-    }
-
-    pub(super) fn effects(&self) -> &Arc<EffectRunner> {
-        &self.effects
-    }
-
-    pub(super) fn producer_id_expiration_ms(&self) -> i64 {
-        self.producer_id_expiration_ms.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn clock(&self) -> &dyn Clock {
-        &*self.clock
     }
 
     /// Partitions whose logs are in a directory, served or not.

@@ -56,6 +56,21 @@ pub(super) struct Move {
 }
 
 impl Move {
+    pub fn new(replica: &Arc<Replica>, future: FoundFuture) -> Arc<Move> {
+        Arc::new(Move {
+            replica: Arc::clone(replica),
+            target: future.directory,
+            path: future.path,
+            future: Mutex::new(Future::Closed { clean: future.clean }),
+            begun: AtomicBool::new(false),
+            is_held_up: AtomicBool::new(false),
+            rests_until_ms: AtomicU64::new(0),
+            called_off: AtomicBool::new(false),
+            end: AtomicI64::new(0),
+            size: AtomicU64::new(0),
+        })
+    }
+
     pub fn key(&self) -> Key {
         (self.replica.topic_id, self.replica.index)
     }
@@ -111,12 +126,6 @@ impl Moves {
         }
     }
 
-    /// Takes over what is in force; `i64::MAX` is no bound.
-    pub fn configure(&self, bytes_per_second: i64) {
-        let mut throttle = self.throttle.lock();
-        throttle.bytes_per_second = (bytes_per_second != i64::MAX).then_some(bytes_per_second as f64);
-    }
-
     /// Where a partition was asked to be made, once.
     pub fn take_preferred(&self, topic: &str, index: i32) -> Option<usize> {
         self.preferred.lock().remove(&(topic.to_owned(), index))
@@ -144,7 +153,6 @@ impl Moves {
         self.found.lock().keys().cloned().collect()
     }
 
-    /// The move of this replica is over.
     pub fn forget(&self, which: &Arc<Move>) {
         let mut moves = self.moves.lock();
         if moves.get(&which.key()).is_some_and(|known| Arc::ptr_eq(known, which)) {

@@ -44,7 +44,7 @@ pub async fn run(manager: Arc<ReplicaManager>) {
         let changed = manager.moves.changed.notified();
         let mut rest = None;
         while running.len() < most && rest.is_none() {
-            match manager.moves.next(manager.clock().now().mono_ms) {
+            match manager.moves.next(manager.clock.now().mono_ms) {
                 Some(Ok(next)) => {
                     let manager = Arc::clone(&manager);
                     running.spawn_blocking(move || carry_out(&manager, &next));
@@ -105,13 +105,13 @@ fn carry_out(manager: &Arc<ReplicaManager>, this: &Arc<Move>) {
 }
 
 fn rest(manager: &ReplicaManager, this: &Move) {
-    this.rests_until_ms.store(manager.clock().now().mono_ms + REST_MS, Ordering::Release);
+    this.rests_until_ms.store(manager.clock.now().mono_ms + REST_MS, Ordering::Release);
     this.begun.store(false, Ordering::Release);
 }
 
 /// Waits as long as `replica.alter.log.dirs.io.max.bytes.per.second` wants.
 fn pay(manager: &ReplicaManager, this: &Move, bytes: u64) {
-    let now_ms = || manager.clock().now().mono_ms as f64;
+    let now_ms = || manager.clock.now().mono_ms as f64;
     let mut cost = bytes as f64 * 1000.0;
     while !manager.moves.is_over(this) {
         let left = {
@@ -143,7 +143,7 @@ impl ReplicaManager {
             return Ok(Step::Wait);
         }
         let view = this.replica.view();
-        self.logs().of(this.target).enter(&**self.storage())?;
+        self.logs().of(this.target).enter(&*self.storage)?;
         let mut guard = this.future.lock();
         match self.open_future(this, &mut guard) {
             Ok(()) => {}
@@ -157,10 +157,10 @@ impl ReplicaManager {
             Err(error) => return Err(error),
         }
         let Future::Open(future) = &mut *guard else { return Ok(Step::Over) };
-        let now = self.clock().now();
+        let now = self.clock.now();
         future.log_mut().set_config(log_config(&this.replica.settings()));
         let copied = future.copy(&view.log, now)?;
-        future.take_effects().into_iter().for_each(|effect| self.effects().run(key, effect));
+        future.take_effects().into_iter().for_each(|effect| self.effects.run(key, effect));
         this.end.store(future.log().log_end_offset(), Ordering::Release);
         this.size.store(future.log_mut().snapshot().size(), Ordering::Release);
         if copied > 0 {
@@ -175,7 +175,7 @@ impl ReplicaManager {
     /// The future log has caught up: it takes the place of the current one.
     fn promote(self: &Arc<Self>, this: &Arc<Move>) -> Result<Step, MoveError> {
         let replica = &this.replica;
-        let (storage, dirs) = (self.storage(), self.directories());
+        let (storage, dirs) = (&self.storage, self.directories());
         let name = (replica.topic.to_string(), replica.index);
         let source = dirs.index_of(replica.directory());
         let (live, gone) = {
@@ -211,10 +211,10 @@ impl ReplicaManager {
             "The current replica is successfully replaced with the future replica for {live}: it is in {}",
             dirs.path(this.target).display()
         );
-        self.effects()
+        self.effects
             .remove_dir_later(dirs.path(source).join(gone), log_config(&replica.settings()).file_delete_delay_ms);
         self.queue_assignment(this.key(), id);
-        self.effects().changes.mark();
+        self.effects.changes.mark();
         Ok(Step::Over)
     }
 }

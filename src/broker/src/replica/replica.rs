@@ -66,7 +66,6 @@ struct Published {
     followed_ms: AtomicU64,
 }
 
-/// What the owner holds.
 #[derive(Debug)]
 pub struct State {
     partition: Partition<ProduceToken, Parked>,
@@ -74,17 +73,14 @@ pub struct State {
     has_followers: bool,
     clock: Arc<dyn Clock>,
     effects: Arc<EffectRunner>,
-    /// (topic id, partition), for effects that come back.
-    key: (Uuid, i32),
-    /// Says which appends the log directory has room for.
+    key: super::Key,
     space: Arc<DirSpace>,
-    /// See [`may_use_margin`].
     may_use_margin: bool,
     /// Up to where the coordinator that keeps its state here knows it to be replicated: it answers then. `None` where there is none.
     told_coordinator: Option<i64>,
     /// Somebody has been told that the log went offline.
     told_offline: bool,
-    /// What `flush.messages` does not let us acknowledge before it is on the medium: (one past its last offset, …).
+    /// What `flush.messages` does not let us acknowledge before it is on the disk: (one past its last offset, …).
     unflushed: Vec<(i64, ProduceToken, AppendInfo)>,
     producers: CountedProducers,
     /// What the controller was last told of the log.
@@ -197,8 +193,10 @@ impl State {
         }
     }
 
-    /// A sync has succeeded, or `flush.messages` has changed.
-    fn answer_flushed(&mut self) {
+    /// Answers `done` and the appends that are flushed now: a sync has succeeded, or `flush.messages` has changed.
+    fn answer_flushed(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
+        self.publish();
+        self.answer(done);
         for (end, token, info) in std::mem::take(&mut self.unflushed) {
             if self.is_flushed_enough(end) {
                 let _ = token.send(Ok(info));
@@ -208,8 +206,9 @@ impl State {
         }
     }
 
-    /// The replica takes no more part: nobody learns any more whether what was not flushed is safe.
-    fn answer_unflushed(&mut self) {
+    /// Answers `done`, and fails the appends that wait for a sync: the replica takes no more part.
+    fn answer_unflushed(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
+        self.answer(done);
         for (_, token, _) in self.unflushed.drain(..) {
             let _ = token.send(Err(AppendFailure::NotLeader));
         }
@@ -237,7 +236,7 @@ impl State {
         self.publish();
         self.answer(done);
         if self.partition.log().is_offline() {
-            self.answer_unflushed();
+            self.answer_unflushed(Vec::new());
         }
     }
 
@@ -261,17 +260,10 @@ impl State {
             *told = self.partition.log().high_watermark();
         }
         let result = result.try_recv().unwrap_or(Err(AppendFailure::NotLeader));
-        if let Ok(info) = &result
-            && !self.is_flushed_enough(info.last_offset + 1)
-        {
-            let synced = self.sync();
-            if let Err(error) = synced {
-                self.publish();
-                return Err(AppendFailure::Log(error.into()));
-            }
-        }
+        let needs_sync = result.as_ref().is_ok_and(|info| !self.is_flushed_enough(info.last_offset + 1));
+        let synced = if needs_sync { self.sync() } else { Ok(()) };
         self.publish();
-        result
+        synced.map_err(|error| AppendFailure::Log(error.into())).and(result)
     }
 
     /// Syncs what has just been appended. If the process lacks descriptors or memory for that, the flush that the append
@@ -292,17 +284,14 @@ impl State {
             Err(error) => {
                 // The record is in the log, so its coordinator must not go on as if it had been refused.
                 let done = self.partition.fail();
-                self.answer(done);
-                self.answer_unflushed();
+                self.answer_unflushed(done);
                 self.effects.report(self.key, &error);
                 return Err(error);
             }
         };
         let now = self.clock.now();
         let done = self.partition.on_flushed(request.token(), now);
-        self.publish();
-        self.answer(done);
-        self.answer_flushed();
+        self.answer_flushed(done);
         Ok(())
     }
 
@@ -354,9 +343,7 @@ impl Handle for State {
 pub struct Replica {
     pub topic: Arc<str>,
     pub topic_id: Uuid,
-    /// Index of the partition.
     pub index: i32,
-    /// Id of the log directory that it lies in.
     directory: Mutex<Uuid>,
     actor: Actor<State>,
     published: Arc<Published>,
@@ -366,7 +353,6 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Puts an opened partition to work.
     #[allow(clippy::too_many_arguments)] // Each is a different part; a struct of them would be named once and unpacked once.
     pub fn new(
         topic: Arc<str>,
@@ -536,7 +522,7 @@ impl Replica {
         })
     }
 
-    /// A follower's next fetch tells the leader that it has everything before: with `flush.messages`, on the medium. Ready once that is so, or
+    /// A follower's next fetch tells the leader that it has everything before: with `flush.messages`, on the disk. Ready once that is so, or
     /// the replica has another role; `None` when it is so already, or it follows nobody. Asks for no sync: an append has.
     pub fn flushing(&self) -> Option<oneshot::Receiver<AppendResult>> {
         if self.settings.load().flush_messages == i64::MAX {
@@ -697,11 +683,10 @@ impl Replica {
 
     pub fn follow(&self, leader: i32, epoch: i32) {
         self.actor.with(|state| {
+            state.has_followers = false;
             let done = state.partition.follow(leader, epoch);
             state.publish();
-            state.has_followers = false;
-            state.answer(done);
-            state.answer_unflushed();
+            state.answer_unflushed(done);
         });
     }
 
@@ -713,8 +698,7 @@ impl Replica {
             let done = state.partition.go_offline();
             let result = f(&mut state.partition, now);
             state.publish();
-            state.answer(done);
-            state.answer_unflushed();
+            state.answer_unflushed(done);
             result
         })
     }
@@ -729,9 +713,7 @@ impl Replica {
             state.partition.log_mut().set_config(config);
             let now = state.clock.now();
             let done = state.partition.set_min_insync_replicas(min_isr, now);
-            state.publish();
-            state.answer(done);
-            state.answer_flushed();
+            state.answer_flushed(done);
         });
     }
 
@@ -751,11 +733,9 @@ impl Replica {
             if let Ok(true) = exchanged {
                 state.space = space;
                 *self.directory.lock() = directory;
-                // All of it is on the medium, and syncs of the old log count no more.
+                // All of it is on the disk, and syncs of the old log count no more.
                 let done = state.partition.on_log_replaced(now);
-                state.publish();
-                state.answer(done);
-                state.answer_flushed();
+                state.answer_flushed(done);
             } else {
                 state.publish();
             }
@@ -772,16 +752,14 @@ impl Replica {
         self.actor.with(|state| Arc::clone(&state.effects))
     }
 
-    /// What `token` stands for is on the medium.
+    /// What `token` stands for is on the disk.
     pub fn on_flushed(&self, token: FlushToken) {
         self.actor.with(|state| {
             let now = state.clock.now();
             let done = state.partition.on_flushed(token, now);
             // The recovery point is not in the view.
             state.effects.changes.mark();
-            state.publish();
-            state.answer(done);
-            state.answer_flushed();
+            state.answer_flushed(done);
         });
     }
 
@@ -791,8 +769,7 @@ impl Replica {
             state.told_offline = true;
             let done = state.partition.fail();
             state.publish();
-            state.answer(done);
-            state.answer_unflushed();
+            state.answer_unflushed(done);
         });
     }
 

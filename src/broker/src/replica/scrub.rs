@@ -23,7 +23,7 @@ const STEP_BYTES_MIN: u64 = 32 << 10;
 /// Runs the passes, until dropped.
 pub async fn run(manager: Arc<ReplicaManager>) {
     let state = &manager.scrub;
-    state.all_checked_mono_ms.store(manager.clock().now().mono_ms, Ordering::Relaxed);
+    state.all_checked_mono_ms.store(manager.clock.now().mono_ms, Ordering::Relaxed);
     loop {
         tokio::select! {
             () = state.has_opened.notified() => {
@@ -33,7 +33,7 @@ pub async fn run(manager: Arc<ReplicaManager>) {
             }
             () = state.all_are_due.notified() => {
                 pass(&manager, manager.all().iter().map(Arc::downgrade).collect(), ScrubScope::All).await;
-                state.all_checked_mono_ms.store(manager.clock().now().mono_ms, Ordering::Relaxed);
+                state.all_checked_mono_ms.store(manager.clock.now().mono_ms, Ordering::Relaxed);
             }
         }
     }

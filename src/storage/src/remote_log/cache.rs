@@ -10,8 +10,8 @@
 //!   batches, count once they are loaded.
 //! - Responses borrow at most [`LENT_BYTES_MAX`], so a client that does not read cannot stop other readers.
 //! - Prefetching fills at most [`PREFETCH_BYTES_MAX`], and evicts only idle windows.
-//! - A window that is being read is not evicted for [`READ_PROTECTION_MS`]. If more partitions are read than fit, they take
-//!   turns in the order of their requests, so that each chunk is loaded once.
+//! - A window that is being read is not evicted for [`READ_PROTECTION_MS`]. If more partitions are read than fit, they
+//!   take turns in the order of their requests, so that each chunk is loaded once.
 
 use super::{Continuation, Part, SPAN_BYTES, Span, Window, loading_bytes};
 use crate::log::EpochCache;

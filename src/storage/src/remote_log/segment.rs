@@ -245,8 +245,8 @@ fn added(record: Added) -> Result<RemoteSegment, WireError> {
     let mut epochs: Vec<EpochEntry> = record.segment_leader_epochs.iter().map(entry).collect();
     epochs.sort_by_key(|entry| entry.epoch);
     let is_possible = 0 <= start && start <= last && last < MAX_OFFSET && epochs.is_sorted_by_key(|it| it.start_offset);
-    let (true, Some(first), Ok(size)) = (is_possible, epochs.first_mut(), record.segment_size_in_bytes.try_into())
-    else {
+    let size = record.segment_size_in_bytes.try_into().ok().filter(|_| is_possible);
+    let Some((first, size)) = epochs.first_mut().zip(size) else {
         return Err(WireError::Invalid(format!("no segment from {start} to {last} has these epochs and this size")));
     };
     first.start_offset = start;

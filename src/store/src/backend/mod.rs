@@ -140,7 +140,8 @@ fn location(settings: &Settings) -> Result<(&'static str, String, String), Confi
             Ok((scheme, bucket.to_owned(), if prefix.is_empty() { String::new() } else { format!("{prefix}/") }))
         }
         _ => Err(ConfigError(format!(
-            "{STORAGE_URL} is {}: allowed are s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX and file:///DIRECTORY",
+            "{STORAGE_URL} is {}: allowed are s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX and \
+             file:///DIRECTORY",
             if url.contains(['@', '?']) { "a URL with a login or a query" } else { url }
         ))),
     }

@@ -21,7 +21,7 @@ impl ReplicaManager {
     /// Begins a pass over everything, if it is time for one.
     pub fn scrub_if_due(&self) {
         let checked_ms = &self.scrub.all_checked_mono_ms;
-        if self.clock().now().mono_ms.saturating_sub(checked_ms.load(Ordering::Relaxed)) >= PASS_INTERVAL_MS {
+        if self.clock.now().mono_ms.saturating_sub(checked_ms.load(Ordering::Relaxed)) >= PASS_INTERVAL_MS {
             checked_ms.store(u64::MAX, Ordering::Relaxed);
             self.scrub.all_are_due.notify_one();
         }
@@ -41,7 +41,7 @@ impl ReplicaManager {
     pub(super) fn examine(self: &Arc<Self>, replica: &Arc<Replica>, error: ReadError) {
         let (replica, key) = (Arc::clone(replica), (replica.topic_id, replica.index));
         if self.scrub.examining.lock().insert(key) {
-            self.effects().later(move |manager| {
+            self.effects.later(move |manager| {
                 replica.view().log.examine(&error);
                 manager.scrub.examining.lock().remove(&key);
                 manager.note_findings(&replica);
@@ -50,7 +50,7 @@ impl ReplicaManager {
     }
 
     fn count_checks(&self, replica: &Replica) {
-        let (counts, metrics) = (replica.view().log.take_check_counts(), &self.effects().metrics);
+        let (counts, metrics) = (replica.view().log.take_check_counts(), &self.effects.metrics);
         metrics.log_bytes_checked.mark(counts.bytes as usize);
         metrics.log_losses_found.mark(counts.losses as usize);
         metrics.log_indexes_rebuilt.mark(counts.rebuilt_indexes as usize);

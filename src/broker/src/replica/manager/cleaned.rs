@@ -79,7 +79,7 @@ impl ReplicaManager {
             .map(|(name, offset)| (name.clone(), *offset))
             .collect();
         let dir = self.directories().path(directory);
-        let written = checkpoints::write(&**self.storage(), dir, checkpoints::CLEANER_OFFSET, &of_directory);
+        let written = checkpoints::write(&*self.storage, dir, checkpoints::CLEANER_OFFSET, &of_directory);
         let mut unwritten = self.cleaner.unwritten.lock();
         match written {
             Ok(()) => unwritten.remove(&directory),

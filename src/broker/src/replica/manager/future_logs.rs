@@ -9,10 +9,9 @@ use ottla_storage::log::moving::{FutureLog, MoveError, retract};
 use ottla_storage::log::{Log, LogError, OpenParams, TailCache};
 use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
 use ottla_storage::log_manager::FoundFuture;
-use parking_lot::Mutex;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 /// Partitions that do not exist yet and whose directory is chosen already. Kafka has no bound.
 const PREFERRED_MAX: usize = 10_000;
@@ -20,9 +19,9 @@ const PREFERRED_MAX: usize = 10_000;
 const NAME_MAX: usize = 255;
 
 impl ReplicaManager {
-    /// Takes over `replica.alter.log.dirs.io.max.bytes.per.second`.
+    /// Takes over `replica.alter.log.dirs.io.max.bytes.per.second`; `i64::MAX` is no bound.
     pub fn throttle_moves(&self, bytes_per_second: i64) {
-        self.moves.configure(bytes_per_second);
+        self.moves.throttle.lock().bytes_per_second = (bytes_per_second != i64::MAX).then_some(bytes_per_second as f64);
     }
 
     /// AlterReplicaLogDirs: moves a replica to the log directory at `path`, or notes where one is to be made.
@@ -74,11 +73,9 @@ impl ReplicaManager {
         let left = self.moves.take_found_in(topic, index, target);
         self.moves.take_found(topic, index).into_iter().for_each(|other| self.remove_future(&replica, &other.path));
         let new = || suffixed_dir_name(topic, index, DirKind::Future, &mut self.rng.lock());
-        let (path, clean) = match left {
-            Some(left) => (left.path, left.clean),
-            None => (dirs.path(target).join(new()), true),
-        };
-        self.begin_move(&replica, target, path, clean)
+        let future =
+            left.unwrap_or_else(|| FoundFuture { directory: target, path: dirs.path(target).join(new()), clean: true });
+        self.begin_move(&replica, future)
     }
 
     /// Goes on with a move that was under way when the node stopped.
@@ -88,38 +85,17 @@ impl ReplicaManager {
         let next = found.iter().position(|future| future.directory != current).map(|at| found.swap_remove(at));
         found.into_iter().for_each(|other| self.remove_future(replica, &other.path));
         if let Some(next) = next {
-            self.start(self.new_move(replica, next.directory, next.path, next.clean));
+            self.start(Move::new(replica, next));
         }
     }
 
-    fn new_move(&self, replica: &Arc<Replica>, target: usize, path: PathBuf, clean: bool) -> Arc<Move> {
-        Arc::new(Move {
-            replica: Arc::clone(replica),
-            target,
-            path,
-            future: Mutex::new(Future::Closed { clean }),
-            begun: AtomicBool::new(false),
-            is_held_up: AtomicBool::new(false),
-            rests_until_ms: AtomicU64::new(0),
-            called_off: AtomicBool::new(false),
-            end: AtomicI64::new(0),
-            size: AtomicU64::new(0),
-        })
-    }
-
-    fn begin_move(
-        self: &Arc<Self>,
-        replica: &Arc<Replica>,
-        target: usize,
-        path: PathBuf,
-        clean: bool,
-    ) -> Result<(), KafkaError> {
-        let this = self.new_move(replica, target, path, clean);
-        let entered = self.logs().of(target).enter(&**self.storage()).map_err(MoveError::Target);
+    fn begin_move(&self, replica: &Arc<Replica>, future: FoundFuture) -> Result<(), KafkaError> {
+        let this = Move::new(replica, future);
+        let entered = self.logs().of(this.target).enter(&*self.storage).map_err(MoveError::Target);
         if let Err(error) = entered.and_then(|()| self.open_future(&this, &mut this.future.lock())) {
             tracing::error!("The replica {} cannot move: {error}", log_dir_name(&replica.topic, replica.index));
             if let MoveError::Target(error) = &error {
-                self.directory_failed(target, error);
+                self.directory_failed(this.target, error);
             }
             // There may be a part of it.
             self.remove_future(replica, &this.path);
@@ -150,13 +126,13 @@ impl ReplicaManager {
             cleaned_offset: self.cleaner.cleaned_up_to(&replica.topic, replica.index),
             is_replicated: false,
             topic_id: None,
-            producer_id_expiration_ms: self.producer_id_expiration_ms(),
+            producer_id_expiration_ms: self.producer_id_expiration_ms.load(Ordering::Relaxed),
             // What is copied is not what is read.
             cache: Arc::new(TailCache::new(0)),
             rng: self.rng.lock().fork(),
         };
-        let now = self.clock().now();
-        let mut log = Log::open(Arc::clone(self.storage()), &this.path, log_config(&replica.settings()), params, now)?;
+        let now = self.clock.now();
+        let mut log = Log::open(Arc::clone(&self.storage), &this.path, log_config(&replica.settings()), params, now)?;
         log.claim(replica.topic_id)?;
         let mut log = FutureLog::new(log);
         log.align(&replica.view().log, now)?;
@@ -172,7 +148,7 @@ impl ReplicaManager {
         if !matches!(was, Future::Ended) && !this.called_off.load(Ordering::Acquire) {
             let clean = match was {
                 Future::Open(mut future) if !self.directories().is_offline(this.target) => {
-                    future.log_mut().close_clean(self.clock().now()).is_ok()
+                    future.log_mut().close_clean(self.clock.now()).is_ok()
                 }
                 Future::Closed { clean } => clean,
                 Future::Open(_) | Future::Ended => false,
@@ -196,7 +172,7 @@ impl ReplicaManager {
         drop(was);
         self.remove_future(&this.replica, &this.path);
         let current = self.path_of(&this.replica);
-        if let Err(error) = retract(&**self.storage(), &current) {
+        if let Err(error) = retract(&*self.storage, &current) {
             tracing::warn!("{}: {error}", current.display());
         }
         this.replica.with_partition(|partition, _| partition.log_mut().pause_cleaning(false));
@@ -210,8 +186,8 @@ impl ReplicaManager {
     /// Renames a future log, and has it removed later if a delay is given.
     pub(super) fn set_future_aside(&self, path: &Path, name: &str, delay_ms: Option<u64>) {
         let to = path.with_file_name(name);
-        match self.storage().rename(path, &to) {
-            Ok(()) => delay_ms.into_iter().for_each(|delay_ms| self.effects().remove_dir_later(to.clone(), delay_ms)),
+        match self.storage.rename(path, &to) {
+            Ok(()) => delay_ms.into_iter().for_each(|delay_ms| self.effects.remove_dir_later(to.clone(), delay_ms)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => tracing::error!("{} cannot be renamed: {error}", path.display()),
         }
@@ -256,7 +232,7 @@ impl ReplicaManager {
         for this in moves {
             let was = std::mem::replace(&mut *this.future.lock(), Future::Ended);
             let closed: Result<(), LogError> = match was {
-                Future::Open(mut future) => future.log_mut().close_clean(self.clock().now()).map_err(LogError::from),
+                Future::Open(mut future) => future.log_mut().close_clean(self.clock.now()).map_err(LogError::from),
                 Future::Closed { clean: false } => {
                     unclean.push(this.target);
                     Ok(())

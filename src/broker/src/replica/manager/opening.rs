@@ -12,7 +12,7 @@ use ottla_replication::partition::Partition;
 use ottla_storage::log::{Log, LogConfig, LogError, OpenParams};
 use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_manager::{FailedLog, KnownLog, has_no_segment, open_or_replace};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -26,8 +26,7 @@ impl ReplicaManager {
         // The lock is held, or this assignment could replace that of a replica that has just failed.
         if let Some(replica) = self.replicas.read().get(&key) {
             if is_believed_lost {
-                self.requeue_assignments(BTreeMap::from([(key, replica.directory())]));
-                self.assigned.notify_one();
+                self.assignments.add_again(key, replica.directory());
             }
             return Some(Arc::clone(replica));
         }

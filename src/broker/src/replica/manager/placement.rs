@@ -46,28 +46,17 @@ impl ReplicaManager {
 
     /// Queues the assignment of a replica to `directory` for the controller.
     pub fn queue_assignment(&self, key: Key, directory: Uuid) {
-        self.assignments.lock().insert(key, directory);
-        self.assigned.notify_one();
+        self.assignments.add(key, directory);
     }
 
     /// Takes the assignments that the controller is to be told of. Waits until there is one.
     pub async fn take_assignments(&self) -> BTreeMap<Key, Uuid> {
-        loop {
-            let assigned = self.assigned.notified();
-            let taken = std::mem::take(&mut *self.assignments.lock());
-            if !taken.is_empty() {
-                return taken;
-            }
-            assigned.await;
-        }
+        self.assignments.take().await
     }
 
     /// Queues assignments again that could not be sent. Newer ones for the same replicas stay.
     pub fn requeue_assignments(&self, unreported: BTreeMap<Key, Uuid>) {
-        let mut assignments = self.assignments.lock();
-        for (key, directory) in unreported {
-            assignments.entry(key).or_insert(directory);
-        }
+        unreported.into_iter().for_each(|(key, directory)| self.assignments.add_again(key, directory));
     }
 
     /// Notes that the controller has accepted these assignments, and does not elect the logs in `passed_over`.

@@ -329,7 +329,7 @@ fn a_controller_that_believes_an_outdated_word_is_told_again() {
     let life = start(&disk, &[]);
     let told_when_it_believes = |epoch, directory: Uuid| {
         life.lead_for(&[1, 2], "t", 7, epoch, directory.as_u128());
-        life.manager.assignments.lock().remove(&(id_of(7), 0))
+        life.manager.assignments.waiting.lock().remove(&(id_of(7), 0))
     };
     let directory = Uuid::from_u128(1);
     disk.set_descriptors(Some(0));
